@@ -15,6 +15,7 @@ import { findObject } from "../../client/rest/object.ts";
 import { describeError } from "../../env/log.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { textsOf } from "../../wherry_api/deploy/note.ts";
+import { showBuilds } from "../builds/show_build.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
@@ -73,7 +74,9 @@ export async function deployProject(
   let images: BuiltServices["images"] = {};
   const build = async () => {
     if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
-    const built = await buildInCluster(cli, preBuildPlan, builds, { noCache: request.noCache, pull: request.pull });
+    const built = await showBuilds(cli, request.isVerbose, (onEvent) =>
+      buildInCluster(cli, preBuildPlan, builds, { noCache: request.noCache, pull: request.pull, onEvent }),
+    );
     images = built.images;
     const deployment = { ...(await planWithImages(cli, target, images)), buildLog: built.log || undefined };
     await pullWithDocker(cli, deployment);

@@ -2,6 +2,7 @@
 
 import { composeFileNames } from "../../apps/compose/file_names.ts";
 import { normalisedProjectName } from "../../apps/compose/namespace.ts";
+import { buildServices } from "../../apps/deploy/builds/build_services.ts";
 import { type Bundle, readInThisProcess } from "../../apps/deploy/bundle.ts";
 import { deployApp } from "../../apps/deploy/deploy_app.ts";
 import { findFork } from "../../apps/deploy/fork/find.ts";
@@ -13,7 +14,6 @@ import { readReleases } from "../../apps/deploy/releases/ledger.ts";
 import { appliedReleases, type Release } from "../../apps/deploy/releases/release.ts";
 import { loadRequest, savedRequestOf } from "../../apps/deploy/route/load_request.ts";
 import type { DeployRequest as FilesRequest } from "../../apps/deploy/route/protocol.ts";
-import { runBuilds } from "../../apps/deploy/route/uploaded_builds.ts";
 import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
 import { appKindOf, mergeSettings } from "../../apps/deploy/settings/schema.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
@@ -21,6 +21,7 @@ import { changePolicy } from "../../apps/deploy/updates/policy.ts";
 import { findOwningSource } from "../../apps/sources/owning_source.ts";
 import { imageOfApp } from "../../wherry_api/deploy/image_app.ts";
 import { toNamespaceText } from "../apps/find_app.ts";
+import { showBuilds } from "../builds/show_build.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
@@ -179,9 +180,9 @@ export async function deployFiles(
   const build =
     buildPlan &&
     (async () => {
-      const { images, log } = await runBuilds(context, buildPlan, (event) => {
-        if (event.type === "build") void cli.warn(printableLines(event.text.trimEnd()));
-      });
+      const { images, log } = await showBuilds(cli, flags.isVerbose, (onEvent) =>
+        buildServices(context, { ...buildPlan.project, onEvent }),
+      );
       return { bundle: await loaded.bundleWith(images), buildLog: log };
     });
   const onChecked = (result: Preview) => reportAllowedHazards(cli, result, allow);

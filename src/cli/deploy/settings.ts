@@ -39,6 +39,8 @@ export interface DeployRequest {
   readonly rollsBack?: boolean | undefined;
   readonly waitsForVerdict?: true | undefined;
   readonly policy?: PolicyChange | undefined;
+  /** True to print the whole log of each build. */
+  readonly isVerbose?: boolean | undefined;
   readonly isDryRun?: boolean | undefined;
 }
 

@@ -68,7 +68,7 @@ async function checkFramework(host: DockerInNamespace, owner: Owner, framework: 
   expectThat(!/^(0|\.npmrc|\.env|\.git)$/m.test(inside), "the app has neither root nor secret files", inside);
 
   await writeFile(join(directory, "change.txt"), "a change of the code");
-  const update = await owner.mustRun("deploy");
+  const update = await owner.mustRun("deploy", "--verbose");
   const installs = [...update.matchAll(/^(#\d+) \[.*\] RUN .*(install |npm ci|uv sync|mod download)/gm)];
   const repeated = installs.find(([, step]) => !update.includes(`${step} CACHED`));
   expectThat(repeated === undefined, `a change of the code does not repeat ${repeated?.[0]}`, update);

@@ -36,6 +36,7 @@ export function define(cli: Cli) {
     .option("--saved-files", "Deploy the files of the app's newest release instead of a directory; needs --name")
     .option("--pull", "Ask the registries for the app's tags and base images, and deploy what has changed")
     .option("--no-cache", "Run every build step again")
+    .option("--verbose", "Print the whole output of each build (default: its steps, and the output of one that fails)")
     .option("--remove-orphans", "Remove what is no longer in the files, except volumes")
     .addOption(allowOption)
     .option("--drop-failed-flags", "Forget the flags of the last deploy if it failed (default: use them again)")
@@ -86,6 +87,7 @@ export function define(cli: Cli) {
         waitsForVerdict: flags.wait,
         policy: { ...policyChangeOf(flags), skipRehearsal: flags.skipRehearsal },
         isDryRun: flags.dryRun,
+        isVerbose: flags.verbose,
       };
       if (name !== undefined) await requireRoleDeploy(cli, { name });
       if (flags.pull && flags.dryRun) await cli.warn("note: a dry run asks no registry, so it shows no newer images");

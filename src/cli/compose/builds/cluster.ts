@@ -21,7 +21,10 @@ export async function buildInCluster(
     isQuiet,
     noCache,
     pull,
-  }: { readonly isQuiet?: boolean | undefined } & Pick<BuildServicesOptions, "noCache" | "pull"> = {},
+    onEvent = (event, { context }) => (isQuiet ? undefined : showBuildEvent(cli, event, context)),
+  }: { readonly isQuiet?: boolean | undefined } & Partial<
+    Pick<BuildServicesOptions, "noCache" | "pull" | "onEvent">
+  > = {},
 ): Promise<BuiltServices> {
   // Also pass the images that are not being rebuilt, because these builds may use them as base images.
   const existingImages = { ...images };
@@ -35,7 +38,7 @@ export async function buildInCluster(
       pull,
       files: diskBuildFiles(cli),
       archiveOf: ({ context }) => (isQuiet ? context.archive() : archiveWithProgress(cli, context)),
-      onEvent: (event, { context }) => (isQuiet ? undefined : showBuildEvent(cli, event, context)),
+      onEvent,
     });
   } catch (error) {
     if (isQuiet && error instanceof ServiceBuildFailed) await cli.env.terminal.writeError(error.log);
