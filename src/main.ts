@@ -7,6 +7,17 @@ import { version } from "./server/version.ts";
 
 const [command, ...args] = process.argv.slice(2);
 
+/** What to print if Ctrl-C ends a command. */
+const interruptionNotes = new Set<() => readonly string[]>();
+
+function exitWithNotes(): void {
+  // A command that handles Ctrl-C itself decides what happens next.
+  if (process.listenerCount("SIGINT") > 1) return;
+  for (const note of [...interruptionNotes].flatMap((notes) => notes())) process.stderr.write(`\nnote: ${note}\n`);
+  // End by the signal, so that a calling script stops too.
+  process.off("SIGINT", exitWithNotes).kill(process.pid, "SIGINT");
+}
+
 async function run(): Promise<number> {
   switch (command) {
     case "up":
@@ -183,15 +194,11 @@ async function runCli(): Promise<number> {
       };
     },
     onInterrupt: (notes) => {
-      const exit = () => {
-        // A command that handles Ctrl-C itself decides what happens next.
-        if (process.listenerCount("SIGINT") > 1) return;
-        for (const note of notes()) process.stderr.write(`\nnote: ${note}\n`);
-        // End by the signal, so that a calling script stops too.
-        process.off("SIGINT", exit).kill(process.pid, "SIGINT");
+      if (interruptionNotes.size === 0) process.prependListener("SIGINT", exitWithNotes);
+      interruptionNotes.add(notes);
+      return () => {
+        if (interruptionNotes.delete(notes) && interruptionNotes.size === 0) process.off("SIGINT", exitWithNotes);
       };
-      process.prependListener("SIGINT", exit);
-      return () => void process.off("SIGINT", exit);
     },
     restoreFiles: {
       list: async (path) => (await import("./data/volumes/restore/real/files.ts")).realRestoreFiles.list(path),

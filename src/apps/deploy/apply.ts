@@ -158,9 +158,11 @@ export async function applyPlan(given: DeployContext, plan: ApprovedPlan, onRele
   // These errors do not fail the release.
   const untouched = withErrorCollection(recording);
   try {
-    const { checked, preview, record } = await withConfirmedPlan(context, plan, (locked, confirmed) =>
-      executePlan(locked, plan, confirmed, recorder, onRelease),
-    );
+    const { checked, preview, record } = await withConfirmedPlan(context, plan, async (locked, confirmed) => {
+      const executed = await executePlan(locked, plan, confirmed, recorder, onRelease);
+      if (errors.length === 0) await recorder?.markApplied();
+      return executed;
+    });
     const manifests = manifestsOf(checked);
     if (errors.length === 0) await reportFailures(context, untouched.context, checked, recorder?.trial);
     const hasConversionFailed =

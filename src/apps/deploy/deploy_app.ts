@@ -1,5 +1,6 @@
 /** The one deploy sequence. `wherry deploy`, the Compose commands, the console and Git sources all run it. */
 
+import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { ComposeError } from "../compose/compose_error.ts";
 import {
   type ApplyBundleOptions,
@@ -78,7 +79,7 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
   });
   const converted = await convertPlannedVolumes(context, rehearsed.plan);
   await app.options.onPreviewed?.(converted.preview);
-  const trial = prepareTrial(app, converted.inputs.bundle);
+  const trial = prepareTrial(context, app, converted.inputs.bundle);
   try {
     const { result, applied } = await apply(context, app, converted, trial.start);
     await policy.save();
@@ -225,7 +226,7 @@ async function withUnreplaced(
 }
 
 /** The trial starts before the release's first change, so that it is decided even if the caller is gone by then. */
-function prepareTrial({ trial, options }: App, bundle: Bundle) {
+function prepareTrial(context: DeployContext, { trial, options }: App, bundle: Bundle) {
   const detached = new AbortController();
   let following: Promise<Conclusion> | undefined;
   const start = (release: number | undefined) => {
@@ -235,6 +236,12 @@ function prepareTrial({ trial, options }: App, bundle: Bundle) {
     following = trial.follow({ id: deploymentIdOf(bundle), release, objects, timeoutMs, rollsBack }, detached.signal);
     // `conclude` reports the error, unless the apply has thrown one first.
     following.catch(() => undefined);
+    if (release === undefined) return;
+    const command = appCommand("releases", { name: deploymentIdOf(bundle)?.name ?? "", namespace: bundle.namespace });
+    const forget = context.onInterrupt?.(() => [
+      `the server goes on judging release ${release}. To follow it, run: ${command}`,
+    ]);
+    detached.signal.addEventListener("abort", () => forget?.());
   };
   const conclude = async ({ isComplete, errors, release }: ApplyResult): Promise<Conclusion | undefined> => {
     if (following === undefined && isComplete) start(undefined);

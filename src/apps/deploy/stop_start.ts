@@ -7,6 +7,7 @@ import { waitForDependencies } from "./execute/dependencies.ts";
 import { stopHolderIdentity, withLock } from "./execute/lock.ts";
 import { reportOutcomes } from "./execute/outcome.ts";
 import { inspectThroughApi, pinnedImages } from "./execute/pinned_images.ts";
+import { awaitRestart } from "./execute/restart.ts";
 import { runStopsThenStarts } from "./execute/run_groups.ts";
 import { patchWorkload, startWorkload, stopWorkload } from "./execute/run_steps.ts";
 import { startPatch, stepsThatStopped, stopPatch, withoutDeployMarks } from "./execute/stopped.ts";
@@ -71,8 +72,11 @@ export function changeRunState(
     const run = async (step: RunStep) => {
       context.signal?.throwIfAborted();
       if (step.type === "start") await awaitDependencies(context, step.target, awaitableWorkloads);
-      const perform = () =>
-        step.type === "stop" ? stopWorkload(context, step, graceSeconds) : startWorkload(context, step, images);
+      const perform = () => {
+        if (step.type === "stop") return stopWorkload(context, step, graceSeconds);
+        const start = () => startWorkload(context, step, images);
+        return request.action === "restart" ? awaitRestart(context, name, step.target, start) : start();
+      };
       await wrapStep(step, perform, context.signal);
       await context.report({ type: "object", object: refOf(step.target), action: "configured" });
     };

@@ -12,9 +12,9 @@ const historyLength = 10;
 
 /** Lists the applied commits, newest first. Entries that earlier versions stored follow the releases. */
 export function historyOf(name: string, { applied, history = [] }: SourceStatus, releases: readonly Release[]) {
-  const entries = appliedReleases(releases).flatMap(({ source, commit, restores, outcome, at, number }) => {
+  const entries = appliedReleases(releases).flatMap(({ source, commit, restores, outcome, failure, at, number }) => {
     if (source !== name || commit === undefined || restores !== undefined) return [];
-    if (outcome === "unfinished" && applied?.commit.id !== commit.id) return [];
+    if (outcome === "unfinished" && failure === undefined && applied?.commit.id !== commit.id) return [];
     // A release does not store the time of its commit.
     const time = applied?.commit.id === commit.id ? applied.commit.time : at;
     return { commit: { ...commit, time }, at, isOk: outcome === "deployed", release: number };

@@ -3,7 +3,7 @@
 import { objectName } from "../../apps/compose/names.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { readReleases } from "../../apps/deploy/releases/ledger.ts";
-import { appliedReleases, type Release } from "../../apps/deploy/releases/release.ts";
+import { appliedReleases, type Release, withShownOutcome } from "../../apps/deploy/releases/release.ts";
 import { urlsOfIngresses } from "../../apps/deploy/urls.ts";
 import type { ClusterApp } from "../../health/diagnosis/apps.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
@@ -103,7 +103,12 @@ export function stateToJson(state: AppState) {
   const release = currentRelease(state);
   return {
     ...{ name: id.name, namespace: id.namespace, health, urls, source: sourceNameOf(state) },
-    release: release && { number: release.number, outcome: release.outcome, at: release.at, user: release.user },
+    release: release && {
+      number: release.number,
+      outcome: withShownOutcome(release).outcome,
+      at: release.at,
+      user: release.user,
+    },
     services: workloads.map(({ name, status: { state: health, ready, wanted, reason } }) => ({
       ...{ name, health, ready, wanted, reason },
     })),

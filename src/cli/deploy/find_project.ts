@@ -59,7 +59,8 @@ export async function findProject(
   const target = await resolveTarget(cli, await readWithoutSettings(cli, request, detectedWithoutSettings));
   const fork = await findFork(api, target.namespace);
   const deployed = await readSettings(api, target);
-  const pending = request.dropsFailedFlags ? undefined : await findPendingSettings(api, target);
+  const failed = request.dropsFailedFlags ? undefined : await findPendingSettings(api, target);
+  const pending = failed?.isOwn ? failed : undefined;
   const saved = pending?.settings ?? deployed;
   if (request.name === undefined && !saved?.directories.includes(request.directory))
     await checkNameIsUnambiguous(cli, target, request.directory, saved, fork !== undefined);

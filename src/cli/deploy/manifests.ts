@@ -1,11 +1,10 @@
 /** Applies a named set of manifests for `wherry deploy`. Unlike `wherry apply`, this records a release. */
 
 import { readInThisProcess } from "../../apps/deploy/bundle.ts";
-import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
+import { currentUser, fieldManagerForUser } from "../../apps/deploy/change_author.ts";
 import { deployApp } from "../../apps/deploy/deploy_app.ts";
 import { loadApp } from "../../apps/deploy/load/load_app.ts";
 import { type Preview, preview, withEdits } from "../../apps/deploy/preview.ts";
-import { currentUser } from "../../apps/deploy/releases/recorder.ts";
 import { noPullForManifests } from "../../apps/deploy/route/protocol.ts";
 import { toStoredFiles } from "../../apps/deploy/settings/definition.ts";
 import { isSet, settingNames } from "../../apps/deploy/settings/schema.ts";

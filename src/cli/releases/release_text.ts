@@ -43,6 +43,7 @@ export function releaseDetails(
     ["Release", [String(release.number)]],
     ["Outcome", [release.outcome]],
     ["Failure", failure === undefined ? [] : [isProject ? inOwnerWords(failure) : failure]],
+    ["Meanwhile", release.harmToOldVersion === undefined ? [] : [release.harmToOldVersion]],
     ["Not rolled back", release.notRolledBack === undefined ? [] : [release.notRolledBack]],
     ["Started", [release.at]],
     ["User", [release.user]],

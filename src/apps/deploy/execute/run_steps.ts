@@ -3,6 +3,7 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { lastImagesAnnotation, stoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
 import { exactImagesOf } from "../../../wherry_api/deploy/exact_images.ts";
 import type { DeployContext } from "../context.ts";
@@ -22,14 +23,23 @@ import { stopTimeoutMs, waitForOldVolumeWriters } from "./writers.ts";
 type StepOf<Type extends RunStep["type"]> = Extract<RunStep, { readonly type: Type }>;
 
 const pollMs = 250;
+const restartedAtAnnotation = "kubectl.kubernetes.io/restartedAt";
 
 /**
  * Returns a pod template patch that triggers a rollout restart. The timestamp includes milliseconds, so that two
  * restarts within one second both take effect.
  */
 export const restartTemplatePatch = (clock: Clock) => ({
-  metadata: { annotations: { "kubectl.kubernetes.io/restartedAt": new Date(clock.now()).toISOString() } },
+  metadata: { annotations: { [restartedAtAnnotation]: new Date(clock.now()).toISOString() } },
 });
+
+/** Gives the workload back the pod template that `workload.object` has from before its restart. */
+export function undoRestart(context: DeployContext, workload: LiveObject): Promise<void> {
+  const before = fieldOf(workload.object, "spec", "template", "metadata", "annotations", restartedAtAnnotation);
+  const metadata = { annotations: { [restartedAtAnnotation]: before ?? null } };
+  const template = { metadata, spec: containerImagesPatch(workload.object, new Map()) };
+  return patchWorkload(context, workload, { spec: { template } });
+}
 
 export async function patchWorkload(
   { api }: DeployContext,

@@ -39,7 +39,7 @@ import type { ClusterSnapshot, KeptObject, LiveObject, Plan, PlanOptions } from 
 import { removalSteps } from "./removal_steps.ts";
 import { withKeptRestrictions } from "./restricted_routes.ts";
 import { reuseExistingVolumes } from "./reuse_volumes.ts";
-import { updateOrderNotes, updateOrderProblems, withRollingUpdates } from "./rolling_updates.ts";
+import { sharedVolumeNotes, updateOrderNotes, updateOrderProblems, withRollingUpdates } from "./rolling_updates.ts";
 import { scaleNotes } from "./scale_notes.ts";
 import { withStorageOfServices } from "./scheduled_commands.ts";
 import { orderedSteps, withUpgradesFirst } from "./steps.ts";
@@ -118,6 +118,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const lasting = newNotes(observed, bundle, [
     ...notes,
     ...updateOrderNotes(observed, bundle),
+    ...sharedVolumeNotes(bundle),
     ...archiving.lastingNotes,
     ...dnsNameConflictNotes(comparison),
   ]);

@@ -14,7 +14,7 @@ import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
-import { startFirstOnVolumes } from "../../compose/mounts.ts";
+import { type Mount, type ServiceInfo, startFirstOnVolumes } from "../../compose/mounts.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
@@ -94,6 +94,37 @@ export const usesRollingUpdatesByDefault = (observed: ClusterSnapshot, { project
 /** The same for the rule about a Dockerfile app with a volume, which came later. */
 export const overlapsOnVolumesByDefault = (observed: ClusterSnapshot, { project }: Bundle): boolean =>
   project !== undefined && (isNewApp(observed) || observed.record?.overlapsOnVolumes === true);
+
+/** Names the volumes that two versions of a service will write to at the same time. `bundle` has its strategies. */
+export function sharedVolumeNotes({ manifests, services }: Bundle): Note[] {
+  return manifests.filter(usesRollingUpdate).flatMap(({ name }) => {
+    const volumes = volumesText(services, name);
+    return volumes === undefined
+      ? []
+      : noteOf`SharedVolume: during an update, two versions of ${name} share ${volumes}. If it locks or caches files there, see --update-order`;
+  });
+}
+
+/** Names the volumes that a workload writes to, such as "the volume media". Undefined if there are none. */
+export function volumesText(
+  services: readonly Pick<ServiceInfo, "workload" | "mounts" | "imageVolumes">[],
+  workload: string,
+): string | undefined {
+  const nameOf = ({ identity, backing, path }: Mount) =>
+    identity?.type === "path"
+      ? identity.source
+      : identity?.type === "volume" && "name" in backing
+        ? backing.name
+        : path;
+  const names = services
+    .filter((one) => one.workload === workload)
+    .flatMap(({ mounts, imageVolumes = [] }) => [
+      ...mounts.filter(({ isWritable }) => isWritable).map(nameOf),
+      ...imageVolumes.filter((path) => !mounts.some((one) => one.path === path)),
+    ]);
+  const unique = [...new Set(names)].sort();
+  return unique.length === 0 ? undefined : `the volume${unique.length > 1 ? "s" : ""} ${unique.join(", ")}`;
+}
 
 /** Tells the owner of an existing app what a new one would do. */
 export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): Note[] {

@@ -1,6 +1,5 @@
 /** Records one deploy as a release. If recording fails, the user gets a note and the deploy continues. */
 
-import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -8,6 +7,7 @@ import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Bundle } from "../bundle.ts";
+import { currentUser } from "../change_author.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { liveObject } from "../dry_run.ts";
@@ -34,7 +34,14 @@ import {
 } from "./content.ts";
 import { lastWriteTime, readReleases, updateRelease, updateReleases } from "./ledger.ts";
 import { containerStatuses, listWorkloads, podsOf, withImageIds, withPodStates } from "./pods.ts";
-import { appliedReleases, maxTrialWorkloads, type Release, type StoredTrial, withCurrentRelease } from "./release.ts";
+import {
+  appliedReleases,
+  asReplaced,
+  maxTrialWorkloads,
+  type Release,
+  type StoredTrial,
+  withCurrentRelease,
+} from "./release.ts";
 import type { ContainerLog } from "./saved_logs.ts";
 import { findOutOfScope, kindAndName } from "./scope.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
@@ -65,6 +72,8 @@ export interface ReleaseOrigin
  */
 const maxLogLength = 15_000;
 
+type CurrentRelease = { readonly id: DeploymentId; readonly number: number; readonly snapshot: Snapshot };
+
 export class ReleaseRecorder {
   /** The new release's trial, set by `start`. */
   trial: Trial | undefined;
@@ -76,7 +85,8 @@ export class ReleaseRecorder {
   readonly #manifestFilter: PlanOptions["only"];
   readonly #containerLogs: ContainerLog[] = [];
   #hasStarted = false;
-  #currentRelease: { readonly id: DeploymentId; readonly number: number; readonly snapshot: Snapshot } | undefined;
+  #currentRelease: CurrentRelease | undefined;
+  #content: ReleaseContent | undefined;
 
   constructor(context: DeployContext, bundle: Bundle, origin: ReleaseOrigin, manifestFilter: PlanOptions["only"]) {
     this.#context = context;
@@ -102,20 +112,32 @@ export class ReleaseRecorder {
     this.#containerLogs.push(...(await readContainerLogs(this.#context, pods, false)));
   }
 
+  /** Call this under the lock, after the last change. From then on the release needs no client to become deployed. */
+  async markApplied(): Promise<void> {
+    const current = this.#currentRelease;
+    // `finish` tries again, and reports a failure.
+    if (current === undefined || !(await this.#save(current).catch(() => false))) return;
+    const change = { isApplied: true, isSaved: true };
+    await updateRelease(this.#context.api, current.id, current.number, change).catch(() => undefined);
+  }
+
+  /** Stores the objects and the log. Returns false if the objects are too large. */
+  async #save({ id, number, snapshot }: CurrentRelease): Promise<boolean> {
+    const { buildLog, omitted = snapshot.content.omitted } = this.#origin;
+    this.#content ??= await this.#withDefinition({ ...snapshot.content, omitted });
+    const logs = { log: formatEventLog(this.events, maxLogLength), buildLog, containerLogs: this.#containerLogs };
+    return writeContent(this.#context.api, id, number, this.#content, logs);
+  }
+
   /** Stores the outcome, the objects and the log. Returns the release's number, or undefined if there is no release. */
   async finish(outcome: Release["outcome"]): Promise<number | undefined> {
-    if (this.#currentRelease === undefined) return undefined;
-    const { id, number, snapshot } = this.#currentRelease;
+    const current = this.#currentRelease;
+    if (current === undefined) return undefined;
+    const { id, number } = current;
     const { api } = this.#context;
-    const { buildLog, omitted = snapshot.content.omitted } = this.#origin;
     let isSaved = false;
     await this.#runAndReportFailure(async () => {
-      const content = await this.#withDefinition({ ...snapshot.content, omitted });
-      isSaved = await writeContent(api, id, number, content, {
-        log: formatEventLog(this.events, maxLogLength),
-        buildLog,
-        containerLogs: this.#containerLogs,
-      });
+      isSaved = await this.#save(current);
       if (!isSaved) throw new Error("its objects are larger than 1 MB after compression");
     });
     const hasCrashed = (pod: AnyObject) =>
@@ -135,15 +157,10 @@ export class ReleaseRecorder {
           const trial = outcome === "deployed" && isCurrent && one.onTrial === undefined ? undefined : one.trial;
           const error = outcome === "deployed" ? undefined : this.events.find((event) => event.type === "error");
           const failureCode = one.failureCode ?? error?.code;
-          // The trial may have failed the release already.
-          return {
-            ...one,
-            failureCode,
-            outcome: one.outcome === "failed" ? "failed" : outcome,
-            isSaved,
-            images,
-            trial,
-          };
+          const stored = { ...one, failureCode, isSaved: isSaved || one.isSaved === true, images, trial };
+          // The trial may have decided already, or a newer deploy, which knows whether this release has served.
+          const isDecided = outcome === "deployed" ? one.outcome === "failed" || !isCurrent : outcome === "unfinished";
+          return isDecided ? stored : { ...stored, outcome, isApplied: undefined };
         }),
       );
       await deleteUnlistedContent(api, id).catch(ignoreForbiddenOrNotFound);
@@ -191,10 +208,7 @@ export class ReleaseRecorder {
     };
     const releases = await updateReleases(api, id, (earlier) => [
       { number: nextNumber(earlier), ...entry },
-      ...withCurrentRelease(earlier, (current) => ({
-        ...withPodStates(current, observed.objects),
-        onTrial: undefined,
-      })),
+      ...withCurrentRelease(earlier, (current) => asReplaced(withPodStates(current, observed.objects))),
     ]);
     const [newRelease] = appliedReleases(releases ?? []);
     if (newRelease === undefined) return;
@@ -317,12 +331,4 @@ export async function recordPodStates({ api, clock, report, signal }: DeployCont
     if (!isForbidden(error))
       await report(noteOf`ReleaseNotUpdated: the newest release was not updated: ${describeError(error)}`);
   }
-}
-
-export async function currentUser(api: RestClient): Promise<string> {
-  const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
-  const review = await api
-    .json({ method: "POST", path: "/apis/authentication.k8s.io/v1/selfsubjectreviews", body })
-    .catch(ignoreForbiddenOrNotFound);
-  return String(fieldOf(review, "status", "userInfo", "username") ?? "unknown");
 }

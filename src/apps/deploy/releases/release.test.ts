@@ -1,6 +1,14 @@
 import { expect, test } from "bun:test";
 import { imageList } from "./publish_images.ts";
-import { defaultRollbackTarget, keptImages, parseReleases, type Release, withoutOldReleases } from "./release.ts";
+import {
+  asReplaced,
+  defaultRollbackTarget,
+  keptImages,
+  parseReleases,
+  type Release,
+  withoutOldReleases,
+  withShownOutcome,
+} from "./release.ts";
 
 /**
  * Builds a release history from a string with one character per release, oldest first: "d" is a successful deploy, "f"
@@ -41,6 +49,29 @@ test("deployed releases and their images are kept even after many failed release
   const kept = withoutOldReleases(history("d".repeat(8) + "f".repeat(20)));
   expect(kept.map(({ number }) => number).slice(9)).toEqual([19, 8, 7, 6, 5, 4, 3]);
   expect(keptImages(kept)).toEqual([28, 8, 7, 6, 5, 4, 3].map((number) => `web:${number}`));
+});
+
+test("failures and their rollbacks push out no working release, and each release that the list names stays", () => {
+  const kept = withoutOldReleases(history(`dddddd${"f6".repeat(12)}`));
+  expect(kept.map(({ number }) => number).slice(9)).toEqual([21, 6, 5, 4, 3, 2, 1]);
+  expect(parseReleases(JSON.stringify(kept))).toHaveLength(kept.length);
+  expect(withoutOldReleases(history("dddddddddddd1")).at(-1)?.number).toBe(1);
+});
+
+const onTrial = [{ apiVersion: "apps/v1", kind: "Deployment", name: "web" }];
+const baseline = { domains: {}, ports: {} };
+test.each<[Partial<Release>, Release["outcome"]]>([
+  [{ outcome: "deployed" }, "deployed"],
+  [{ outcome: "deployed", onTrial }, "unfinished"],
+  [{ outcome: "deployed", onTrial, baseline }, "deployed"],
+  [{ outcome: "unfinished" }, "unfinished"],
+  [{ outcome: "unfinished", isApplied: true, onTrial }, "unfinished"],
+  [{ outcome: "unfinished", isApplied: true, onTrial, baseline }, "deployed"],
+  [{ outcome: "failed", isApplied: true, onTrial, baseline }, "failed"],
+])("a release with %j is %s, also after it is replaced", (fields, outcome) => {
+  const releases = history("d").map((one) => ({ ...one, ...fields }));
+  expect(releases.map(withShownOutcome)).toMatchObject([{ outcome }]);
+  expect(releases.map(asReplaced).map(withShownOutcome)).toMatchObject([{ outcome }]);
 });
 
 test("only the newest failed builds are kept, and they do not push other releases out of the history", () => {

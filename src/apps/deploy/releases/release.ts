@@ -96,7 +96,10 @@ export const Release = z.object({
   backup: z.optional(boundedString(200)),
   /** The release that ran when `backup` was taken. */
   backupOf: z.optional(z.int()),
+  /** Show it only through `withShownOutcome`, because the current release may not have served yet. */
   outcome: z.enum(["unfinished", "deployed", "failed"]),
+  /** True from the deploy's last change until it stores its outcome, which an interrupted client never does. */
+  isApplied: z.optional(z.boolean()),
   /** True if an image build failed. Nothing was applied in that case. */
   isFailedBuild: z.optional(z.boolean()),
   /** True if the release's Secret holds settings for the next `wherry deploy`. See ../settings/pending.ts. */
@@ -105,8 +108,10 @@ export const Release = z.object({
   onTrial: z.optional(TrialWorkloads),
   /** Kept until this release or a later one passes, because a rollback to this release resumes its trial. */
   trial: z.optional(StoredTrial),
-  /** The app while this release served. A drill, a fork and a rollback to this release are compared with it. */
+  /** The app while this release served, and so the proof that it has. Drills, forks and rollbacks compare with it. */
   baseline: z.optional(Baseline),
+  /** How the previous version failed its visitors while this one ran beside it. See ../trial/overlap.ts. */
+  harmToOldVersion: z.optional(boundedString(maxFailureLength)),
   /** When a lost node last held up the trial, as RFC 3339. The trial's time limits start again from then. */
   nodeLostAt: z.optional(boundedString(40)),
   /**
@@ -135,7 +140,7 @@ export const Release = z.object({
 export type Release = z.infer<typeof Release>;
 
 const maxReleases = 10;
-/** The number of deployed releases that are always kept: the running release and the five before it. */
+/** The number of deployed versions that are always kept: the running one and the five before it. */
 const maxRestorable = 6;
 /** Failed builds have their own limit, so that they cannot push other releases out of the list. */
 const maxFailedBuilds = 5;
@@ -145,7 +150,7 @@ export function parseReleases(stored: unknown): Release[] {
   try {
     const entries = z.array(z.unknown()).parse(JSON.parse(String(stored)));
     const valid = entries
-      .slice(0, maxReleases + maxRestorable + maxFailedBuilds)
+      .slice(0, 2 * (maxReleases + maxRestorable) + maxFailedBuilds)
       .flatMap((one) => Release.safeParse(one).data ?? []);
     return valid.toSorted((a, b) => b.number - a.number);
   } catch {
@@ -162,8 +167,26 @@ export const appliedReleases = (releases: readonly Release[]): Release[] =>
  * release that was applied and then had a workload fail (`failure` is set), but not a release that could not be
  * applied.
  */
-export const isOnTrial = ({ onTrial = [], outcome, failure }: Release): boolean =>
-  onTrial.length > 0 && (outcome === "deployed" || failure !== undefined);
+export const isOnTrial = (release: Release): boolean =>
+  Boolean(release.onTrial?.length) && (isInPlace(release) || release.failure !== undefined);
+
+/** Whether the release was applied completely, and has not failed. */
+export const isInPlace = ({ outcome, isApplied }: Release): boolean =>
+  outcome === "deployed" || (outcome === "unfinished" && isApplied === true);
+
+export const hasYetToServe = (release: Release): boolean =>
+  isInPlace(release) && isOnTrial(release) && release.baseline === undefined;
+
+/** A release that is in place is "unfinished" until it has served, and then "deployed". */
+export const withShownOutcome = (release: Release): Release =>
+  isInPlace(release) ? { ...release, outcome: hasYetToServe(release) ? "unfinished" : "deployed" } : release;
+
+/** Ends the trial of the current release, because a newer one takes its place. */
+export const asReplaced = (release: Release): Release => ({
+  ...withShownOutcome(release),
+  ...(hasYetToServe(release) && { failure: "it was replaced before it had served", failureCode: "Replaced" }),
+  ...{ onTrial: undefined, isApplied: undefined },
+});
 
 /** Changes the newest applied release. */
 export function withCurrentRelease(releases: readonly Release[], change: (current: Release) => Release): Release[] {
@@ -171,17 +194,19 @@ export function withCurrentRelease(releases: readonly Release[], change: (curren
   return releases.map((one) => (one === current ? change(one) : one));
 }
 
-const newestDeployed = (releases: readonly Release[]) =>
-  releases.filter(({ outcome }) => outcome === "deployed").slice(0, maxRestorable);
-
-/** Drops old releases. The newest successful releases are always kept, even after a long series of failures. */
+/**
+ * Drops old releases. The newest successful versions are always kept, even after a long series of failures. A rollback
+ * counts as the release that it restored, which stays for as long as a rollback names it.
+ */
 export function withoutOldReleases(releases: readonly Release[]): Release[] {
+  const deployed = releases.filter(({ outcome }) => outcome === "deployed");
+  const versions = [...Map.groupBy(deployed, ({ number, restores = number }) => restores).values()];
   const kept = [
     ...appliedReleases(releases).slice(0, maxReleases),
-    ...newestDeployed(releases),
+    ...versions.slice(0, maxRestorable).flatMap(([newest]) => newest ?? []),
     ...releases.filter(({ isFailedBuild }) => isFailedBuild).slice(0, maxFailedBuilds),
   ];
-  return releases.filter((release) => kept.includes(release));
+  return releases.filter((release) => kept.some((one) => one === release || one.restores === release.number));
 }
 
 /**

@@ -8,7 +8,7 @@ import { builtImagePrefix } from "../../builds/image_name.ts";
 import type { LocalDirectories } from "../../compose/context.ts";
 import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../apply.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
-import { fieldManagerForUser } from "../change_author.ts";
+import { currentUser, fieldManagerForUser } from "../change_author.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { type InspectImage, inspectThroughApi } from "../execute/pinned_images.ts";
 import { resolveImages } from "../images/resolve.ts";
@@ -26,7 +26,7 @@ import { withReleaseImages } from "./images.ts";
 import { withKeptSettings } from "./kept_settings.ts";
 import { readReleases } from "./ledger.ts";
 import { isOneShotWorkload, listWorkloads, withPodStates } from "./pods.ts";
-import { currentUser, type ReleaseOrigin } from "./recorder.ts";
+import type { ReleaseOrigin } from "./recorder.ts";
 import { appliedReleases, defaultRollbackTarget, neededImages, type Release } from "./release.ts";
 import { isAllowedInRelease, kindAndName } from "./scope.ts";
 import { changedServerFileNotes } from "./server_files.ts";
@@ -201,8 +201,12 @@ const restartNote = ({ kind, namespace, name, object }: Manifest) =>
 
 function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {
   const listHint = `To list the releases, run: ${appCommand("releases", id)}`;
+  // Earlier versions dropped a release from the list although a rollback named it.
   const release =
-    number === undefined ? defaultRollbackTarget(releases) : releases.find((one) => one.number === number);
+    number === undefined
+      ? defaultRollbackTarget(releases)
+      : (releases.find((one) => one.number === number) ??
+        releases.find(({ restores, outcome }) => restores === number && outcome === "deployed"));
   if (release === undefined)
     throw new DeployError(
       `${id.name} has no ${number ? `release ${number}` : "earlier release that worked"}. ${listHint}`,

@@ -5,6 +5,7 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { currentUser } from "../change_author.ts";
 import type { DeployContext } from "../context.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
@@ -19,6 +20,8 @@ export interface PendingSettings {
   readonly settings: SavedSettings;
   /** What happened to the deploy, as a relative clause. */
   readonly fate: string;
+  /** False if another user has made that deploy. The next one does not repeat it then. */
+  readonly isOwn: boolean;
 }
 
 const idOf = ({ name, namespace }: ProjectRef) => ({ type: "compose", name, namespace }) as const;
@@ -28,13 +31,16 @@ export async function findPendingSettings(api: RestClient, project: ProjectRef):
     const marked = (await readReleases(api, idOf(project))).find((one) => one.hasPendingSettings);
     if (marked === undefined) return undefined;
     const stored = SavedSettings.safeParse(await readPendingSettings(api, idOf(project), marked.number)).data;
-    if (stored) return { settings: stored, fate: `whose ${marked.isFailedBuild ? "build" : "rehearsal"} failed` };
+    // A rehearsal is no release, so its user is not known.
+    if (stored && !marked.isFailedBuild) return { settings: stored, fate: "whose rehearsal failed", isOwn: true };
+    const isOwn = marked.user === (await currentUser(api));
+    if (stored) return { settings: stored, fate: "whose build failed", isOwn };
     const settings = await settingsOfRelease(api, project, marked.number);
     if (settings === undefined) return undefined;
     // The failed files chose the domain's service, and the corrected ones may not have it.
     const saved = await readSettings(api, project);
     const hostService = settings.host === saved?.host ? saved?.hostService : undefined;
-    return { settings: { ...settings, hostService }, fate: "which was rolled back" };
+    return { settings: { ...settings, hostService }, fate: "which was rolled back", isOwn };
   };
   return find().catch(ignoreForbiddenOrNotFound);
 }
@@ -68,8 +74,9 @@ export async function settlePendingSettings(
   if (isAutomatic && current?.via === "cli" && current.restores === undefined && !current.isVariableChange)
     await updateRelease(api, id, current.number, { hasPendingSettings: true });
   if (isAutomatic || via === "auto-update" || !releases.some((one) => one.hasPendingSettings)) return;
-  const pending = wereOffered ? undefined : await findPendingSettings(api, id);
-  const flags = pending ? differingFlags(await readSettings(api, id), pending.settings) : [];
+  const pending = await findPendingSettings(api, id);
+  const flags =
+    pending && !(wereOffered && pending.isOwn) ? differingFlags(await readSettings(api, id), pending.settings) : [];
   await markOnly(api, id, undefined);
   if (flags.length === 0) return;
   const text = `the last wherry deploy, ${pending?.fate}, changed ${flags.join(", ")}. That is not applied: give the flags again if you need them`;

@@ -9,6 +9,7 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import type { DeployContext } from "../context.ts";
 import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
 import { transientProblemGraceMs } from "../execute/outcome.ts";
+import { stopRecordOf } from "../execute/pinned_images.ts";
 import { type ObjectRef, pickObjectRefFields } from "../manifest.ts";
 import { baselineOf, baselineOfTrial, hasAnsweredHttp } from "../readiness/baseline.ts";
 import { noSite, readSite } from "../readiness/site.ts";
@@ -17,8 +18,8 @@ import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { keepFailedLogs } from "../releases/container_logs.ts";
 import { readReleases, updateRelease, updateReleases } from "../releases/ledger.ts";
-import { appliedReleases, isOnTrial, maxFailureLength, type Release } from "../releases/release.ts";
-import { withOrderAdvice } from "./order_advice.ts";
+import { appliedReleases, hasYetToServe, isOnTrial, maxFailureLength, type Release } from "../releases/release.ts";
+import { explainOverlap } from "./overlap.ts";
 import {
   failureText,
   includesRef,
@@ -56,7 +57,11 @@ export interface TrialStep {
   readonly runsAsReleased?: (workloads: readonly LiveWorkload[]) => Promise<boolean>;
 }
 
-type StepResult = Judgement & { readonly workloads: readonly LiveWorkload[] };
+interface StepResult extends Judgement {
+  readonly workloads: readonly LiveWorkload[];
+  /** True if the release was stopped before it had served. Its trial goes on when it is started. */
+  readonly awaitsStart: boolean;
+}
 
 async function observeAndJudge({ api, clock }: Context, step: TrialStep) {
   const { id, trial } = step;
@@ -82,7 +87,10 @@ async function observeAndJudge({ api, clock }: Context, step: TrialStep) {
   const [nowMs, nodeLostMs] = [clock.now(), timeMs(release?.nodeLostAt) ?? 0];
   const appliedAtMs = Math.max(step.appliedAtMs + (step.stalledMs?.() ?? 0), nodeLostMs);
   const judgement = judgeTrial(trial, { ...site, workloads, issues }, { ...step, appliedAtMs, nowMs });
-  return { judgement: withOrderAdvice(judgement, workloads), site, workloads, release, nowMs, nodeLostMs };
+  const sinceTrial = appliedReleases(releases ?? []).filter(({ number }) => number <= (release?.number ?? 0));
+  const overlap = { id, trial, releases: sinceTrial, workloads, site };
+  const explained = await explainOverlap({ api, clock }, judgement, overlap);
+  return { judgement: explained, site, workloads, release, nowMs, nodeLostMs };
 }
 
 export async function advanceTrial({ api, clock, signal }: Context, step: TrialStep): Promise<StepResult> {
@@ -97,11 +105,14 @@ export async function advanceTrial({ api, clock, signal }: Context, step: TrialS
   }
   const { judgement, site, workloads, release, nowMs, nodeLostMs } = observed;
   const issue = failureOf(judgement);
-  if (id !== undefined && release?.onTrial !== undefined) {
+  if (id !== undefined && trial !== undefined && release?.onTrial !== undefined) {
     const store = (change: Partial<Release>) =>
       updateRelease(api, id, release.number, change).catch(ignoreForbiddenOrNotFound);
     const baseline = baselineOf(site, release.baseline);
-    const isServing = judgement.own.length === 0 && release.outcome !== "unfinished";
+    const isApplied = release.outcome !== "unfinished" || release.isApplied;
+    // A service that is stopped has no issue either.
+    const isServing =
+      isApplied && judgement.own.length === 0 && !judgement.stillDown && !findInactive(trial, workloads);
     if (isServing && !equalJson(baseline, release.baseline)) await store({ baseline });
     if (judgement.lostNode && nowMs - nodeLostMs >= nodeLostIntervalMs) await store({ nodeLostAt: rfc3339(nowMs) });
   }
@@ -120,7 +131,8 @@ export async function advanceTrial({ api, clock, signal }: Context, step: TrialS
       ignoreForbiddenOrNotFound,
     );
   }
-  return { ...judgement, workloads };
+  const isStopped = workloads.some(({ ref, object }) => includesRef(trial?.workloads, ref) && stopRecordOf(object));
+  return { ...judgement, workloads, awaitsStart: isStopped && release !== undefined && hasYetToServe(release) };
 }
 
 const failureOf = ({ own, stillDown }: Judgement) => [own[0] ?? stillDown].find((one) => one?.isFailing);
@@ -138,9 +150,10 @@ export function withVerdict(
   const [current] = appliedReleases(releases);
   if (current === undefined || current.number !== number || !current.onTrial?.length) return releases;
   if (issue === undefined) {
-    if (!isOnTrial(current) || (current.failure !== undefined && !mayRecover)) return releases;
+    if (!isOnTrial(current) || hasYetToServe(current) || (current.failure !== undefined && !mayRecover))
+      return releases;
     const passed = { outcome: "deployed", onTrial: undefined, failure: undefined, notRolledBack: undefined } as const;
-    const recovered = { ...passed, failureCode: undefined };
+    const recovered = { ...passed, failureCode: undefined, isApplied: undefined };
     return releases.map((one) => ({ ...one, ...(one === current && recovered), trial: undefined }));
   }
   const failure = failureText(issue).slice(0, maxFailureLength);
@@ -161,11 +174,19 @@ export async function advanceCurrentTrial(
   id: DeploymentId,
   timing: Pick<TrialStep, "appliedAtMs" | "timeoutMs">,
   number?: number,
-): Promise<Judgement | undefined> {
+): Promise<StepResult | undefined> {
   const [release] = appliedReleases(await readReleases(context.api, id));
   if (release === undefined || !isOnTrial(release) || release.number !== (number ?? release.number)) return undefined;
   // The editors of the namespace can write the record, and the caller may be the leader.
   const recorded = (await readRecord(context.api, id))?.objects ?? [];
   const objects = recorded.filter(({ namespace, isOrphan }) => namespace === id.namespace && !isOrphan);
   return advanceTrial(context, { id, trial: trialOfRelease(id.namespace, release), objects, ...timing });
+}
+
+/** Finds a workload that another command has stopped or removed, so that its pods say nothing about this deploy. */
+export function findInactive(trial: Trial, live: readonly LiveWorkload[]): ObjectRef | undefined {
+  const active = live.flatMap(({ ref, object }) => (stopRecordOf(object) === undefined ? ref : []));
+  return trial.workloads.find(
+    (one) => one.apiVersion === "apps/v1" && one.kind !== "ReplicaSet" && !includesRef(active, one),
+  );
 }

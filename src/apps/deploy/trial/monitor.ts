@@ -9,7 +9,7 @@ import { describeError, type Log } from "../../../env/log.ts";
 import type { ConfigMap } from "../../../kinds/core/config_map.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { releasesKey } from "../record/keys.ts";
-import { appliedReleases, isOnTrial, parseReleases } from "../releases/release.ts";
+import { appliedReleases, hasYetToServe, isOnTrial, parseReleases } from "../releases/release.ts";
 
 export interface MonitorOptions {
   /** The ConfigMaps of the deployment records. */
@@ -20,6 +20,8 @@ export interface MonitorOptions {
 }
 
 const intervalMs = 16_000;
+/** A release is listed as unfinished until a step has seen it serve, so the first steps come sooner. */
+const [earlyIntervalMs, earlyMs] = [4000, 30_000];
 /**
  * The maximum time for which a release is monitored. It is longer than a Deployment's default progress deadline. If the
  * trial is still undecided after this time, the release is not checked again until the next deploy.
@@ -32,9 +34,11 @@ interface OpenTrial {
   readonly number: number;
   /**
    * When this leader first saw that the release was applied. The release's own timestamp is not used, because it comes
-   * from the client's clock.
+   * from the client's clock. It starts again for as long as a release that has not served is stopped.
    */
-  readonly atMs: number;
+  atMs: number;
+  /** Until when its steps come sooner. */
+  earlyUntilMs: number;
 }
 
 /** Resolves when `signal` is aborted and the last check has ended. */
@@ -48,7 +52,9 @@ export async function monitorTrials(options: MonitorOptions, signal: AbortSignal
     const isFollowedBySource = release?.source !== undefined && release.restores === undefined;
     if (release === undefined || !isOnTrial(release) || isFollowedBySource) trialsByUid.delete(uid);
     else if (trialsByUid.get(uid)?.number !== release.number)
-      trialsByUid.set(uid, { record, number: release.number, atMs: clock.now() });
+      trialsByUid.set(uid, { record, number: release.number, atMs: clock.now(), earlyUntilMs: clock.now() + earlyMs });
+    const trial = trialsByUid.get(uid);
+    if (trial && release && !hasYetToServe(release)) trial.earlyUntilMs = 0;
     changed.resolve();
   };
   records.on({
@@ -58,14 +64,18 @@ export async function monitorTrials(options: MonitorOptions, signal: AbortSignal
   });
   signal.addEventListener("abort", () => changed.resolve(), { once: true });
   const recentTrials = () => [...trialsByUid.values()].filter(({ atMs }) => clock.now() - atMs < maxTrialMs);
-  while (!signal.aborted) {
+  for (let dueAtMs = 0; !signal.aborted; ) {
     if (recentTrials().length === 0) {
       changed = Promise.withResolvers();
       await changed.promise;
+      dueAtMs = clock.monotonicMs() + intervalMs;
       continue;
     }
-    await sleep(clock, intervalMs, signal);
-    for (const trial of recentTrials()) if (!signal.aborted) await tryCheckTrial(options, trial, signal);
+    await sleep(clock, earlyIntervalMs, signal);
+    const isDue = clock.monotonicMs() >= dueAtMs;
+    for (const trial of recentTrials())
+      if (!signal.aborted && (isDue || clock.now() < trial.earlyUntilMs)) await tryCheckTrial(options, trial, signal);
+    if (isDue) dueAtMs = clock.monotonicMs() + intervalMs;
   }
 }
 
@@ -75,7 +85,8 @@ async function tryCheckTrial(options: MonitorOptions, trial: OpenTrial, signal: 
     const { advanceCurrentTrial, unattendedTimeoutMs } = await import("./driver.ts");
     const id = parseRecord(trial.record)?.id;
     const timing = { appliedAtMs: trial.atMs, timeoutMs: unattendedTimeoutMs };
-    if (id !== undefined) await advanceCurrentTrial({ ...options, signal }, id, timing, trial.number);
+    const judgement = id && (await advanceCurrentTrial({ ...options, signal }, id, timing, trial.number));
+    if (judgement?.awaitsStart) trial.atMs = options.clock.now();
   } catch (error) {
     options.log.debug("cannot check the pods of a release; retrying", { error: describeError(error) });
   }

@@ -14,6 +14,7 @@ import type { DeploymentId } from "../record/record.ts";
 import { readReleases, updateRelease } from "../releases/ledger.ts";
 import {
   appliedReleases,
+  asReplaced,
   type Baseline,
   maxTrialWorkloads,
   type Release,
@@ -92,12 +93,13 @@ export async function planTrial(
   const outdated = outdatedHostsAndPorts(checked);
   const isPreviousServing = await interruptTrial(context, id);
   const releases = appliedReleases(await readReleases(api, id));
-  const [previous] = releases;
+  const [current] = releases;
+  const previous = current && asReplaced(current);
   const changed = changedObjects(checked);
   // A release that serves is watched further only if its own failure could still be rolled back.
   const canRollBack = previous?.trial?.fallback !== undefined && previous.trial.migration === undefined;
   const isSettled = previous?.outcome === "deployed" && isPreviousServing && changed.length > 0 && !canRollBack;
-  const unproven = previous && !isSettled ? trialOfRelease(id.namespace, previous).workloads : [];
+  const unproven = current && !isSettled ? trialOfRelease(id.namespace, current).workloads : [];
   const workloads = [...changed, ...unproven.filter((one) => includesRef(objects, one) && !includesRef(changed, one))];
   if (resumes) return { trial: { ...resumes, outdated }, workloads };
   // A rollback is compared with the release that it restores, because the current one may be broken.

@@ -3,11 +3,9 @@
 import { humanDuration } from "../../../lib/duration.ts";
 import type { DeployContext } from "../context.ts";
 import { waitUntilUnlocked } from "../execute/lock.ts";
-import { stopRecordOf } from "../execute/pinned_images.ts";
 import { isFinished } from "../execute/stopped.ts";
-import { type ObjectRef, refOf, type Target } from "../manifest.ts";
+import { refOf, type Target } from "../manifest.ts";
 import { startupGraceMs } from "../readiness/judge.ts";
-import type { LiveWorkload } from "../readiness/workloads.ts";
 import type { Owner } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { updateRelease } from "../releases/ledger.ts";
@@ -21,6 +19,7 @@ import {
   interruptedApplyText,
   type TrialRequest,
 } from "./conclusion.ts";
+import { findInactive } from "./driver.ts";
 import { describePossibleMigration } from "./evidence.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import { TrialLoop, withRetries } from "./loop.ts";
@@ -115,7 +114,12 @@ class TrialRun {
       ? Math.min(this.#loop.startedAtMs - Date.parse(current.at), timeoutMs - minReadyMs)
       : 0;
     const judgement = await this.#loop.advance({ id, trial, objects, timeoutMs: timeoutMs - Math.max(0, spentMs) });
-    const { state, own, others, warnings, stableMs, workloads, lostNode } = judgement;
+    const { state, own, others, stableMs, workloads, lostNode } = judgement;
+    const harm = this.#request.release === undefined ? undefined : current?.harmToOldVersion;
+    const warnings = [
+      ...judgement.warnings,
+      ...(harm ? [`visitors got errors during this deploy, because ${harm}`] : []),
+    ];
     const { elapsedMs } = this.#loop;
     const isApplying = current?.outcome === "unfinished" && elapsedMs < maxUnfinishedMs;
     const inactive = current?.outcome === "unfinished" || isIncomplete ? undefined : findInactive(trial, workloads);
@@ -128,7 +132,8 @@ class TrialRun {
     }
     if (state === "failed") return this.#fail(trial, releases, own[0]);
     // The grace period gives the user time to repeat the command.
-    const isAbandoned = this.#wasKilled && current?.outcome === "unfinished" && elapsedMs >= startupGraceMs;
+    const isAbandoned =
+      this.#wasKilled && current?.outcome === "unfinished" && !current.isApplied && elapsedMs >= startupGraceMs;
     const isMigrating = workloads.some(
       ({ ref, object }) => ref.kind === "Job" && includesRef(trial.workloads, ref) && !isFinished(object),
     );
@@ -238,11 +243,3 @@ class TrialRun {
 }
 
 const failed = (message: string): TrialResult => ({ conclusion: { outcome: "failed", message, logLines: [] } });
-
-/** Finds a workload that another command has stopped or removed, so that its pods say nothing about this deploy. */
-function findInactive(trial: Trial, live: readonly LiveWorkload[]): ObjectRef | undefined {
-  const active = live.flatMap(({ ref, object }) => (stopRecordOf(object) === undefined ? ref : []));
-  return trial.workloads.find(
-    (one) => one.apiVersion === "apps/v1" && one.kind !== "ReplicaSet" && !includesRef(active, one),
-  );
-}

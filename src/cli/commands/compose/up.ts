@@ -4,6 +4,8 @@ import { objectName } from "../../../apps/compose/names.ts";
 import { withDependencies } from "../../../apps/compose/selection.ts";
 import type { ApplyResult } from "../../../apps/deploy/apply.ts";
 import type { Manifest } from "../../../apps/deploy/manifest.ts";
+import { ignoreForbiddenOrNotFound } from "../../../apps/deploy/record/store.ts";
+import { advanceCurrentTrial } from "../../../apps/deploy/trial/driver.ts";
 import type { Cli } from "../../cli.ts";
 import { planAnonymousVolumeRenewal } from "../../compose/anonymous_volumes.ts";
 import { type AttachOptions, runAttached } from "../../compose/attached.ts";
@@ -28,6 +30,7 @@ import { checkRemoval, isClaim, performRemoval } from "../../compose/take_down.t
 import { findTargetFromFiles, listObjects, projectExists, workloadKinds } from "../../compose/target.ts";
 import { planImages, prepareImages, pullOption } from "../../compose/up_images.ts";
 import { serviceNamesIn } from "../../compose/workload_fields.ts";
+import { deployContext } from "../../deploy_context.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 
@@ -238,7 +241,11 @@ export function define(cli: Cli) {
       mustRecreate: ({ name }: Manifest) => workloadsToRecreate.has(name),
     });
     const timeoutMs = (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000;
-    if (flags.wait)
-      await awaitWorkloads(cli, target, workloadNames, { state: "healthy", timeoutMs, needsDomains: true });
+    if (!flags.wait) return;
+    await awaitWorkloads(cli, target, workloadNames, { state: "healthy", timeoutMs, needsDomains: true });
+    // The release is listed as deployed once a step of its trial has seen it serve. The leader's is a few seconds away.
+    const [context, timing] = [await deployContext(cli), { appliedAtMs: cli.env.clock.now(), timeoutMs }];
+    const id = { type: "compose", name: target.name, namespace: target.namespace } as const;
+    await advanceCurrentTrial(context, id, timing).catch(ignoreForbiddenOrNotFound);
   });
 }

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { readLogs } from "../../../apps/deploy/releases/content.ts";
 import { readReleases } from "../../../apps/deploy/releases/ledger.ts";
-import { recentFailure, savedLogsHint } from "../../../apps/deploy/releases/release.ts";
+import { recentFailure, savedLogsHint, withShownOutcome } from "../../../apps/deploy/releases/release.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { appArgumentHelp, findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
@@ -19,7 +19,7 @@ export function define(cli: Cli) {
     .action(async (app, number, { output }) => {
       const { api } = await cli.session();
       const { id } = await findApp(cli, app);
-      const items = await readReleases(api, id);
+      const items = (await readReleases(api, id)).map(withShownOutcome);
       if (number === undefined) {
         if (output === "json") return printJson(cli, { items });
         if (items.length === 0) return cli.warn(`${app} has no releases yet. Its next deploy becomes release 1.`);

@@ -1,6 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are Compose variables
 /** Tests what becomes of the flags of a `wherry deploy` that has failed. */
 import { expect } from "bun:test";
+import { Job } from "../access/people.test_support.ts";
 import { composeFile, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const environment = { PROJECT: "shop", SERVICE: "web", LEVEL: "${LEVEL:-0}", BUCKET: "${BUCKET:-none}" };
@@ -25,6 +26,13 @@ scenario("the corrected deploy has the flags of all deploys that were rolled bac
   expect(output).toMatch(/change of the variable LEVEL, the variable BUCKET\. .*--drop-failed-flags/);
   expect(await variables(shop)).toEqual({ LEVEL: "2", BUCKET: "invoices" });
   expect(await deploy(shop, good)).not.toMatch(/failed|rolled back/);
+
+  // Another user's deploy only names them.
+  await deploy(shop, bad, " -e BUCKET=wrong");
+  const job = await Job.invite(shop, "ci --app shop --role deploy");
+  await job.checkOut(composeFile(service("web", { command: `${good} print ci`, environment })));
+  expect(await job.mustRun("deploy")).toContain("changed the variable BUCKET. That is not applied");
+  expect(await variables(shop)).toMatchObject({ BUCKET: "invoices" });
 });
 
 scenario(

@@ -18,7 +18,7 @@ async function deploy(shop: Shop, version: string, instructions = "", otherServi
 scenario(
   "a rollback after a crash skips a release whose build failed, and leaves the old pod running",
   async (shop) => {
-    expect(await deploy(shop, "1", "RUN echo compiled")).toEndWith("exit code 0");
+    expect(await deploy(shop, "1", "RUN echo compiled")).toMatch(/^(?!.*^#).*Built shop-web.*exit code 0$/ms);
     const ids = await shop.containerIds();
     await deploy(shop, "2", "RUN exit 1");
     const output = await deploy(shop, "3", crashInstruction, service("added"));
@@ -118,6 +118,36 @@ for (const killedAfterMs of [300, 3500, 20_000])
     expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
     expect(await cluster.respondingService({ address: "node", port: 8080 })).toBe("shop/web");
   });
+
+scenario("a release that has not served is not deployed, and no rollback chooses it", async (shop, cluster) => {
+  const deployUntilKilled = async (files: Record<string, string>, killedAfterMs: number) => {
+    await cluster.writeProjectFiles(projectDir, files);
+    return cluster.wherry(projectDir, ["deploy"], killedAfterMs);
+  };
+  const wrongPort = { command: "sim listen 0.0.0.0:9090 200" };
+  await deployUntilKilled(level("0", wrongPort), 20_000);
+  await deployUntilKilled(level("1"), 60_000);
+  await deployUntilKilled(level("2", wrongPort), 20_000);
+  await cluster.restartServer();
+  expect(await shop.releaseOutcomes()).toEqual(["3 unfinished", "2 deployed", "1 unfinished"]);
+  await shop.mustRun("stop shop");
+  await cluster.sleep(90_000);
+  await deployUntilKilled(level("3"), 60_000);
+  expect((await shop.releaseOutcomes()).join()).toMatch(/^4 deployed,3 (unfinished|failed),2 deployed/);
+  expect(await shop.mustRun("rollback shop")).toContain("rolled back to release 2");
+});
+
+scenario("a good release whose client has gone is deployed, and is the next fallback", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, level("1"));
+  await shop.mustRun("deploy");
+  await cluster.writeProjectFiles(projectDir, level("2"));
+  await cluster.wherry(projectDir, ["deploy"], 300);
+  expect(await shop.mustRun("releases shop -o json")).toContain('"isApplied": true');
+  await cluster.sleep(15_000);
+  expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
+  await cluster.writeProjectFiles(projectDir, level("3", { command: "sim exit 1" }));
+  expect((await shop.run("deploy")).stderr).toContain("settings of release 2");
+});
 
 scenario("a waiting deploy follows its trial across a restart of the server", async (shop, cluster) => {
   await deploy(shop, "1");

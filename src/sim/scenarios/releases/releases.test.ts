@@ -297,6 +297,7 @@ scenario(
     // Deploy the crashing files again as release 3. Release 4 replaces it before the leader has checked its health.
     await composeUp(shop, crashing("2"));
     await composeUp(shop, composeFile(serviceWithLevel("web", "4")));
+    await cluster.sleep(5000);
     expect(await shop.releaseOutcomes()).toEqual(["4 deployed", "3 failed", "2 failed", "1 deployed"]);
     expect(await shop.mustRun("rollback shop 2 --dry-run")).toContain("release 2 failed when it ran");
     await shop.mustRun("rollback shop");
@@ -310,7 +311,7 @@ scenario(
     });
     expect(await shop.mustRun("releases late")).toMatch(/^1 +failed/m);
     await shop.mustRun("create configmap web -n late");
-    await cluster.sleep(70_000);
+    await cluster.sleep(90_000);
     expect(await shop.mustRun("releases late")).toMatch(/^1 +deployed/m);
   },
 );

@@ -31,13 +31,16 @@ async function deploy({ cluster }: Shop, files: Record<string, string>, flags = 
 const claims = (shop: Shop) => shop.mustRun("get pvc -n shop -o name");
 
 scenario("a Dockerfile app with a database and a volume shows no visitor a bad version", async (shop) => {
-  await deploy(shop, dockerfile(1), `${host} --with postgres -v media:/media`);
+  const first = await deploy(shop, dockerfile(1), `${host} --with postgres -v media:/media`);
+  expect(first.output).toMatch(/two versions of web share the volume media\..*--update-order/);
   const bad = await deploy(shop, dockerfile(2, answers(500)));
   expect(bad).toMatchObject({ code: 1, ending: "Rolled back", overlaps: true, wasDown: false });
   expect(bad.output).not.toContain("--update-order");
   const crashed = await deploy(shop, dockerfile(3, crashes));
   expect(crashed).toMatchObject({ ending: "Rolled back", wasDown: false });
-  expect(crashed.output).toContain("--update-order web=stop-first");
+  expect(crashed.output).not.toContain("--update-order");
+  const locked = await deploy(shop, dockerfile(3, '["sim","print","locked","exit","1"]'));
+  expect(locked.output).toContain("--update-order web=stop-first");
   expect(await deploy(shop, dockerfile(4))).toMatchObject({ code: 0, overlaps: true, wasDown: false });
 
   // The setting withdraws the assumption, also for the rollback, and it is saved.
@@ -50,6 +53,60 @@ scenario("a Dockerfile app with a database and a volume shows no visitor a bad v
   expect(await savedRequest(shop.cluster)).toMatchObject({ updateOrder: { web: "start-first" } });
   expect(await deploy(shop, dockerfile(8))).toMatchObject({ code: 0, overlaps: true });
   expect((await deploy(shop, dockerfile(8), "--update-order postgres=start-first")).output).toContain("is a database");
+});
+
+scenario(
+  "if the old version gets worse beside the new one, the deploy names what they share",
+  async (shop, cluster) => {
+    await deploy(shop, dockerfile(1), `${host} --with postgres -v media:/media`);
+    const { proxy } = cluster.node;
+    const direct = proxy.statusAt;
+    /** Makes the running pod answer with 500 from the time at which a new one has started. */
+    const deployHarmful = async (files: Record<string, string>) => {
+      const old = await shop.mustRun(
+        "get pods -n shop -l app.kubernetes.io/name=web -o jsonpath={.items[0].status.podIP}",
+      );
+      const count = (await shop.containerIds()).length;
+      const deploying = deploy(shop, files, "--timeout 60s");
+      while ((await shop.containerIds()).length === count) await cluster.sleep(100);
+      proxy.statusAt = (address, port) => (address === old.trim() ? 500 : direct(address, port));
+      return deploying;
+    };
+    const shared = "shares the volume media and the database postgres";
+    const slow = await deployHarmful(dockerfile(2, '["sim","sleep","20000","listen","0.0.0.0:80","200"]'));
+    expect(slow.output).toMatch(new RegExp(`warning: visitors got errors.*${shared}.*\nDeployed`));
+    proxy.statusAt = direct;
+    await cluster.sleep(70_000);
+    const { output } = await deployHarmful(dockerfile(3, answers(500)));
+    expect(output).toMatch(new RegExp(`has failed: .*${shared}`));
+    expect(output).not.toMatch(/kept from visitors|--no-probe|stop-first/);
+  },
+);
+
+scenario("a restart ends when the old container has gone, or fails and leaves only that one", async (shop, cluster) => {
+  const { docker } = cluster.node;
+  const webIds = async () =>
+    (await cluster.containers("shop")).flatMap(({ id, environment }) => (environment.SERVICE === "web" ? id : []));
+  for (const word of ["broken", "locked"]) {
+    docker.onStart = () => undefined;
+    await deploy(shop, dockerfile(1, `["sim","print","${word}"]`), `${host} --with postgres -v media:/media`);
+    const before = await webIds();
+    await shop.mustRun("restart shop/web");
+    const ids = await webIds();
+    expect(ids.map((id) => before.includes(id))).toEqual([false]);
+    await cluster.sleep(70_000);
+
+    docker.onStart = (id) =>
+      void cluster.sleep(50).then(async () => (await webIds()).includes(id) && docker.kill(id, 1));
+    const { code, stderr } = await shop.run("restart shop/web");
+    expect(`${stderr}${code}`).toMatch(new RegExp(`not restarted.*crash.*Last log lines:\\s+${word}.*1$`, "s"));
+    expect(stderr.includes("stop-first")).toBe(word === "locked");
+    await cluster.sleep(15_000);
+    expect(await webIds()).toEqual(ids);
+    expect((await shop.mustRun("get pods -n shop -l app.kubernetes.io/name=web -o name")).trim()).not.toContain("\n");
+  }
+  const request = { namespace: "shop", project: "shop", restarts: true };
+  expect(await cluster.post("/wherry/v1/deploy/start", request)).toMatch(/web was not restarted.*"isOk":false/s);
 });
 
 scenario("two versions share the data in an image's VOLUME, and so does a later stop-first", async (shop) => {

@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
 import { recordKey, releasesKey } from "../../../../apps/deploy/record/keys.ts";
 import type { DeploymentId } from "../../../../apps/deploy/record/record.ts";
-import { parseReleases, type Release } from "../../../../apps/deploy/releases/release.ts";
+import { parseReleases, type Release, withShownOutcome } from "../../../../apps/deploy/releases/release.ts";
 import { parseRecord } from "../../model/origins.ts";
 import { useRecordConfigMaps } from "../../origins.ts";
 
@@ -14,7 +14,10 @@ export function useReleases(namespace: string): (id: DeploymentId | undefined) =
   const deployments = useMemo(
     () =>
       items.flatMap(({ data }) =>
-        parseRecord(data?.[recordKey]).map(({ id }) => ({ ...id, releases: parseReleases(data?.[releasesKey]) })),
+        parseRecord(data?.[recordKey]).map(({ id }) => ({
+          ...id,
+          releases: parseReleases(data?.[releasesKey]).map(withShownOutcome),
+        })),
       ),
     [items],
   );

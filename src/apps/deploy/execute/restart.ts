@@ -1,0 +1,77 @@
+/** Follows a restart until the old containers have gone. */
+import { type AnyObject, readAnyList } from "../../../client/rest/object.ts";
+import { serviceCommand } from "../../../health/diagnosis/command_text.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import { refOf } from "../manifest.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
+import { hasFailed, readinessOf } from "../readiness/judge.ts";
+import { readWorkloads } from "../readiness/workloads.ts";
+import { failureDetails } from "../trial/conclusion.ts";
+import { lastLogLines } from "../trial/last_log_lines.ts";
+import { hasMetLock, lockAdvice } from "../trial/lock_evidence.ts";
+import type { Outcome } from "./ingress_service_outcome.ts";
+import { awaitOutcome } from "./outcome.ts";
+import { undoRestart } from "./run_steps.ts";
+import { isFinished } from "./stopped.ts";
+import { stopTimeoutMs } from "./writers.ts";
+
+const [quietMs, startTimeoutMs] = [20_000, 300_000];
+
+/**
+ * Calls `restart`, and waits until the pods that ran before have gone. Otherwise it throws, and withdraws the new pods
+ * if the old ones all still run.
+ */
+export async function awaitRestart(
+  context: DeployContext,
+  project: string,
+  workload: LiveObject,
+  restart: () => Promise<void>,
+): Promise<void> {
+  const { api, clock } = context;
+  const { namespace = "", name, object } = workload;
+  const ref = refOf(workload);
+  const listPods = async () =>
+    (await readAnyList(api, podKind, namespace, {})).items.filter((pod) => isOwnedBy(pod, object) && !isFinished(pod));
+  const uids = (await listPods()).map(({ metadata }) => metadata?.uid);
+  const listOldPods = async () => (await listPods()).filter(({ metadata }) => uids.includes(metadata?.uid));
+  await restart();
+  const [startedAtMs, timeoutMs] = [clock.now(), startTimeoutMs + stopTimeoutMs(object)];
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  let [cause, isLocked] = ["", false];
+  const check = async (): Promise<Outcome> => {
+    const old = await listOldPods();
+    const [live] = old.length === 0 ? [] : await readWorkloads(api, [ref], clock.now());
+    if (live === undefined) return "ok";
+    cause = "its old container has not stopped";
+    if (old.every(isStopping)) return "pending";
+    const { failure, obstacle } = readinessOf(live, clock.now());
+    cause = `its new container is not ready (${failure?.message ?? obstacle?.problem ?? live.health?.reason ?? "it is starting"})`;
+    // A container can also wait for a lock, without crashing.
+    isLocked = (failure !== undefined || clock.monotonicMs() >= deadlineMs) && (await hasMetLock(context, live));
+    return failure && (isLocked || hasFailed(failure, startedAtMs))
+      ? { code: "NotReady", problem: cause }
+      : (obstacle ?? "pending");
+  };
+  let outcome = await awaitOutcome(context, check, clock.monotonicMs() + quietMs);
+  if (outcome === "pending") await context.report({ type: "progress", text: `waiting for ${name}: ${cause}` });
+  if (outcome === "pending" || (outcome !== "ok" && outcome.mayBeTransient))
+    outcome = await awaitOutcome(context, check, deadlineMs);
+  if (outcome === "ok") return;
+  const logLines = await lastLogLines(context, ref, {});
+  const isUndone = (await listOldPods()).filter((pod) => !isStopping(pod)).length === uids.length;
+  if (isUndone) await undoRestart(context, workload);
+  const graceSeconds = podTemplateOf(object)?.spec.terminationGracePeriodSeconds ?? 30;
+  const stopFirst = serviceCommand("restart", { name: project, namespace }, name, "--timeout", `${graceSeconds}`);
+  const lines = [
+    `${name} was not restarted${outcome === "pending" ? ` in ${humanDuration(timeoutMs)}` : ""}, because ${cause}${isLocked ? lockAdvice(name) : ""}`,
+    ...failureDetails({ outcome: "failed", message: cause, logLines }),
+    ...(isUndone ? ["The old container stays, and the new one is removed."] : []),
+    ...(isLocked ? [`To stop the old one first, only this time, run: ${stopFirst}`] : []),
+  ];
+  throw new DeployError(lines.join("\n"), outcome === "pending" ? "NotReady" : outcome.code);
+}
+
+const isStopping = ({ metadata }: AnyObject) => metadata?.deletionTimestamp !== undefined;
