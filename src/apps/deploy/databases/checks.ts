@@ -1,4 +1,5 @@
 /** The checks that need the running database, or the cluster's settings. They change nothing. */
+import { withinTime } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
@@ -16,11 +17,15 @@ const inspect = async ({ api }: DeployContext, { namespace, project: app = "" }:
 
 const olderServer = "the server's release does not offer that (run wherry upgrade)";
 
-/** Leaves out a service that does not answer. */
+/** A preview may be part of a request, which has a minute. */
+const extensionsTimeoutMs = 20_000;
+
+/** Leaves out a service that does not answer in time. */
 export async function readExtensions(context: DeployContext, bundle: Bundle, services: readonly string[]) {
   const found = new Map<string, readonly InstalledExtension[]>();
   for (const service of services) {
-    const { extensions } = (await inspect(context, bundle, service).catch(() => undefined)) ?? {};
+    const facts = inspect(context, bundle, service).catch(() => undefined);
+    const { extensions } = (await withinTime(context.clock, extensionsTimeoutMs, facts)) ?? {};
     if (extensions !== undefined) found.set(service, extensions);
   }
   return found;

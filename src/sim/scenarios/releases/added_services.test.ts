@@ -123,6 +123,13 @@ scenario(
     expect(await failureOf(shop, add)).toContain("--with, --release-command, --schedule");
     await shop.mustRun(`${add} --with postgres --release-command ${exitsWith(0)} --allow blank:settings:shop`);
     expect(await failureOf(shop, "source set shop --with postgres-")).toContain("--allow data:postgres");
+    cluster.node.docker.addRegistryImage("pgvector/pgvector:pg17-trixie");
+    await shop.mustRun("source set shop --with pgvector");
+    expect((await shop.gitSource("shop")).spec.databases).toEqual({ pgvector: "" });
+    expect([await databaseImage(shop), await databaseUrl(cluster)]).toEqual(["pgvector/pgvector:pg17-trixie", url]);
+    // The simulated database does not say which extensions it has.
+    expect(await failureOf(shop, "source set shop --with postgres")).toContain("--allow data:postgres:extension");
+    await shop.mustRun("source set shop --with postgres --allow data:postgres:extension");
     await cluster.push("shop", { ...dockerfile(), "compose.yaml": file });
     await shop.mustRun("source set shop --path compose.yaml");
     expect((await shop.gitSource("shop")).spec.databases).toBeUndefined();
