@@ -7,6 +7,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import {
   describeLogGap,
   describeRequest,
+  type LogGap,
   type LogLine,
   type LogPage,
   type LogQuery,
@@ -42,6 +43,9 @@ export async function searchLogs(api: RestClient, query: LogQuery): Promise<LogP
 /** Such as "2026-01-02 13:23:37.250", in the local zone, as --since reads it. */
 export const localTimeText = (atMs: number): string =>
   new Date(atMs - new Date(atMs).getTimezoneOffset() * 60_000).toISOString().replace("T", " ").slice(0, -1);
+
+export const gapText = (gap: LogGap): string =>
+  `${gap.reason === "unreadable" ? "error" : "note"}: ${printable(describeLogGap(gap, (atMs) => localTimeText(atMs).slice(0, 19)))}`;
 
 function rfc3339Nano(atMs: number): string {
   const microseconds = String(Math.round(atMs * 1000)).slice(-3);
@@ -106,8 +110,7 @@ export async function printSearch(
     lineCount += lines.length;
     for (const gap of gaps) {
       const key = `${gap.node} ${gap.reason} ${gap.fromMs}`;
-      const text = printable(describeLogGap(gap, (atMs) => localTimeText(atMs).slice(0, 19)));
-      if (!reported.has(key)) await cli.warn(`${gap.reason === "unreadable" ? "error" : "note"}: ${text}`);
+      if (!reported.has(key)) await cli.warn(gapText(gap));
       reported.add(key);
       isComplete &&= gap.reason !== "unreadable";
     }

@@ -1,13 +1,16 @@
 /** Prints the logs of a project's containers, and prefixes each line with the service name. */
 
+import { objectName } from "../../apps/compose/names.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readLines } from "../../client/rest/watch.ts";
-import { rfc3339, sleep } from "../../env/clock.ts";
+import { rfc3339, sleep, withinTime } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { BrokenPipe } from "../../env/terminal.ts";
 import { logRemovedText } from "../../kinds/core/pod/waiting_container.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isUnwritten } from "../../wherry_api/metrics/logs.ts";
+import { gapText, searchLogs } from "../apps/log_search.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { type Container, listContainers, type ServiceSelection } from "./containers.ts";
@@ -29,6 +32,7 @@ export interface LogOptions {
 }
 
 const pollMs = 500;
+const [gapPollMs, gapTimeoutMs] = [10_000, 5000];
 const colors = [36, 33, 32, 35, 34];
 
 /** Pads the fraction of a timestamp to nine digits, so that timestamps can be compared as strings. */
@@ -47,17 +51,24 @@ export async function printServiceLogs(
 ): Promise<void> {
   const { clock } = cli.env;
   const printer = new LogPrinter(cli, target, services, options);
-  if (!options.follows) {
-    if (await printer.printAll()) return;
+  const untilMs = options.untilMs ?? Number.POSITIVE_INFINITY;
+  if (!options.follows || untilMs < clock.now()) {
+    const isComplete = await printer.printAll();
+    await printer.noteGaps();
+    if (isComplete || options.follows) return;
     throw new ExitError(1);
   }
-  const untilMs = options.untilMs ?? Number.POSITIVE_INFINITY;
-  if (untilMs < clock.now()) return void (await printer.printAll());
   const cancellation = new AbortController();
+  const { signal } = cancellation;
+  const noteGaps = async () => {
+    for (await sleep(clock, 4 * pollMs, signal); !signal.aborted; await sleep(clock, gapPollMs, signal))
+      await printer.noteGaps();
+  };
+  noteGaps().catch(() => undefined);
   await printer
     .follow(
       async (containers) => clock.now() > untilMs || haveAllExited(cli, target, services.selected, containers),
-      cancellation.signal,
+      signal,
     )
     .finally(() => cancellation.abort());
 }
@@ -73,6 +84,10 @@ export class LogPrinter {
   /** The IDs of exited containers whose logs have been read to the end. */
   readonly #finished = new Set<string>();
   #failure: unknown;
+  /** The earliest time that has been printed, and whose gaps have not been looked for. */
+  #uncheckedMs = Number.POSITIVE_INFINITY;
+  /** The end of the last gap that was noted, by node. */
+  readonly #notedUntilMs = new Map<string | undefined, number>();
 
   constructor(
     cli: Cli,
@@ -112,6 +127,30 @@ export class LogPrinter {
         return this.#cli.warn(`error: cannot read the logs of ${this.#label(container)}: ${describeError(error)}`);
       });
     return isComplete;
+  }
+
+  /** Names the periods among the printed lines that Docker could not write. An earlier release knows of none. */
+  async noteGaps(): Promise<void> {
+    const { clock } = this.#cli.env;
+    const { api } = await this.#cli.session();
+    const { name, namespace } = this.#target;
+    const sinceMs = Math.min(this.#uncheckedMs, this.#options.sinceMs ?? Number.POSITIVE_INFINITY, clock.now());
+    const period = { sinceMs, untilMs: this.#options.untilMs };
+    this.#uncheckedMs = clock.now() - gapPollMs;
+    const search = { namespace, app: objectName(name), ...period, gapsOnly: true, limit: 1 };
+    const page = await withinTime(
+      clock,
+      gapTimeoutMs,
+      searchLogs(api, search).catch(() => undefined),
+    );
+    for (const gap of page?.gaps.filter(isUnwritten) ?? []) {
+      const { fromMs = 0, toMs = 0, node } = gap;
+      const notedMs = this.#notedUntilMs.get(node) ?? -1;
+      // A gap that still grows is noted when it is first seen, and once more when it has ended.
+      if (fromMs <= notedMs && (toMs <= notedMs || toMs > clock.now() - gapTimeoutMs)) continue;
+      await this.#cli.warn(gapText(gap));
+      this.#notedUntilMs.set(node, toMs);
+    }
   }
 
   /**
@@ -208,6 +247,7 @@ export class LogPrinter {
         if ((resumeTimestamp !== undefined && time <= resumeTimestamp) || Date.parse(stamp) < (sinceMs ?? 0)) continue;
         if (untilMs !== undefined && Date.parse(stamp) > untilMs) return;
         this.#lastTimestamps.set(container.id, time);
+        this.#uncheckedMs = Math.min(this.#uncheckedMs, Date.parse(stamp));
       }
       await this.#cli.print(`${prefix}${hasTimestamps ? `${time} ` : ""}${text}`);
     }

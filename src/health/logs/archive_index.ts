@@ -1,6 +1,6 @@
 /** The index of a node's archive, and the choice of the files to delete. */
-import { type LogStream, logRetentionMs } from "../../wherry_api/metrics/logs.ts";
-import type { Period } from "./lines.ts";
+import { isUnwritten, type LogStream, logRetentionMs } from "../../wherry_api/metrics/logs.ts";
+import type { Loss, Period } from "./lines.ts";
 
 export interface StreamId {
   readonly namespace: string;
@@ -15,7 +15,7 @@ export interface ArchiveFile extends StreamId, Period {
   readonly bytes: number;
 }
 
-export interface StoredGap extends StreamId, Period {
+export interface StoredGap extends StreamId, Loss {
   readonly reason: "limit" | "overrun";
 }
 
@@ -42,19 +42,22 @@ export const totalBytes = (files: readonly ArchiveFile[]) => files.reduce((sum, 
 const maxGapsPerStream = 20;
 
 /** What the limit has deleted is one period for each stream. Other gaps are joined if they are close, or too many. */
-export function addGap(index: ArchiveIndex, of: StreamId, reason: StoredGap["reason"], period: Period): void {
-  const isAlike = (gap: StoredGap) => gap.reason === reason && streamKey(gap) === streamKey(of);
+export function addGap(index: ArchiveIndex, of: StreamId, reason: StoredGap["reason"], loss: Loss): void {
+  const isAlike = (gap: StoredGap) =>
+    gap.reason === reason && isUnwritten(gap) === isUnwritten(loss) && streamKey(gap) === streamKey(of);
   const { namespace, app, stream } = of;
   const alike = [
     ...index.gaps.filter(isAlike),
-    { namespace, app, stream, reason, fromUs: period.fromUs, toUs: period.toUs },
+    { namespace, app, stream, reason, fromUs: loss.fromUs, toUs: loss.toUs, cause: loss.cause },
   ];
   const joined: StoredGap[] = [];
   for (const [at, gap] of alike.sort((a, b) => a.fromUs - b.fromUs).entries()) {
     const last = joined.at(-1);
     const isJoined =
       reason === "limit" || gap.fromUs - (last?.toUs ?? 0) < 60e6 || alike.length - at >= maxGapsPerStream;
-    if (last !== undefined && isJoined) joined[joined.length - 1] = { ...last, toUs: Math.max(last.toUs, gap.toUs) };
+    // A full disk explains the entries that it has torn.
+    const cause = last?.cause === "diskFull" ? last.cause : gap.cause;
+    if (last && isJoined) joined[joined.length - 1] = { ...last, toUs: Math.max(last.toUs, gap.toUs), cause };
     else joined.push(gap);
   }
   index.gaps = [...index.gaps.filter((gap) => !isAlike(gap)), ...joined];

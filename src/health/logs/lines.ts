@@ -1,4 +1,6 @@
 /** Converts the log files of Docker and the proxy to lines of plain text. */
+import { parseDockerLog } from "../../protocols/docker_log.ts";
+import type { LogGap } from "../../wherry_api/metrics/logs.ts";
 import type { LineOrigin } from "./node_logs.ts";
 
 export interface Lines {
@@ -11,6 +13,9 @@ export interface Period {
   readonly fromUs: number;
   readonly toUs: number;
 }
+
+/** A period whose lines never reached the archive. */
+export interface Loss extends Period, Pick<LogGap, "cause"> {}
 
 export const maxLineLength = 65_536;
 
@@ -31,36 +36,40 @@ export function dockerTimeUs(time: string): number {
   return lastSecond.us + Number(time.slice(20, -1).padEnd(6, "0").slice(0, 6));
 }
 
-function parseDockerEntry(json: string) {
-  try {
-    // After a power cut, zeros or a part of another entry may precede the entry.
-    const { log, stream, time } = JSON.parse(json.slice(Math.max(0, json.lastIndexOf('{"log":'))));
-    const atUs = dockerTimeUs(time);
-    return typeof log === "string" && atUs > 0 ? { log, stream: String(stream), atUs } : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
 /** Joins the pieces into which Docker splits a long line, across the chunks and files of one container. */
 export class DockerLines {
   /** The streams ("stdout", "stderr") that are within a line that was cut. */
   readonly cutStreams: Set<string>;
+  /** The time of the last entry that was read. */
+  lastUs: number;
   readonly #origin: LineOrigin;
   readonly #unfinished = new Map<string, { readonly atUs: number; readonly text: string }>();
+  readonly #onLoss: (loss: Loss) => void;
 
-  constructor(origin: LineOrigin, cutStreams: readonly string[] = []) {
+  constructor(origin: LineOrigin, lastUs: number, cutStreams: readonly string[], onLoss: (loss: Loss) => void) {
     this.#origin = origin;
+    this.lastUs = lastUs;
     this.cutStreams = new Set(cutStreams);
+    this.#onLoss = onLoss;
   }
 
-  /** `chunk` has whole lines of Docker's JSON. */
-  read(chunk: string): Lines {
+  /** `chunk` has whole lines of Docker's JSON. `writtenUs` is the time of its file's last change. */
+  read(chunk: string, writtenUs: number): Lines {
     const lines: Lines = { origin: this.#origin, timesUs: [], texts: [] };
-    for (const json of chunk.split("\n")) {
-      const entry = json === "" ? undefined : parseDockerEntry(json);
-      if (entry === undefined) continue;
+    let isTorn = false;
+    for (const entry of parseDockerLog(chunk)) {
+      if (entry === "torn") {
+        isTorn = true;
+        // The ends of the lines that have begun are lost, and the next entry is not theirs.
+        this.cutStreams.clear();
+        this.finish(lines);
+        continue;
+      }
       const { log, stream } = entry;
+      const entryUs = dockerTimeUs(entry.time) || this.lastUs;
+      if (isTorn) this.#onLoss({ fromUs: this.lastUs, toUs: entryUs, cause: "torn" });
+      isTorn = false;
+      this.lastUs = entryUs;
       const isEnd = log.endsWith("\n");
       if (this.cutStreams.has(stream)) {
         if (isEnd) this.cutStreams.delete(stream);
@@ -68,7 +77,7 @@ export class DockerLines {
       }
       const start = this.#unfinished.get(stream);
       if (start !== undefined) this.#unfinished.delete(stream);
-      const [atUs, text] = [start?.atUs ?? entry.atUs, (start?.text ?? "") + (isEnd ? log.slice(0, -1) : log)];
+      const [atUs, text] = [start?.atUs ?? entryUs, (start?.text ?? "") + (isEnd ? log.slice(0, -1) : log)];
       const isTooLong = text.length > maxLineLength;
       if (isEnd || isTooLong) {
         lines.timesUs.push(atUs);
@@ -76,24 +85,25 @@ export class DockerLines {
         if (!isEnd) this.cutStreams.add(stream);
       } else this.#unfinished.set(stream, { atUs, text });
     }
+    if (isTorn) this.#onLoss({ fromUs: this.lastUs, toUs: Math.max(this.lastUs, writtenUs), cause: "torn" });
     return lines;
   }
 
-  /** Returns the lines that have no end so far. */
-  finish(): Lines {
-    const rest = [...this.#unfinished.values()];
-    return {
-      origin: this.#origin,
-      timesUs: rest.map(({ atUs }) => atUs),
-      texts: rest.map(({ text }) => plainText(text)),
-    };
+  /** Adds the lines that have no end so far. */
+  finish(lines: Lines = { origin: this.#origin, timesUs: [], texts: [] }): Lines {
+    for (const { atUs, text } of this.#unfinished.values()) {
+      lines.timesUs.push(atUs);
+      lines.texts.push(plainText(text));
+    }
+    this.#unfinished.clear();
+    return lines;
   }
 }
 
 /** Reads whole lines of the proxy's files, and returns them by service. */
-export function readRequestLines(app: string, chunk: string): { lines: Lines[]; dropped: Period[] } {
+export function readRequestLines(app: string, chunk: string): { lines: Lines[]; dropped: Loss[] } {
   const byService = new Map<string, Lines>();
-  const dropped: Period[] = [];
+  const dropped: Loss[] = [];
   for (const line of chunk.split("\n")) {
     const timeEnd = line.indexOf(" ");
     const serviceEnd = line.indexOf(" ", timeEnd + 1);
@@ -101,7 +111,8 @@ export function readRequestLines(app: string, chunk: string): { lines: Lines[]; 
     if (serviceEnd < 0 || !(atUs > 0)) continue;
     const [service, text] = [line.slice(timeEnd + 1, serviceEnd), line.slice(serviceEnd + 1)];
     if (service === "!") {
-      dropped.push({ fromUs: Number(text) * 1000 || atUs, toUs: atUs });
+      const [fromMs, cause] = text.split(" ");
+      dropped.push({ fromUs: Number(fromMs) * 1000 || atUs, toUs: atUs, ...(cause === "diskFull" && { cause }) });
       continue;
     }
     const lines = byService.get(service) ?? { origin: { app, service }, timesUs: [], texts: [] };

@@ -244,7 +244,8 @@ export function containerBody(
       NetworkMode: config.noNetwork ? "none" : sandboxMode,
       IpcMode: sandboxSettings.hostIpc ? "host" : sandboxMode,
       PidMode: sandboxSettings.hostPid ? "host" : sandboxSettings.shareProcessNamespace ? sandboxMode : targetPidMode,
-      LogConfig: { Type: "json-file", Config: { "max-size": "10m", "max-file": "5" } },
+      // The daemon's own `log-opts` apply unless they are overridden, and Wherry reads only uncompressed files.
+      LogConfig: { Type: "json-file", Config: { "max-size": "10m", "max-file": "5", compress: "false" } },
       RestartPolicy: { Name: "no" },
       Mounts: [
         ...config.mounts.filter(({ tmpfs }) => tmpfs === undefined).map(mountBody),

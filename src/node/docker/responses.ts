@@ -53,6 +53,7 @@ export const InspectedContainer = z.object({
   Id: z.string(),
   Created: z.string(),
   Image: z.string(),
+  LogPath: z.string().optional(),
   State: z.object({
     Status: z.string(),
     Pid: z.number(),

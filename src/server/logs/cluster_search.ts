@@ -60,6 +60,7 @@ const QuerySchema = z.object({
   status: z.string().regex(statusesPattern, "must be statuses such as 5xx or 404,500").optional(),
   groups: flag,
   distinct: flag,
+  gapsOnly: flag,
   follows: flag,
   order: z.enum(["newest", "oldest"]).optional(),
   limit: z.coerce.number().int().min(1).max(maxLogPageLines).optional(),

@@ -17,6 +17,7 @@ export const searchLogsOperation: Operation<NodeQuery, NodePage> = {
     order: z.enum(["newest", "oldest"]).optional(),
     groups: z.boolean().optional(),
     distinct: z.boolean().optional(),
+    gapsOnly: z.boolean().optional(),
     follows: z.boolean().optional(),
     hidesRuns: z.boolean().optional(),
     starts: z.array(z.object({ app: z.string(), service: text, atUs: z.number() })),
@@ -38,6 +39,7 @@ export const searchLogsOperation: Operation<NodeQuery, NodePage> = {
     gaps: z.array(
       z.object({
         reason: z.enum(["expired", "limit", "overrun", "unreadable"]),
+        cause: z.enum(["diskFull", "torn", "compressed"]).optional().catch(undefined),
         ...{ fromMs: number, toMs: number, message: z.string() },
       }),
     ),

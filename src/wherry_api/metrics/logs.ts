@@ -38,6 +38,8 @@ export interface LogQuery {
    * patterns and the context are ignored. An earlier release returns an ordinary page.
    */
   readonly distinct?: boolean | undefined;
+  /** If true, only the gaps are returned. */
+  readonly gapsOnly?: boolean | undefined;
   /** Which end of the period the page is taken from (default: "newest"). */
   readonly order?: "newest" | "oldest" | undefined;
   /** The size of the page (default: 200). Lines of one instant are never split, so it can be exceeded. */
@@ -92,16 +94,21 @@ export interface LogGap {
   /**
    * - "expired": older than `logRetentionMs`.
    * - "limit": deleted for the node's size limit, or because its disk was short.
-   * - "overrun": written faster than the node could archive it, or while Wherry was stopped.
+   * - "overrun": lost before it was archived. Without a `cause`, it was written faster than the node could keep it.
    * - "unreadable": the node does not answer, runs an earlier release, or failed to search.
    */
   readonly reason: "expired" | "limit" | "overrun" | "unreadable";
+  /** "torn" is an entry that was written only in part, and "compressed" a file that Docker has compressed. */
+  readonly cause?: "diskFull" | "torn" | "compressed" | undefined;
   readonly node?: string | undefined;
   readonly fromMs?: number | undefined;
   readonly toMs?: number | undefined;
   /** The cause, without the times. `describeLogGap` adds them. */
   readonly message: string;
 }
+
+/** Whether the lines are missing from the containers' own logs too. */
+export const isUnwritten = ({ cause }: Pick<LogGap, "cause">): boolean => cause === "diskFull" || cause === "torn";
 
 export interface LogPage {
   /** Oldest first, in either order of paging. */

@@ -18,7 +18,8 @@ export const requestLine = (atMs: number, service: string, request: LoggedReques
   `${atMs} ${service} ${request.status} ${request.method} ${request.host} ${request.path} ${request.durationMs} ${request.bytes} ${request.client}\n`;
 
 /** Records that the proxy has dropped requests of this period, because it could not write them. */
-export const droppedRequestsLine = (fromMs: number, toMs: number): string => `${toMs} ! ${fromMs}\n`;
+export const droppedRequestsLine = (fromMs: number, toMs: number, wasDiskFull = false): string =>
+  `${toMs} ! ${fromMs}${wasDiskFull ? " diskFull" : ""}\n`;
 
 /** Reads a `requestLine` without its time and its service, as the archive keeps it. */
 export function parseLoggedRequest(text: string): LoggedRequest {

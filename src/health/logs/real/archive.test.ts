@@ -1,11 +1,22 @@
 import { expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { appendFileSync, cpSync, existsSync, mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { droppedRequestsLine, requestLine } from "../../../wherry_api/metrics/request_files.ts";
 import { maxLineLength } from "../lines.ts";
 import { TestNode, wholeQuery } from "./files.test_support.ts";
+import { search } from "./searcher.ts";
 
 const startUs = (Date.now() - 3_600_000) * 1000;
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at);
@@ -61,6 +72,69 @@ test("files that Docker has overwritten before they were seen are reported as a 
     node.archive();
   }
   expect((await node.search({ sinceUs: startUs + 31_000 })).gaps).toEqual([]);
+});
+
+test("a torn entry is a gap, and the entry that is glued to it is found", async () => {
+  using node = new TestNode();
+  const container = await node.container("a");
+  container.write([...numbered(0, 2), [startUs + 2000, "the start of a long line"]]);
+  appendFileSync(container.path, '{"log":"its en');
+  const later = await search({ ...node.paths, nowMs: Date.now() + 5000, query: wholeQuery });
+  expect(later.gaps).toMatchObject([{ cause: "torn", fromMs: startUs / 1000 + 2 }]);
+  container.write(numbered(50, 52));
+  const gaps = [{ reason: "overrun", cause: "torn", fromMs: startUs / 1000 + 2, toMs: startUs / 1000 + 50 }];
+  for (const _ of ["before it is archived", "afterwards"]) {
+    expect(await node.texts()).toEqual(["0", "1", "the start of a long line", "50", "51"]);
+    expect(await node.search({ gapsOnly: true })).toMatchObject({ gaps, lines: [] });
+    node.archive();
+  }
+});
+
+test("a file that Docker has compressed before it was archived is a gap", async () => {
+  using node = new TestNode();
+  const container = await node.container("a");
+  container.write(numbered(0, 2));
+  node.archive();
+  container.write(numbered(2, 4));
+  renameSync(container.path, `${container.path}.1.gz`);
+  container.write(numbered(4, 6));
+  node.archive();
+  const gap = { cause: "compressed", fromMs: startUs / 1000 + 1, toMs: startUs / 1000 + 4 };
+  expect((await node.search()).gaps).toMatchObject([gap]);
+});
+
+test("a full disk is a gap while it lasts and afterwards, also if it tears no entry", async () => {
+  let isFull = true;
+  using node = new TestNode({ isDiskFull: () => isFull });
+  await node.container("a");
+  node.writeRequests("1-1.log", "");
+  const stop = new AbortController();
+  const running = node.logs.run(stop.signal);
+  const gaps = [{ cause: "diskFull", message: "the disk was full" }];
+  for (const stream of ["output", "requests"] as const)
+    expect((await node.logs.search({ ...wholeQuery, stream }, stop.signal)).gaps).toMatchObject(gaps);
+  isFull = false;
+  while (!existsSync(join(node.paths.directory, "index.json"))) await Bun.sleep(50);
+  stop.abort();
+  await running;
+  expect((await node.search()).gaps).toMatchObject(gaps);
+});
+
+test("requests that the proxy has dropped on a full disk are named as that", async () => {
+  using node = new TestNode();
+  node.writeRequests("1-1.log", droppedRequestsLine(1000, 2000, true));
+  expect((await node.search({ stream: "requests" })).gaps).toMatchObject([{ fromMs: 1000, cause: "diskFull" }]);
+});
+
+test("an owner may delete an app's files from the archive", async () => {
+  using node = new TestNode();
+  (await node.container("a")).write(numbered(0, 2));
+  node.archive();
+  rmSync(join(node.paths.directory, "archive", "shop_shop_output_1.zst"));
+  for (const _ of ["before the archiver has noticed", "afterwards"]) {
+    expect(await node.search()).toMatchObject({ lines: [], gaps: [{ reason: "limit" }] });
+    node.archive();
+  }
 });
 
 test("a noisy app loses its own oldest lines, and the search says so", async () => {

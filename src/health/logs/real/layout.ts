@@ -18,11 +18,13 @@ export interface SourceFile extends ContainerOrigin {
   readonly path: string;
 }
 
-/** Docker rotates its file through these names, and then deletes it. See `LogConfig` in node/docker/requests.ts. */
-export const rotationSuffixes = ["", ".1", ".2", ".3", ".4"] as const;
-
 /** A container's ID as a source is the name of its directory in the spool. */
 export const requestSourceId = (directoryName: string) => `requests/${directoryName}`;
+
+export function requestStreamOf(directoryName: string): { readonly namespace: string; readonly app: string } {
+  const [namespace = "", app = ""] = directoryName.split(/_(.*)/);
+  return { namespace, app };
+}
 
 export const spoolOf = ({ directory }: LogPaths) => join(directory, "spool");
 export const archiveOf = ({ directory }: LogPaths) => join(directory, "archive");

@@ -1,6 +1,6 @@
 /** The node's side of its logs. It only links and measures files, and starts workers for the rest. */
 import { spawn } from "node:child_process";
-import { existsSync, type Stats, statSync } from "node:fs";
+import { existsSync, type Stats, statfsSync, statSync } from "node:fs";
 import { copyFile, link, mkdir, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
 import { setPriority } from "node:os";
 import { dirname, join } from "node:path";
@@ -9,9 +9,10 @@ import { type Clock, sleepUntilNextTick } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { tryParseJson } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { rotationSuffixes } from "../../../protocols/docker_log.ts";
 import type { LogStream } from "../../../wherry_api/metrics/logs.ts";
 import { requestFlushMs } from "../../../wherry_api/metrics/request_files.ts";
-import type { StoredGap } from "../archive_index.ts";
+import { type StoredGap, type StreamId, streamKey } from "../archive_index.ts";
 import type { ContainerOrigin, NodeLogs, NodePage, NodeQuery } from "../node_logs.ts";
 import type { ArchiveTask } from "./archiver.ts";
 import {
@@ -19,7 +20,7 @@ import {
   type LogPaths,
   listDirectory,
   requestSourceId,
-  rotationSuffixes,
+  requestStreamOf,
   sourceFileName,
   spoolOf,
 } from "./layout.ts";
@@ -33,6 +34,7 @@ export interface RealNodeLogsOptions extends LogPaths {
   readonly clock: Clock;
   readonly log: Log;
   readonly searchTimeoutMs?: number;
+  readonly isDiskFull?: (path: string) => boolean;
 }
 
 interface Container {
@@ -42,6 +44,8 @@ interface Container {
   readonly sourceId: string;
   /** The inode of that file when the files were last linked. */
   linkedInode?: number;
+  /** Set while the spool lacks the container, so that no search finds it. */
+  isUnlisted?: boolean;
 }
 
 const pollMs = 2000;
@@ -66,6 +70,13 @@ const settleMs = { output: 500, requests: requestFlushMs + 1000 } as const;
 /** It is synchronous, because it runs for every container at every poll, and Docker keeps these inodes cached. */
 const statAll = (paths: readonly string[]) => paths.flatMap((path) => statSync(path, { throwIfNoEntry: false }) ?? []);
 
+/** Docker and the proxy run as root, so they can use ext4's reserve, except for 4096 blocks that count as free. */
+function isDiskFull(path: string): boolean {
+  if (!existsSync(path)) return false;
+  const { type, bsize, bfree, bavail } = statfsSync(path);
+  return Math.max(bavail, type === 0xef53 ? bfree - 4096 : 0) * bsize < 1 << 20;
+}
+
 /** A part of a file would take the room that the index needs. */
 async function copyWhole(path: string, target: string): Promise<void> {
   try {
@@ -85,6 +96,10 @@ export class RealNodeLogs implements NodeLogs {
   #removed = { ids: new Set<string>(), bytes: 0 };
   /** The logs that a full disk had no room for, until the index has their gaps. */
   #lost: readonly StoredGap[] = [];
+  /** The gaps that still grow, by their streams' keys. */
+  #losing = new Map<string, StoredGap>();
+  /** The gap that each removed container leaves if its files are deleted unarchived, by its source's ID. */
+  readonly #unarchived = new Map<string, StoredGap>();
   #archiveBytes = Number.POSITIVE_INFINITY;
   #archiving: Promise<unknown> = Promise.resolve();
   #stopSignal: AbortSignal | undefined;
@@ -92,6 +107,7 @@ export class RealNodeLogs implements NodeLogs {
   #lastDeletionMs: number;
   #runningSearches = 0;
   readonly #waitingSearches: (() => void)[] = [];
+  #dockerRoot: string | undefined;
   #invisibleDockerRoot: string | undefined;
 
   constructor(options: RealNodeLogsOptions) {
@@ -103,6 +119,7 @@ export class RealNodeLogs implements NodeLogs {
     if (this.#containers.has(id)) return;
     this.#invisibleDockerRoot = existsSync(join(dockerRoot, "containers")) ? undefined : dockerRoot;
     if (this.#invisibleDockerRoot !== undefined) return;
+    this.#dockerRoot = dockerRoot;
     const path = join(dockerRoot, "containers", id, `${id}-json.log`);
     const container = { origin, path, sourceId: `${origin.namespace}_${id}` };
     this.#containers.set(id, container);
@@ -112,11 +129,12 @@ export class RealNodeLogs implements NodeLogs {
   async save(id: string): Promise<void> {
     const container = this.#containers.get(id);
     if (container === undefined) return;
-    if (!(await this.#link(container, { isLast: true }))) {
-      const { namespace, app, createdAtMs } = container.origin;
-      const period = { fromUs: createdAtMs * 1000, toUs: this.#options.clock.now() * 1000 };
-      this.#lost = [...this.#lost.slice(-maxLost), { namespace, app, stream: "output", reason: "limit", ...period }];
-    }
+    const { namespace, app, createdAtMs } = container.origin;
+    const period = { fromUs: createdAtMs * 1000, toUs: this.#options.clock.now() * 1000 };
+    const gap = { namespace, app, stream: "output", reason: "limit", ...period } as const;
+    await this.#link(container, { isLast: true });
+    if (container.isUnlisted) this.#lost = [...this.#lost.slice(-maxLost), gap];
+    else this.#unarchived.set(container.sourceId, gap);
     this.#forget(id, container);
   }
 
@@ -130,8 +148,8 @@ export class RealNodeLogs implements NodeLogs {
     this.#removed = { ids: new Set(), bytes: 0 };
   }
 
-  /** Links each of Docker's files that has no link in the spool. Resolves to false if that fails. */
-  async #link(container: Container, { isLast = false } = {}): Promise<boolean> {
+  /** Links each of Docker's files that has no link in the spool. */
+  async #link(container: Container, { isLast = false } = {}): Promise<void> {
     const { origin, path, sourceId } = container;
     const spool = join(spoolOf(this.#options), sourceId);
     try {
@@ -152,10 +170,11 @@ export class RealNodeLogs implements NodeLogs {
           isLast && !hasCode(error, "ENOENT", "EEXIST") ? copyWhole(path + suffix, target) : undefined,
         );
       }
-      return true;
+      container.isUnlisted = false;
     } catch (error) {
-      this.#options.log.warn("cannot keep a container's log", { pod: origin.pod, error: describeError(error) });
-      return false;
+      if (!container.isUnlisted)
+        this.#options.log.warn("cannot keep a container's log", { pod: origin.pod, error: describeError(error) });
+      container.isUnlisted = true;
     }
   }
 
@@ -172,11 +191,35 @@ export class RealNodeLogs implements NodeLogs {
     return names.map((name) => [requestSourceId(name), statAll(pathsIn(join(requestsDirectory, name)))]);
   }
 
+  /** Docker and the proxy cannot say on a full disk that they drop lines, so the node looks. */
+  #noteLosses(): void {
+    const { clock, requestsDirectory, isDiskFull: isFull = isDiskFull } = this.#options;
+    const nowUs = Math.round(clock.now() * 1000);
+    const losing = new Map<string, StoredGap>();
+    const lose = ({ namespace, app }: Omit<StreamId, "stream">, stream: LogStream, sinceUs = nowUs - pollMs * 1000) => {
+      const key = streamKey({ namespace, app, stream });
+      const fromUs = Math.min(sinceUs, (losing.get(key) ?? this.#losing.get(key))?.fromUs ?? sinceUs);
+      const toUs = nowUs + pollMs * 1000;
+      losing.set(key, { namespace, app, stream, reason: "overrun", cause: "diskFull", fromUs, toUs });
+    };
+    const isDockerFull = this.#dockerRoot !== undefined && isFull(join(this.#dockerRoot, "containers"));
+    const isOwnFull = isFull(dirname(this.#options.directory));
+    for (const { origin, isUnlisted } of this.#containers.values()) {
+      if (isDockerFull) lose(origin, "output");
+      if (isOwnFull && isUnlisted) lose(origin, "output", origin.createdAtMs * 1000);
+    }
+    for (const name of isOwnFull ? listDirectory(requestsDirectory) : []) lose(requestStreamOf(name), "requests");
+    const ended = [...this.#losing].flatMap(([key, gap]) => (losing.has(key) ? [] : gap));
+    if (ended.length > 0) this.#lost = [...this.#lost.slice(-maxLost), ...ended];
+    this.#losing = losing;
+  }
+
   /** Links new files, and notes the sources that are due. */
   async #poll(includesRequests: boolean): Promise<void> {
     const outputs = new Map(this.#measure("output"));
     for (const container of [...this.#containers.values()]) {
       const [file] = outputs.get(container.sourceId) ?? [];
+      if (container.isUnlisted) await this.#link(container);
       if (!file?.size || container.linkedInode === file.ino) continue;
       // The file was rotated, so the one before it is complete.
       if (container.linkedInode !== undefined) this.#dueIds.add(container.sourceId);
@@ -213,6 +256,7 @@ export class RealNodeLogs implements NodeLogs {
     let pausedUntilMs = 0;
     for (let count = 0; !signal.aborted; count++, await sleepUntilNextTick(clock, pollMs, signal))
       try {
+        this.#noteLosses();
         await this.#poll(count % pollsPerRequestPoll === 0);
         const nowMs = clock.monotonicMs();
         const isAllDue = nowMs >= allDueAtMs;
@@ -247,14 +291,23 @@ export class RealNodeLogs implements NodeLogs {
         this.#archiveBytes = Number(await this.#runWorker(task, archiveTimeoutMs, this.#stopSignal));
         this.#lost = this.#lost.filter((gap) => !task.lost.includes(gap));
         this.#lastDeletionMs = clock.now();
+        this.#takeDeleted();
         return true;
       } catch (error) {
         if (!this.#stopSignal?.aborted) log.warn("cannot archive the logs", { error: describeError(error) });
+        // On a full disk, the worker deletes the files of removed containers to make room for the index.
+        this.#lost = [...this.#lost, ...this.#takeDeleted()];
         return false;
       }
     });
     this.#archiving = result;
     return result;
+  }
+
+  #takeDeleted(): StoredGap[] {
+    const deleted = [...this.#unarchived].filter(([id]) => !existsSync(join(spoolOf(this.#options), id)));
+    for (const [id] of deleted) this.#unarchived.delete(id);
+    return deleted.map(([, gap]) => gap);
   }
 
   async search(given: NodeQuery, signal: AbortSignal): Promise<NodePage> {
@@ -264,16 +317,18 @@ export class RealNodeLogs implements NodeLogs {
       throw new Error(`Wherry cannot see Docker's directory ${this.#invisibleDockerRoot}`);
     const nowMs = clock.now();
     const untilUs = follows ? Math.min(given.untilUs, Math.round((nowMs - settleMs[stream]) * 1000)) : given.untilUs;
+    const lost = [...this.#lost, ...this.#losing.values()].filter((gap) => gap.namespace === namespace);
     // Following a quiet app starts no process.
     const lastWritesMs = this.#measure(stream, namespace).flatMap(([, files]) => files.map(({ mtimeMs }) => mtimeMs));
-    if ([this.#lastDeletionMs, ...lastWritesMs].every((atMs) => (atMs + 1000) * 1000 < sinceUs))
+    const changesMs = [this.#lastDeletionMs, ...lastWritesMs, ...lost.map(({ toUs }) => toUs / 1000)];
+    if (changesMs.every((atMs) => (atMs + 1000) * 1000 < sinceUs))
       return { lines: [], hasMore: false, groups: [], gaps: [], untilUs };
 
     if (this.#waitingSearches.length >= maxWaitingSearches) throw new Error("too many searches are waiting");
     if (this.#runningSearches < maxRunningSearches) this.#runningSearches++;
     else await new Promise<void>((resolve) => this.#waitingSearches.push(resolve));
     try {
-      const task = { directory, requestsDirectory, nowMs, query: { ...given, untilUs }, lost: this.#lost };
+      const task = { directory, requestsDirectory, nowMs, query: { ...given, untilUs }, lost };
       // Safe cast: the worker has printed a NodePage.
       return JSON.parse(await this.#runWorker(task, searchTimeoutMs, signal)) as NodePage;
     } finally {

@@ -3,7 +3,7 @@ import { closeSync, openSync, readSync } from "node:fs";
 import { join } from "node:path";
 import { type ArchiveFile, addGap, fileName, type StoredGap, type StreamId } from "../archive_index.ts";
 import { decodeBody, decodeHeader, encodeBlock, maxHeaderBytes } from "../block.ts";
-import type { Period } from "../lines.ts";
+import type { Loss, Period } from "../lines.ts";
 import type { NodePage, NodeQuery } from "../node_logs.ts";
 import { type Block, type BlockGroup, isSelected, searchBlocks } from "../search.ts";
 import { archiveOf, hasCode, type LogPaths, parseIndex, readIndexText } from "./layout.ts";
@@ -16,11 +16,14 @@ export interface SearchTask extends LogPaths {
   readonly lost?: readonly StoredGap[];
 }
 
-type GapRecorder = (reason: StoredGap["reason"] | "unreadable", period: Period) => void;
+type GapRecorder = (reason: StoredGap["reason"] | "unreadable", period: Loss) => void;
 
 const gapMessages = {
   limit: "they were deleted to stay within --logs-maxsize, or to free disk space",
   overrun: "they were written faster than they could be kept",
+  diskFull: "the disk was full",
+  torn: "a full disk or a power cut has interrupted a write",
+  compressed: "Docker has compressed them before they were archived",
   unreadable: "a file in DATA-DIR/app-logs is damaged",
 } as const;
 /** More than the offset of any block in its file. */
@@ -37,7 +40,8 @@ export async function search(task: SearchTask): Promise<NodePage> {
     const at = reason === "limit" ? gaps.findIndex((gap) => gap.reason === reason) : -1;
     const [earlier] = at < 0 ? [] : gaps.splice(at, 1);
     const joined = { fromMs: Math.min(fromMs, earlier?.fromMs ?? fromMs), toMs: Math.max(toMs, earlier?.toMs ?? toMs) };
-    gaps.push({ reason, ...joined, message: gapMessages[reason] });
+    const { cause } = period;
+    gaps.push({ reason, ...(cause && { cause }), ...joined, message: gapMessages[cause ?? reason] });
   };
   const isWanted = ({ namespace, app, stream }: StreamId) =>
     namespace === query.namespace && (query.app ?? app) === app && stream === (query.stream ?? "output");
@@ -51,6 +55,7 @@ export async function search(task: SearchTask): Promise<NodePage> {
       sinceUs: query.sinceUs,
       overrun: (period) => addGap(index, source, "overrun", period),
       lines(lines) {
+        if (query.gapsOnly) return;
         // They are compressed like the others, because a node that is behind may have hundreds of megabytes.
         const { header, body } = encodeBlock(lines);
         const position = index.nextNumber * positionsPerFile + recent.length;
@@ -59,9 +64,10 @@ export async function search(task: SearchTask): Promise<NodePage> {
     });
     opened.close();
   }
-  for (const gap of [...index.gaps, ...(task.lost ?? [])].filter(isWanted)) report(gap.reason, gap);
+  for (const gap of task.lost ?? []) addGap(index, gap, gap.reason, gap);
+  for (const gap of index.gaps.filter(isWanted)) report(gap.reason, gap);
   groups.push({ fromUs: 0, toUs: Number.MAX_SAFE_INTEGER, blocks: () => recent });
-  return { ...(await searchBlocks(groups, query)), gaps, untilUs: query.untilUs };
+  return { ...(await searchBlocks(query.gapsOnly ? [] : groups, query)), gaps, untilUs: query.untilUs };
 }
 
 /** If the archiver commits while the sources are opened, it may delete files that the earlier index does not cover. */

@@ -1,15 +1,16 @@
 /** Reads what the containers and the proxy have written since a position. Runs in a worker. */
 import { closeSync, existsSync, fstatSync, openSync, readFileSync, readSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { rotationSuffixes } from "../../../protocols/docker_log.ts";
 import { requestFileLimits } from "../../../wherry_api/metrics/request_files.ts";
 import type { SourcePosition, StreamId } from "../archive_index.ts";
-import { DockerLines, dockerTimeUs, type Lines, type Period, readRequestLines } from "../lines.ts";
+import { DockerLines, dockerTimeUs, type Lines, type Loss, readRequestLines } from "../lines.ts";
 import type { LineOrigin } from "../node_logs.ts";
 import {
   type LogPaths,
   listDirectory,
   requestSourceId,
-  rotationSuffixes,
+  requestStreamOf,
   type SourceFile,
   sourceFileName,
   spoolOf,
@@ -28,7 +29,7 @@ export interface LineReceiver {
   /** Files that were last written before this time are skipped. */
   readonly sinceUs?: number;
   lines(lines: Lines): void;
-  overrun(period: Period): void;
+  overrun(loss: Loss): void;
 }
 
 export interface OpenSource {
@@ -53,16 +54,28 @@ function closeAll(files: readonly OpenFile[]): void {
   for (const { fd } of files) closeSync(fd);
 }
 
-/** Passes on the whole lines from `offset` to the file's present end, and returns the offset after them. */
-function readChunks({ fd }: OpenFile, from: number, { sinceUs = 0 }: LineReceiver, take: (chunk: string) => void) {
+/**
+ * Passes on the whole lines from `offset` to the file's present end, and returns the offset after them. `writtenUs` is
+ * the time of the file's last change.
+ */
+function readChunks(
+  { fd }: OpenFile,
+  from: number,
+  { sinceUs = 0 }: LineReceiver,
+  take: (chunk: string, writtenUs: number) => void,
+  onPartialEnd?: (writtenUs: number) => void,
+) {
   const { size, mtimeMs } = fstatSync(fd);
   let offset = from;
   // The kernel's time for files lags by a tick.
   while (offset < size && (mtimeMs + 1000) * 1000 >= sinceUs) {
     const bytes = buffer.subarray(0, readSync(fd, buffer, 0, buffer.length, offset));
     const end = bytes.lastIndexOf(10) + 1 || (bytes.length === buffer.length ? bytes.length : 0);
-    if (end === 0) break;
-    take(bytes.toString("utf8", 0, end));
+    if (end === 0) {
+      onPartialEnd?.(Math.round(mtimeMs * 1000));
+      break;
+    }
+    take(bytes.toString("utf8", 0, end), Math.round(mtimeMs * 1000));
     offset += end;
   }
   return offset;
@@ -74,13 +87,19 @@ function firstTimeOf({ fd }: OpenFile): string {
   return /"time":"([^"]+)"}\n/.exec(start)?.[1] ?? "";
 }
 
-function openContainer(directory: string, { path, createdAtMs }: SourceFile, origin: LineOrigin): OpenSource {
+function openContainer(
+  directory: string,
+  { path, createdAtMs }: SourceFile,
+  origin: LineOrigin,
+  nowMs: number,
+): OpenSource {
   // These steps follow the way that a file moves, so none is missed.
   const isRemoved = !existsSync(join(path, "..")) && existsSync(join(path, "../.."));
   const dockers = openAll(rotationSuffixes.map((suffix) => path + suffix));
   const links = openAll(
     listDirectory(directory).flatMap((name) => (name === sourceFileName ? [] : join(directory, name))),
   );
+  const isCompressed = existsSync(`${path}.1.gz`);
   const opened = [...dockers, ...links];
   return {
     close: () => closeAll(opened),
@@ -88,24 +107,32 @@ function openContainer(directory: string, { path, createdAtMs }: SourceFile, ori
       const files = [...Map.groupBy(opened, firstTimeOf)]
         .filter(([key]) => key !== "")
         .sort(([a], [b]) => dockerTimeUs(a) - dockerTimeUs(b));
-      const reader = new DockerLines(origin, from?.cutStreams);
+      const startUs = from?.lastUs ?? createdAtMs * 1000;
+      const reader = new DockerLines(origin, startUs, from?.cutStreams ?? [], receiver.overrun);
       const offsets: Record<string, number> = {};
-      let lastUs = from?.lastUs;
       const take = (lines: Lines) => {
-        lastUs = lines.timesUs.at(-1) ?? lastUs;
         if (lines.texts.length > 0) receiver.lines(lines);
       };
+      const lose = (toUs: number, cause?: Loss["cause"]) => receiver.overrun({ fromUs: reader.lastUs, toUs, cause });
       for (const [key, copies] of files) {
+        const isNew = from?.offsets[key] === undefined;
         // If the file was first seen under Docker's last name, the file before it may never have been seen.
-        if (from?.offsets[key] === undefined && copies.every((copy) => copy.path.endsWith(".4")))
-          receiver.overrun({ fromUs: lastUs ?? createdAtMs * 1000, toUs: dockerTimeUs(key) });
+        if (isNew && copies.every((copy) => copy.path.endsWith(".4"))) lose(dockerTimeUs(key));
+        else if (isNew && key === files[0]?.[0] && isCompressed) lose(dockerTimeUs(key), "compressed");
         const largest = copies.reduce((a, b) => (fstatSync(b.fd).size > fstatSync(a.fd).size ? b : a));
-        offsets[key] = readChunks(largest, from?.offsets[key] ?? 0, receiver, (chunk) => take(reader.read(chunk)));
+        offsets[key] = readChunks(
+          largest,
+          from?.offsets[key] ?? 0,
+          receiver,
+          (chunk, writtenUs) => take(reader.read(chunk, writtenUs)),
+          // A write in progress shows a part of its entry too.
+          (writtenUs) => writtenUs < (nowMs - 1000) * 1000 && lose(writtenUs, "torn"),
+        );
       }
       take(reader.finish());
       const rotated = files.slice(0, -1).flatMap(([, copies]) => copies.filter((copy) => links.includes(copy)));
       return {
-        position: { offsets, lastUs, cutStreams: [...reader.cutStreams] },
+        position: { offsets, lastUs: reader.lastUs, cutStreams: [...reader.cutStreams] },
         finished: isRemoved ? [directory] : rotated.map((link) => link.path),
       };
     },
@@ -163,11 +190,11 @@ export function listSources(paths: LogPaths, nowMs: number, namespace?: string):
     .map(({ id, file }): Source => {
       const { app, service, pod, container, isRun } = file;
       const origin = { app, service, pod, container, isRun };
-      const open = () => openContainer(join(spoolOf(paths), id), file, origin);
+      const open = () => openContainer(join(spoolOf(paths), id), file, origin, nowMs);
       return { id, namespace: file.namespace, app, stream: "output", origin, open };
     });
   const requests = namesIn(paths.requestsDirectory).map((name): Source => {
-    const [ownNamespace = "", app = ""] = name.split(/_(.*)/);
+    const { namespace: ownNamespace, app } = requestStreamOf(name);
     const open = () => openRequests(join(paths.requestsDirectory, name), app, nowMs);
     return { id: requestSourceId(name), namespace: ownNamespace, app, stream: "requests", open };
   });

@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import type { Duplex, Readable } from "node:stream";
+import { finished } from "node:stream/promises";
 import { type Clock, sleep, withinTime } from "../../../env/clock.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";
 import {
@@ -16,6 +17,7 @@ import { withOneTimestampPerLine } from "../partial_log_lines.ts";
 import { CreateResponse, type InspectedContainer, InspectedExec } from "../responses.ts";
 import { asStdout, demultiplex } from "../streams.ts";
 import { type DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
+import { canReadLogFiles, readLogFiles } from "./log_files.ts";
 
 export interface DockerProcessesOptions {
   readonly connection: DockerConnection;
@@ -39,6 +41,11 @@ export class DockerProcesses {
   async logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>> {
     const inspected = await this.#options.inspect(containerId);
     if (!inspected) throw new RuntimeError("NotFound", `Cannot read the logs of ${containerId}: it was removed`);
+    const { isLocal, clock } = this.#options;
+    if (isLocal && inspected.LogPath && canReadLogFiles(inspected.LogPath)) {
+      const exited = options.follow ? this.#untilExit(containerId, signal) : undefined;
+      return readLogFiles(inspected.LogPath, options, { clock, exited, signal });
+    }
     try {
       const stream = await this.#connection.stream("GET", `/containers/${containerId}/logs`, {
         query: {
@@ -57,6 +64,14 @@ export class DockerProcesses {
     } catch (error) {
       throw dockerError(`read the logs of the container ${containerId}`, error);
     }
+  }
+
+  /** Also resolves if Docker goes away. Docker sends the response's head at once, and its body at the exit. */
+  async #untilExit(containerId: string, signal: AbortSignal): Promise<void> {
+    await this.#connection
+      .stream("POST", `/containers/${containerId}/wait`, { signal })
+      .then((response) => finished(response.resume()))
+      .catch(() => undefined);
   }
 
   async exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream> {

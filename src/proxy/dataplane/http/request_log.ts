@@ -1,6 +1,7 @@
-import { access, appendFile, mkdir, readdir } from "node:fs/promises";
+import { access, appendFile, mkdir, readdir, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Clock } from "../../../env/clock.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import {
   droppedRequestsLine,
   requestDirectoryOf,
@@ -28,6 +29,7 @@ interface AppLog {
   allowance: number;
   refilledMs: number;
   droppedSinceMs: number | undefined;
+  wasDiskFull?: boolean;
   file: { readonly path: string; readonly begunMs: number; bytes: number } | undefined;
 }
 
@@ -104,7 +106,8 @@ export class RequestLog {
     log.refilledMs = nowMs;
     const { droppedSinceMs, firstMs } = log;
     const text =
-      log.text + (droppedSinceMs === undefined ? "" : droppedRequestsLine(Math.floor(droppedSinceMs), nowMs));
+      log.text +
+      (droppedSinceMs === undefined ? "" : droppedRequestsLine(Math.floor(droppedSinceMs), nowMs, log.wasDiskFull));
     log.text = "";
     log.droppedSinceMs = undefined;
     if (log.file && (log.file.bytes >= requestFileLimits.bytes || nowMs - log.file.begunMs >= requestFileLimits.ageMs))
@@ -117,8 +120,12 @@ export class RequestLog {
       log.file ??= await this.#beginFile(join(this.#directory, name), nowMs);
       await appendFile(log.file.path, text, { mode: 0o600 });
       log.file.bytes += text.length;
-    } catch {
+      log.wasDiskFull = false;
+    } catch (error) {
+      log.wasDiskFull ||= ["ENOSPC", "EDQUOT"].includes(String(fieldOf(error, "code")));
       // The file may end in half a line. The next one will name the period that is missing.
+      // An empty one would only count against `maxFiles`.
+      if (log.file?.bytes === 0) await rm(log.file.path, { force: true }).catch(() => undefined);
       log.file = undefined;
       log.droppedSinceMs = Math.min(droppedSinceMs ?? firstMs, firstMs);
       this.#scheduleFlush();
