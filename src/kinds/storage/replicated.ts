@@ -176,6 +176,8 @@ const ReplicaRecord = z.object({
       allowMixed: z.optional(z.boolean()),
     }),
   ),
+  /** The last holders that were lost while their group was in sync. It outlasts `promotion`. */
+  lostInSync: z.optional(z.array(z.object({ node: z.string(), epoch: z.int() }))),
   /** How this epoch began. Absent in the first epoch. */
   promotion: z.optional(
     z.object({

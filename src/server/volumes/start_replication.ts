@@ -6,6 +6,7 @@ import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { MountCheck } from "../../data/volumes/pool/pool_storage.ts";
 import { runVolumeReplicaController } from "../../data/volumes/replication/controller.ts";
 import { takeTimedSnapshot } from "../../data/volumes/replication/group_snapshot.ts";
+import { expireKeptData } from "../../data/volumes/replication/kept_expiry.ts";
 import type { NodeContext } from "../../data/volumes/replication/node_context.ts";
 import { NodeReplicas } from "../../data/volumes/replication/node_replicas.ts";
 import { VolumeShutdown } from "../../data/volumes/replication/shutdown.ts";
@@ -66,6 +67,10 @@ export function startReplication(
   fence.renewOnlyIf((volume) => replicas.mayRenewLease(volume));
   fence.armOnlyIf((name) => replicas.mayEnableFailover(name));
   lifecycle.trackTask("replication", replicas.run());
+  lifecycle.trackTask(
+    "expiry of kept data",
+    expireKeptData(context, volumes, config.trashRetentionMs, lifecycle.stopSignal),
+  );
   return {
     shutdown: new VolumeShutdown(context, { fence, replicas, runtime, volumes, pods }),
     msSinceHeld: (volume) => replicas.msSinceHeld(volume),

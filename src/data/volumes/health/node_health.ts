@@ -14,6 +14,7 @@ import type { Restic } from "../backup/restic.ts";
 import { type NonHolderCopy, readNonHolderCopies } from "../listing/replication_lag.ts";
 import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { isVolumeNearlyFull } from "../pool/quota.ts";
+import { keptInSync } from "../replication/kept_expiry.ts";
 
 const NodeHealth = z.object({
   resticProblem: z.string().optional(),
@@ -31,9 +32,17 @@ const NodeHealth = z.object({
   nearlyFull: z.array(z.object({ name: z.string(), sizeBytes: z.number(), usedBytes: z.number() })).optional(),
   /**
    * Snapshots that preserve a volume's old data after a failover, a rollback or a restore. `isUnchanged` is set if a
-   * former holder's data has no lost writes: it equals the copy that was promoted, or the group was in sync.
+   * former holder's data has no lost writes: it equals the copy that was promoted. `wasInSync` is set if no
+   * response had confirmed its lost writes, so that it expires.
    */
-  kept: z.array(z.object({ volume: z.string(), snapshot: z.string(), isUnchanged: z.boolean().optional() })),
+  kept: z.array(
+    z.object({
+      volume: z.string(),
+      snapshot: z.string(),
+      isUnchanged: z.boolean().optional(),
+      wasInSync: z.boolean().optional(),
+    }),
+  ),
 });
 type NodeHealth = z.infer<typeof NodeHealth>;
 
@@ -80,7 +89,13 @@ async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
       for (const { name } of await pool.snapshots(volume)) {
         if (!name.startsWith(snapshotPrefixes.kept)) continue;
         const isUnchanged = (await pool.readNote(volume, "unchanged")).split("\n").includes(name);
-        keptSnapshots.push({ volume, snapshot: name, ...(isUnchanged && { isUnchanged }) });
+        const wasInSync = (await keptInSync(pool, volume)).has(name);
+        keptSnapshots.push({
+          volume,
+          snapshot: name,
+          ...(isUnchanged && { isUnchanged }),
+          ...(wasInSync && { wasInSync }),
+        });
       }
     report.poolDamage = await pool.damage();
     report.nearlyFull = (await pool.budget()).volumes.filter(isVolumeNearlyFull);

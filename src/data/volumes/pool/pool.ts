@@ -237,8 +237,9 @@ export interface Pool {
 /**
  * - "interrupted" is not empty while an orderly stop may have left the standby's copy incomplete.
  * - "unchanged" has a line for each kept snapshot that has no lost writes.
+ * - "in-sync" has a line for each kept snapshot whose lost writes were not confirmed, and when it was kept.
  */
-export type VolumeNote = "interrupted" | "unchanged";
+export type VolumeNote = "interrupted" | "unchanged" | "in-sync";
 
 export type PoolErrorCode =
   | "Unsupported"

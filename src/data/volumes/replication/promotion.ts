@@ -37,6 +37,10 @@ export function promotionRecords(
   const { record } = first;
   const isLossless = kind === "switchover";
   const isFailover = kind === "automatic" || kind === "manual";
+  const wasInSync = (isFailover && members.every(({ record }) => record.inSync)) || undefined;
+  // Data that a person has chosen may lack writes that the former holders have confirmed.
+  const earlier = kind === "chosen" ? [] : (record.lostInSync ?? []);
+  const lostInSync = [...earlier, ...(wasInSync ? [{ node: record.holder, epoch: record.epoch }] : [])].slice(-5);
   // The first record lists the group's other volumes as its `followers`. The term is unrelated to Raft.
   const followers = otherMembers.map(({ name }, index) => ({ volume: name, snapshot: snapshots[index + 1] }));
   const next: ReplicaRecord = {
@@ -50,6 +54,7 @@ export function promotionRecords(
     copiedAt: isLossless ? formatTime(nowMs) : undefined,
     armed: false,
     group: record.group,
+    ...(lostInSync.length > 0 && { lostInSync }),
     promotion: {
       from: record.holder,
       at: formatTime(nowMs),
@@ -57,7 +62,7 @@ export function promotionRecords(
       kind,
       snapshot: snapshots[0],
       followers: followers.length === 0 ? undefined : followers,
-      wasInSync: (isFailover && members.every(({ record }) => record.inSync)) || undefined,
+      wasInSync,
       dataAgeMs,
     },
   };

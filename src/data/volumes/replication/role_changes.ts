@@ -4,7 +4,7 @@
  * epoch in a marker file. Every function here is safe to repeat after a power cut.
  *
  * A "record" is a volume's replication state, which is stored in an annotation of its PersistentVolume. A "copy" is a
- * snapshot that was taken for replication. A "kept-" snapshot preserves replaced data until a user deletes it.
+ * snapshot that was taken for replication. A "kept-" snapshot preserves replaced data (see kept_expiry.ts).
  */
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -17,6 +17,7 @@ import { snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatus } from "./copy_status.ts";
 import { type GroupMember, toGroupMember } from "./groups.ts";
+import { noteKeptInSync } from "./kept_expiry.ts";
 import { descendsFrom, lineageAt, readLineage, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
 import { remainingPromotionRecords } from "./promotion.ts";
@@ -168,6 +169,9 @@ export async function stepDown(context: NodeContext, member: GroupMember): Promi
       await pruneAncestorCopies(context, name, commonSnapshot);
     } else {
       const keepAs = await keptSnapshotName(context, member);
+      const ownEpoch = await pool.readEpoch(name);
+      if (record.lostInSync?.some(({ node, epoch }) => node === nodeName && epoch === ownEpoch))
+        await noteKeptInSync(context, name, keepAs);
       await pool.convertDataToSnapshot(name, keepAs);
       if (isUnchanged) await pool.writeNote(name, "unchanged", `${await pool.readNote(name, "unchanged")}${keepAs}\n`);
       const fields = { volume: name, holder: record.holder, path: pool.snapshotPath(name, keepAs) };

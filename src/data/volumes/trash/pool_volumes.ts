@@ -3,6 +3,7 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { Observed } from "../../../kinds/kind.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
+import { keptInSync } from "../replication/kept_expiry.ts";
 import { copiesOf } from "../replication/snapshot_names.ts";
 import { poolStorageName, type Trash } from "./trash.ts";
 
@@ -18,6 +19,7 @@ export async function trashPoolVolume(
   if (!(await pool.volumes()).includes(name)) return;
   const isPrimaryNode = replicaRecordOf(volume)?.holder === nodeName;
   const snapshots = await pool.snapshots(name);
+  const expiring = await keptInSync(pool, name);
   const newest = snapshots.findLast(
     (each) => each.name.startsWith(userSnapshotPrefix) || each.name.startsWith(replacedDataPrefix),
   );
@@ -36,7 +38,7 @@ export async function trashPoolVolume(
       // has. There are two such cases: a snapshot preserves data that was replaced (for example by a failover), or this
       // node is a former primary and still has its old data.
       hasKeptData:
-        snapshots.some((each) => each.name.startsWith(replacedDataPrefix)) ||
+        snapshots.some((each) => each.name.startsWith(replacedDataPrefix) && !expiring.has(each.name)) ||
         (!isPrimaryNode && (await pool.hasData(name))),
     },
   });

@@ -10,6 +10,7 @@ import type { NodeStorage } from "./node_storage_findings.ts";
 const reportedForMs = 3_600_000;
 
 type Input = Pick<InventoryInput, "volumes" | "claims" | "pods">;
+type InputWithStorage = Input & { readonly nodeStorage?: readonly NodeStorage[] };
 
 function promotionsOf(input: Input) {
   return (input.volumes ?? []).flatMap((volume) => {
@@ -49,18 +50,44 @@ export function failoverFindings(input: Input, nowMs: number): Finding[] {
   });
 }
 
+/** Names, once for each app, the data that a former holder has kept although it was lost in sync. */
+export function expiringDataFindings(input: InputWithStorage): Finding[] {
+  const rows = (input.nodeStorage ?? []).flatMap(({ node, kept }) =>
+    kept.flatMap(({ volume, wasInSync }) => {
+      const { namespace, name } = input.volumes?.find(({ metadata }) => metadata.name === volume)?.spec.claimRef ?? {};
+      if (!wasInSync || !namespace || !name) return [];
+      const app = appOfClaim(input, { namespace, name });
+      return { node, app, claim: { namespace, name }, title: app ? appTitle(app) : `the volume ${namespace}/${name}` };
+    }),
+  );
+  return [...Map.groupBy(rows, ({ title }) => title).values()].flatMap(([first, ...others]) => {
+    if (first === undefined) return [];
+    const { app, claim, title } = first;
+    const nodes = shortList([...new Set([first, ...others].map(({ node }) => node))]);
+    return {
+      id: "VolumeDataKept",
+      about: `${claim.namespace}/${claim.name} on ${nodes} in sync`,
+      severity: "low",
+      finding: `the data of ${title} from before a failover is kept on ${nodes}, and expires like the trash`,
+      risk: "no confirmed write is missing, so there is nothing to do, unless a background job's last writes matter",
+      command: volumeCommand("copies", app, claim),
+      autoFixable: false,
+    };
+  });
+}
+
 /** Reports a former holder that has returned with writes that its successor lacks. */
-export function lostWriteFindings(input: Input & { readonly nodeStorage?: readonly NodeStorage[] }): Finding[] {
+export function lostWriteFindings(input: InputWithStorage): Finding[] {
   return (input.volumes ?? []).flatMap((volume) => {
     const { namespace, name: claim } = volume.spec.claimRef ?? {};
     const hasLostWrites = (one: NodeStorage["kept"][number]) =>
-      one.volume === volume.metadata.name && one.snapshot.startsWith("kept-epoch") && !one.isUnchanged;
+      one.volume === volume.metadata.name &&
+      one.snapshot.startsWith("kept-epoch") &&
+      !one.isUnchanged &&
+      !one.wasInSync;
     const nodes = (input.nodeStorage ?? []).filter(({ kept }) => kept.some(hasLostWrites)).map(({ node }) => node);
     if (nodes.length === 0 || !namespace || !claim) return [];
     const app = appOfClaim(input, { namespace, name: claim });
-    const who = replicaRecordOf(volume)?.promotion?.wasInSync
-      ? "at the last failover, no HTTP response had confirmed those writes, but a background job may have made them"
-      : "users may have seen those writes confirmed";
     const fork = app
       ? appCommand("fork", app, `${app.name}-kept`, "--kept")
       : wherryCommand(["fork", `namespace/${namespace}`, `${namespace}-kept`, "--kept"]);
@@ -70,7 +97,7 @@ export function lostWriteFindings(input: Input & { readonly nodeStorage?: readon
       about: `${namespace}/${claim}`,
       severity: "medium",
       finding: `${shortList(nodes)} ${nodes.length === 1 ? "has" : "have"} returned with writes that the data of the volume ${namespace}/${claim} lacks`,
-      risk: `${who}. They are kept, and use space, until you delete them`,
+      risk: "users may have seen those writes confirmed. They are kept, and use space, until you delete them",
       command: `${fork}   # starts a copy with those of the last failover. Afterwards, run: ${deletion}`,
       autoFixable: false,
     };

@@ -35,6 +35,7 @@ export interface NodeStorage {
     readonly volume: string;
     readonly snapshot: string;
     readonly isUnchanged?: boolean | undefined;
+    readonly wasInSync?: boolean | undefined;
   }[];
 }
 
@@ -157,7 +158,7 @@ function replacedDataFindings(reports: readonly NodeStorage[], volumes: readonly
   const rows = volumes.flatMap((row) =>
     reports.flatMap(({ node, kept }) =>
       kept
-        .filter(({ volume }) => volume === row.volume.metadata.name)
+        .filter(({ volume, wasInSync }) => volume === row.volume.metadata.name && !wasInSync)
         .map(({ snapshot }) => ({ ...row, node, snapshot })),
     ),
   );

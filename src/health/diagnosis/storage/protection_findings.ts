@@ -1,5 +1,5 @@
 import type { Finding } from "../finding.ts";
-import { lostWriteFindings } from "./failovers.ts";
+import { expiringDataFindings, lostWriteFindings } from "./failovers.ts";
 import { type NodeStorage, nodeStorageFindings } from "./node_storage_findings.ts";
 import { type ReplicaInput, replicaFindings } from "./replica_problems.ts";
 import { splitGroupFindings } from "./split_groups.ts";
@@ -11,6 +11,7 @@ export function protectionFindings(input: ReplicaInput & { readonly nodeStorage?
     ...replicaFindings(input),
     ...splitGroupFindings(input),
     ...lostWriteFindings(input),
+    ...expiringDataFindings(input),
     ...nodeStorageFindings(input),
     ...volumeBackupFindings(input),
   ];

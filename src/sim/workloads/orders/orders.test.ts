@@ -8,6 +8,7 @@ import { Sender } from "../../../data/volumes/replication/sender.ts";
 import { VolumeShutdown } from "../../../data/volumes/replication/shutdown.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { fencingMs, firstReplicaRecord, syncWritesAnnotation } from "../../../kinds/storage/replicated.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
@@ -317,6 +318,44 @@ test("an idle flush calls no standby, a switchover keeps the data's age, and the
     await shop.until("armed as usual", async () => (await armedValues()).every((value) => value === "true"));
   });
 });
+
+test("the data that a holder lost in sync has kept is named once and expires, also after a later move", () =>
+  run({ ...thirdLeads, flags: ["--trash-retention", "3m"] }, async (shop, { holder, standby, third }) => {
+    const wherry = (line: string) => runWherry(shop.sim, third, line.split(" "));
+    const [volume = ""] = shop.volumesOf("db");
+    const keptNames = async () =>
+      (await holder.pool.snapshots(volume)).flatMap(({ name }) => (name.startsWith("kept-") ? name : []));
+    await shop.write(third);
+    shop.powerOff(holder);
+    await untilOn(shop, standby);
+    await shop.untilProtected();
+    expect(await wherry(`volume move data -n shop --to ${third.name}`)).toMatchObject({ code: 0 });
+    const alerts: { key: string }[] = [];
+    const fetch = async (_url: string, init?: { body?: unknown }) => {
+      alerts.push(...JSON.parse(String(init?.body)).alerts);
+      return new Response();
+    };
+    for (const node of shop.nodes) node.internet = { fetch };
+    const stringData = {
+      "alerts.yaml": "{to: [webhook: https://alerts.example.com], minSeverity: low, for: 30s, minInterval: 30s}",
+    };
+    await third.client.create(secretKind, {
+      metadata: { name: "wherry-alerts", namespace: "kube-system" },
+      stringData,
+    });
+    await holder.start();
+    await shop.until("kept", async () => (await keptNames()).length === 1);
+    const keptAtMs = shop.sim.clock.now();
+    await shop.until("the notice", () => alerts.some(({ key }) => key.includes("Kept")));
+    expect(alerts.filter(({ key }) => key.includes("Kept"))).toMatchObject([{ severity: "low" }]);
+    // An earlier release keeps data without the note.
+    const [kept = ""] = await keptNames();
+    await holder.pool.clone(volume, kept, { keepAs: "kept-unused", limitBytes: 1 << 30 });
+    await holder.pool.convertDataToSnapshot(volume, "kept-epoch0-20200101-000000");
+    await shop.until("expired", async () => !(await keptNames()).includes(kept), 300_000);
+    expect(shop.sim.clock.now() - keptAtMs).toBeGreaterThan(175_000);
+    expect(await keptNames()).toEqual(["kept-epoch0-20200101-000000"]);
+  }));
 
 test("the loss of a standby that leads delays a response by less than 10 s (slow)", () =>
   run(standbyLeads, async (shop, { standby, third }) => {

@@ -35,6 +35,7 @@ export type Layout = Readonly<Record<ServiceName, readonly [NodeIndex, NodeIndex
 
 export interface ShopOptions {
   readonly layout: Layout;
+  readonly flags?: readonly string[];
   /** Default: true. */
   readonly syncsWrites?: boolean;
 }
@@ -71,7 +72,7 @@ export class Shop {
 
   /** Runs `work` once the app is protected, and throws the first violation. */
   static async run<T>(sim: Simulation, options: ShopOptions, work: (shop: Shop) => Promise<T>): Promise<T> {
-    const shop = new Shop(sim, await startThreeServers(sim, { flags: ["--disable", "dns"] }));
+    const shop = new Shop(sim, await startThreeServers(sim, { flags: ["--disable", "dns", ...(options.flags ?? [])] }));
     const scenario = async () => {
       await shop.#deploy(options);
       const result = await Promise.race([work(shop), shop.#checkForever()]);
