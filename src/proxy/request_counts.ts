@@ -12,6 +12,8 @@ export interface RequestCounts {
   requests: number;
   clientErrors: number;
   serverErrors: number;
+  /** The `serverErrors` that a scanner has caused. */
+  scanErrors?: number;
   /** The number of requests by `durationBucketOf`. */
   readonly durations: Record<number, number>;
 }

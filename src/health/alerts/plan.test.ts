@@ -159,3 +159,15 @@ test("RequestsFail keeps the key of earlier releases, and either ID ignores it",
   expect(messages([unreachable, errors], ["AppUnreachable shop/*"])).toEqual([]);
   expect(messages([errors], ["RequestsFail"])).toEqual([]);
 });
+
+test("an outage between visitors' errors has its own start and its own end", () => {
+  const errors = finding("RequestsFail", "shop/web", "medium");
+  const outage = { ...finding("AppUnreachable", "shop/web"), isOutage: true };
+  const findingsAt = (minute: number) => [minute >= 10 && minute < 20 ? outage : errors];
+  expect(simulateAlerting(15, findingsAt).state.alerts).toMatchObject([{ sinceMs: startMs + 10 * minuteMs }]);
+  expect(simulateAlerting(40, findingsAt).messages).toEqual([
+    "3 +AppUnreachable shop/web",
+    "11 +AppUnreachable shop/web",
+    "23 +RequestsFail shop/web -AppUnreachable shop/web",
+  ]);
+});

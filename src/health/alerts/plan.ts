@@ -39,14 +39,27 @@ function shouldAlert(finding: Finding, { minSeverity, ignore }: AlertSettings): 
   );
 }
 
-/** Earlier releases sent RequestsFail as AppUnreachable. It keeps that key, unless another alert of its app has it. */
-function alertsByKey(findings: readonly Finding[], settings: AlertSettings): Map<string, Finding> {
-  const keys = new Set(findings.map(keyOf));
+/**
+ * Earlier releases sent RequestsFail as AppUnreachable. It keeps that key, unless another alert of its app has it, or
+ * has yet to be resolved.
+ */
+function alertsByKey(
+  findings: readonly Finding[],
+  { alerts }: AlertState,
+  settings: AlertSettings,
+): Map<string, Finding> {
+  const keys = new Set([
+    ...findings.map(keyOf),
+    ...alerts.flatMap(({ key, id }) => (id === "AppUnreachable" ? key : [])),
+  ]);
   const byKey = new Map<string, Finding>();
   for (const finding of findings) {
     const earlier: Finding = finding.id === "RequestsFail" ? { ...finding, id: "AppUnreachable" } : finding;
     if (shouldAlert(finding, settings) && shouldAlert(earlier, settings))
-      byKey.set(keyOf(keys.has(keyOf(earlier)) ? finding : earlier), finding);
+      byKey.set(
+        keyOf(keys.has(keyOf(earlier)) || alerts.some(({ key }) => key === keyOf(finding)) ? finding : earlier),
+        finding,
+      );
   }
   return byKey;
 }
@@ -58,22 +71,26 @@ export function mergeFindings(
   settings: AlertSettings,
   nowMs: number,
 ): AlertState {
-  const unmatchedFindings = alertsByKey(findings, settings);
+  const unmatchedFindings = alertsByKey(findings, state, settings);
   const existingAlerts = state.alerts.flatMap((alert): Alert[] => {
     const finding = unmatchedFindings.get(alert.key);
     unmatchedFindings.delete(alert.key);
     if (finding !== undefined) {
       const { resolvedAtMs: _, outageSinceMs = nowMs, ...rest } = alert;
-      const { severity, finding: text, risk, command, isOutage } = finding;
-      return [{ ...rest, severity, finding: text, risk, command, ...(isOutage && { outageSinceMs }) }];
+      const { id, severity, finding: text, risk, command, isOutage } = finding;
+      // An outage that takes the key of its visitors' errors has its own start.
+      const sinceMs = (alert.id ?? id) === id ? alert.sinceMs : nowMs;
+      const outage = isOutage && { outageSinceMs: Math.max(outageSinceMs, sinceMs) };
+      return [{ ...rest, id, sinceMs, severity, finding: text, risk, command, ...outage }];
     }
     // The problem cleared before any target was notified, so drop the alert.
     if (Object.keys(alert.sentTo).length === 0) return [];
     return [{ ...alert, resolvedAtMs: alert.resolvedAtMs ?? nowMs }];
   });
-  const newAlerts = [...unmatchedFindings].map(([key, { severity, finding, risk, command, isOutage }]): Alert => {
+  const newAlerts = [...unmatchedFindings].map(([key, { id, severity, finding, risk, command, isOutage }]): Alert => {
     return {
       key,
+      id,
       severity,
       finding,
       risk,

@@ -7,6 +7,8 @@ import { z } from "zod";
 export const Alert = z.object({
   /** The type of problem and the affected object, such as "NodeNotReady n2". */
   key: z.string(),
+  /** The finding's ID, which the key does not always tell. Absent if an earlier release stored the alert. */
+  id: z.string().optional(),
   severity: z.enum(["high", "medium", "low"]),
   // A description of the problem.
   finding: z.string(),

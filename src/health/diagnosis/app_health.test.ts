@@ -481,3 +481,28 @@ test("a crash behind the startup probe that a deploy added is reported as a cras
   });
   expect(causes.map(({ id }) => id)).toEqual(["Crash"]);
 });
+
+describe("a container that exits with 0", () => {
+  const running = { ready: true, state: { running: { startedAt: timeAgo(0) } } };
+  const waiting = { ready: false, state: { waiting: { reason: "CrashLoopBackOff" } } };
+  const site = [service({ type: "NodePort" })];
+  test.each<[string, number, typeof running | typeof waiting, object[], string]>([
+    ["a worker that runs again", 60, running, [], "healthy"],
+    ["a worker between two runs", 5, waiting, [], "healthy"],
+    ["a worker whose image has a port", 5, waiting, [service()], "healthy"],
+    ["a worker that exits at once", 0, waiting, [], "down AppDown Crash"],
+    ["a site that runs again", 60, running, site, "healthy"],
+    ["a site between two runs", 60, waiting, site, "down AppDown Crash"],
+    ["a site that runs for a moment", 3, running, site, "degraded AppDown Crash"],
+  ])("%s", (_, seconds, container, services, expected) => {
+    const lastState = { terminated: { exitCode: 0, startedAt: timeAgo(seconds / 60), finishedAt: timeAgo(0) } };
+    const pods = [pod(container.ready ? {} : { conditions: [] }, {}, { ...container, restartCount: 9, lastState })];
+    const none = { pastEvents: [], events: [], nodes: [], claims: [], storageClasses: [], configObjects: [] };
+    const told = cluster({ pods, services }).apps.flatMap((app) => {
+      const views = { subject: app, workload: { ...app, revisions: [] }, lastLogLines: [], usage: [] };
+      const { causes } = diagnose({ ...none, ...app, ...views, nowMs, terms: kubernetesTerms });
+      return [app.status.state, ...[...appAlertFindings(app, nowMs), ...causes].map(({ id }) => id)];
+    });
+    expect(told.join(" ")).toBe(expected);
+  });
+});

@@ -11,7 +11,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { gateRefusalOf, gateRefusalText } from "../../wherry_api/deploy/gate.ts";
 import { isFailedCheck } from "../../wherry_api/networking/checks.ts";
-import { checksOfApp, domainProblems } from "./causes/domain_causes.ts";
+import { checksOfApp, domainProblems, isSite } from "./causes/domain_causes.ts";
 import { ingressProblems } from "./causes/ingress_causes.ts";
 import { describeOverrun } from "./causes/release_command.ts";
 import { serviceProblems } from "./causes/service_causes.ts";
@@ -22,6 +22,7 @@ import type { RolloutStatus } from "./observation.ts";
 import {
   containerStatusesOf,
   hasCrashed,
+  isBetweenRuns,
   isOnLostNode,
   isPodFailing,
   isRateLimitError,
@@ -81,7 +82,8 @@ export function appHealth(input: HealthInput): Health {
   const isBatch = kind === "Job" || kind === "CronJob" || (kind === "Pod" && input.pods.some(runsOnce));
   const lastJob = lastEndedJob(input.jobs ?? []);
   const active = input.pods.filter((pod) => !isSucceededOrDeleting(pod) && !hasFailed(pod));
-  const ready = active.filter(isReady).length;
+  const hasVisitors = isSite(input);
+  const ready = active.filter((pod) => isReady(pod) || (!hasVisitors && isBetweenRuns(pod, nowMs))).length;
   const completedCount = input.pods.filter(ranToCompletion).length;
   const wanted =
     isBatch || replicas === undefined
@@ -96,7 +98,9 @@ export function appHealth(input: HealthInput): Health {
       ? lastJob !== undefined && lastJob.failure === undefined && createdAtMs(pod) <= lastJob.endedMs
       : ready >= wanted && (wanted === 0 || nowMs - failedAtMs(pod) > recentRestartMs);
   const pods = input.pods.filter((pod) => !(hasFailed(pod) && isSuperseded(pod)));
-  const failingOrStartingPods = pods.filter((pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs));
+  const failingOrStartingPods = pods.filter(
+    (pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs, hasVisitors),
+  );
   const failingPods = failingOrStartingPods.filter((pod) => !isStarting(pod, input));
   const problems = reachabilityProblems({ ...input, pods });
   const reachabilityCauses = problems.map(({ cause }) => cause);

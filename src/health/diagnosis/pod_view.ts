@@ -79,18 +79,51 @@ export function wasInterrupted({ status }: Observed<Pod>, container: ReadonlyCon
   return status.phase !== "Failed" && termination.reason !== "OOMKilled" && ranBefore && endedMs <= sandboxMs;
 }
 
-export function isPodFailing(pod: Observed<Pod>, nowMs: number): boolean {
-  return (
-    !isReady(pod) ||
-    containerStatusesOf(pod).some((status) => isContainerFailing(status, nowMs) && !wasInterrupted(pod, status))
-  );
+function lastRunMsOf(status: ReadonlyContainerStatus): number {
+  const { startedAt, finishedAt } = lastTermination(status) ?? {};
+  return (timeMs(finishedAt) ?? Number.NaN) - (timeMs(startedAt) ?? Number.NaN);
+}
+
+/**
+ * Whether the container's last run did some work and then exited with 0, as a queue's worker does to be started afresh.
+ * A site must have run for as long as Docker expects of a start. A probe that stops a container can cause 0 too.
+ */
+export function endsByDesign({ spec }: Observed<Pod>, status: ReadonlyContainerStatus, isSite = false): boolean {
+  const container = spec.containers.find(({ name }) => name === status.name);
+  const { exitCode, reason } = lastTermination(status) ?? {};
+  const { failureThreshold = Number.POSITIVE_INFINITY, periodSeconds = 10 } = container?.startupProbe ?? {};
+  const mayBeProbed = container?.livenessProbe || lastRunMsOf(status) >= (failureThreshold - 1) * periodSeconds * 1000;
+  const isOwnExit = container !== undefined && !mayBeProbed;
+  return isOwnExit && exitCode === 0 && reason !== "OOMKilled" && lastRunMsOf(status) >= (isSite ? 10_000 : 2000);
+}
+
+/** Whether the pod is not ready only because a container that ends by design is being started again. */
+export function isBetweenRuns(pod: Observed<Pod>, nowMs: number): boolean {
+  const unready = (pod.status.containerStatuses ?? []).filter(({ ready }) => !ready);
+  const isRestarting = (status: ReadonlyContainerStatus) =>
+    endsByDesign(pod, status) &&
+    !/Err|Image/.test(status.state?.waiting?.reason ?? "") &&
+    isWithinGracePeriod(
+      lastTermination(status)?.finishedAt,
+      nowMs,
+      status.state?.waiting ? recentRestartMs : undefined,
+    );
+  const restarts = pod.status.phase === "Running" && unready.length > 0 && unready.every(isRestarting);
+  return restarts && !unready.some((status) => wasInterrupted(pod, status));
+}
+
+/** A site's visitors get no answer between two runs, however the first has ended. */
+export function isPodFailing(pod: Observed<Pod>, nowMs: number, isSite = false): boolean {
+  const isFailing = (status: ReadonlyContainerStatus) =>
+    isContainerFailing(status, nowMs) && !wasInterrupted(pod, status) && !endsByDesign(pod, status, isSite);
+  return (!isReady(pod) && (isSite || !isBetweenRuns(pod, nowMs))) || containerStatusesOf(pod).some(isFailing);
 }
 
 /** Whether a container has restarted repeatedly, and has not yet run for clearly longer than its last, short run. */
-export function keepsCrashing(pod: Observed<Pod>, nowMs: number): boolean {
+export function keepsCrashing(pod: Observed<Pod>, nowMs: number, isSite = false): boolean {
   return containerStatusesOf(pod).some((status) => {
-    const { startedAt, finishedAt } = lastTermination(status) ?? {};
-    const lastRunMs = (timeMs(finishedAt) ?? Number.NaN) - (timeMs(startedAt) ?? Number.NaN);
+    if (endsByDesign(pod, status, isSite)) return false;
+    const lastRunMs = lastRunMsOf(status);
     const runningSince = status.state?.running?.startedAt;
     const isEarly = runningSince === undefined || isWithinGracePeriod(runningSince, nowMs, lastRunMs + 10_000);
     return status.restartCount >= 2 && lastRunMs < 120_000 && isEarly && !wasInterrupted(pod, status);

@@ -48,6 +48,11 @@ export class NodeSeries {
     let writtenMs = clock.monotonicMs();
     let maintainedHour = 0;
     let hasFailed = false;
+    // An alert about visitors' errors must outlast a restart.
+    await this.#inTurn(async () => {
+      for await (const rows of files.readSince(clock.now() - recentMs))
+        this.#recent = this.#recent.concat(rows.filter(({ totals }) => totals.requests));
+    }).catch(() => undefined);
     while (!signal.aborted) {
       await sleepUntilNextTick(clock, minuteMs, signal);
       await this.collect();
@@ -102,11 +107,15 @@ export class NodeSeries {
     );
   }
 
+  /** Leaves out the failures of scanners. */
   async recentRequests(namespace: string | undefined): Promise<Row[]> {
     await this.collect();
     return this.#recent
       .filter((row) => namespace === undefined || row.namespace === namespace)
-      .map(({ totals: { requests, serverErrors }, ...key }) => ({ ...key, totals: { requests, serverErrors } }));
+      .map(({ totals: { requests = 0, serverErrors = 0, scanErrors = 0 }, ...key }) => ({
+        ...key,
+        totals: { requests: requests - scanErrors, serverErrors: serverErrors - scanErrors },
+      }));
   }
 
   /** Returns one row for each name and step. */

@@ -7,6 +7,8 @@ export const Totals = z
     requests: z.number(),
     clientErrors: z.number(),
     serverErrors: z.number(),
+    /** The `serverErrors` that a scanner has caused. */
+    scanErrors: z.number(),
     /** The number of requests by `durationBucketOf`. */
     durations: z.record(z.string(), z.number()),
     restarts: z.number(),
@@ -32,7 +34,16 @@ export type Row = z.infer<typeof Row>;
 
 export const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
 
-const counts = ["requests", "clientErrors", "serverErrors", "restarts", "minutes", "cpuMillis", "memoryKib"] as const;
+const counts = [
+  "requests",
+  "clientErrors",
+  "serverErrors",
+  "scanErrors",
+  "restarts",
+  "minutes",
+  "cpuMillis",
+  "memoryKib",
+] as const;
 
 export function addTotals(sum: Totals, totals: Totals): Totals {
   for (const key of counts) if (totals[key]) sum[key] = (sum[key] ?? 0) + totals[key];

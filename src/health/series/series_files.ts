@@ -68,6 +68,12 @@ export class SeriesFiles {
     }
   }
 
+  /** Yields the minutes of all apps, at least those since `fromMs`, which must be less than a day ago. */
+  async *readSince(fromMs: number): AsyncGenerator<Row[]> {
+    for (const day of await this.#days("minutes"))
+      if (day >= dayOf(fromMs)) yield* this.#rowsOf(this.#pathOf("minutes", day), "[", fromMs);
+  }
+
   /** Sums up the hours of each day that has ended, and deletes the files that have expired or exceed the limit. */
   async maintain(): Promise<void> {
     const nowMs = this.#clock.now();

@@ -6,6 +6,7 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { AppSeries } from "../../wherry_api/metrics/app_series.ts";
 import { type DomainCheck, isFailedCheck } from "../../wherry_api/networking/checks.ts";
+import { containerStatusesOf, endsByDesign, wasInterrupted } from "../diagnosis/pod_view.ts";
 import { serviceSelects } from "../diagnosis/routing.ts";
 import { fromCache, readAppSeries, type SeriesSources } from "./cluster_series.ts";
 import { recentMs, recentRequestsOperation } from "./operations.ts";
@@ -20,6 +21,11 @@ const samplePeriod = { minutes: 5, requests: 50 };
 const routingDelayMs = 3000;
 /** Every check waits for the slowest node, so the limit is short. */
 const nodeTimeoutMs = 1000;
+
+interface Counts {
+  readonly requests: number;
+  readonly failures: number;
+}
 
 /** What is known about a Service for as long as it has `minFailures` recent failures. */
 interface Episode {
@@ -69,12 +75,14 @@ export class VisitorErrors {
       this.#episodes.delete(key);
       return undefined;
     }
-    // Earlier failures belong to an outage or a version that has ended.
-    const startMs = Math.max(this.#recoveredMs.get(key) ?? 0, (await this.#lastStartMs(last)) + routingDelayMs);
-    const counted = rows.filter(({ atMs }) => atMs >= startMs);
+    // Earlier failures belong to an outage that has ended.
+    const recoveredMs = this.#recoveredMs.get(key) ?? 0;
+    const startMs = Math.max(recoveredMs, (await this.#lastStartMs(last)) + routingDelayMs);
+    const since = (fromMs: number) => rows.filter(({ atMs }) => atMs >= fromMs);
+    const counted = since(goOn(sumOf(since(recoveredMs)), sumOf(since(startMs))) ? recoveredMs : startMs);
     const counts = sumOf(counted);
     if (counts.failures < minFailures) return undefined;
-    const episode = this.#episodes.get(key) ?? (await this.#begin(last));
+    const episode = this.#episodes.get(key) ?? (await this.#begin(last, counts));
     this.#episodes.set(key, episode);
     const firstFailureMs = Math.min(...counted.flatMap(({ atMs, totals }) => (totals.serverErrors ? atMs : [])));
     const { usualRate, unusualSinceMs = firstFailureMs } = episode;
@@ -83,24 +91,25 @@ export class VisitorErrors {
     return { ...counts, usualRate, release: await this.#releaseBefore(last, episode.unusualSinceMs) };
   }
 
-  async #begin({ namespace, app, name }: Row): Promise<Episode> {
+  async #begin({ namespace, app, name }: Row, { requests, failures }: Counts): Promise<Episode> {
     const nowMs = this.#sources.clock.now();
     const query = { namespace, app, names: [name], fromMs: nowMs - dayMs, toMs: nowMs - recentMs };
-    const usualRate = usualRateOf(await readAppSeries(this.#sources, query));
+    const usualRate = usualRateOf(await readAppSeries(this.#sources, query), failures / requests);
     return { usualRate, expiresMs: nowMs + (usualRate === undefined ? hourMs : dayMs) };
   }
 
-  /** When a pod of the Service, or of another service of its app, last became ready. */
+  /** When a pod last became ready whose start may have ended the failures: one of the Service's, or of its app's. */
   async #lastStartMs({ namespace, app, name }: Row): Promise<number> {
     const { client } = this.#sources;
-    const services = await client.list(serviceKind, { ...fromCache, namespace });
-    const service = services.items.find(({ metadata }) => metadata.name === name);
+    // A worker has no port, and answers no request.
+    const services = (await client.list(serviceKind, { ...fromCache, namespace })).items.filter(
+      ({ metadata, spec }) =>
+        metadata.name === name || (metadata.labels?.[composeProjectLabel] === app && spec.ports?.length),
+    );
     const times = (await client.list(podKind, { ...fromCache, namespace })).items
       .filter(({ spec }) => spec.restartPolicy !== "Never" && spec.restartPolicy !== "OnFailure")
-      .filter(
-        ({ metadata: { labels } }) =>
-          labels?.[composeProjectLabel] === app || (service && serviceSelects(service, labels)),
-      )
+      .filter(({ metadata }) => services.some((service) => serviceSelects(service, metadata.labels)))
+      .filter((pod) => !containerStatusesOf(pod).some((one) => endsByDesign(pod, one) && !wasInterrupted(pod, one)))
       .flatMap(({ status }) => status.conditions?.filter((one) => one.type === "Ready" && one.status === "True") ?? [])
       .map(({ lastTransitionTime }) => timeMs(lastTransitionTime) ?? 0);
     return Math.max(0, ...times);
@@ -113,19 +122,35 @@ export class VisitorErrors {
   }
 }
 
-function sumOf(rows: readonly Row[]): { readonly requests: number; readonly failures: number } {
+/**
+ * Whether the failures go on after a start, although too few have followed it to be judged alone. The first few are no
+ * evidence, because an app finds its old connections broken.
+ */
+const goOn = (all: Counts, after: Counts) =>
+  after.failures >= 3 &&
+  after.failures < minFailures &&
+  after.failures / after.requests >= all.failures / all.requests / 4;
+
+function sumOf(rows: readonly Row[]): Counts {
   const { requests = 0, serverErrors = 0 } = rows.reduce((sum: Totals, { totals }) => addTotals(sum, totals), {});
   return { requests, failures: serverErrors };
 }
 
 /** Whether there are `minFailures` more than at three times the usual rate, or halfway from that rate to all. */
-export function isUnusual({ requests, failures }: ReturnType<typeof sumOf>, usualRate: number): boolean {
+export function isUnusual({ requests, failures }: Counts, usualRate: number): boolean {
   const toleratedRate = Math.min(3 * usualRate, (1 + usualRate) / 2);
   return failures >= minFailures + toleratedRate * requests && failures >= minRate * requests;
 }
 
-/** A median, so that earlier outages do not count. Undefined if there were too few requests. */
-export function usualRateOf({ requests, serverErrors }: Pick<AppSeries, "requests" | "serverErrors">) {
+/**
+ * A median, so that earlier outages do not count. Nor do the last periods that are like `presentRate`, because a server
+ * that has restarted finds the present outage there. If no others exist, they count after an hour. Undefined if there
+ * were too few requests.
+ */
+export function usualRateOf(
+  { requests, serverErrors }: Pick<AppSeries, "requests" | "serverErrors">,
+  presentRate = Number.POSITIVE_INFINITY,
+) {
   const rates: number[] = [];
   let period = { minutes: 0, requests: 0, failures: 0 };
   for (const [minute, count] of requests.entries()) {
@@ -136,5 +161,8 @@ export function usualRateOf({ requests, serverErrors }: Pick<AppSeries, "request
     rates.push(period.failures / period.requests);
     period = { minutes: 0, requests: 0, failures: 0 };
   }
-  return rates.sort((a, b) => a - b)[Math.floor((rates.length - 1) / 2)];
+  const before = rates.slice(0, rates.findLastIndex((rate) => rate < presentRate / 2) + 1);
+  const isOld = requests.length - requests.findIndex(Boolean) >= 55;
+  const usual = before.length === 0 && isOld ? rates : before;
+  return usual.sort((a, b) => a - b)[Math.floor((usual.length - 1) / 2)];
 }

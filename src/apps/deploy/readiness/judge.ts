@@ -7,7 +7,9 @@ import { describeOverrun } from "../../../health/diagnosis/causes/release_comman
 import { hasProblem } from "../../../health/diagnosis/diagnosis.ts";
 import {
   containerStatusesOf,
+  endsByDesign,
   hasCrashed,
+  isBetweenRuns,
   isOnLostNode,
   isReady,
   isRejected,
@@ -79,11 +81,15 @@ export function readinessOf(workload: LiveWorkload, nowMs: number): Readiness {
   const hasReplicas = ref.apiVersion === "apps/v1";
   const { total, updated, available } = replicaCountsOf(object, ref.kind);
   const hasOldPods = hasReplicas && (!isStatusCurrent(object) || total > updated);
-  const stage = stageOf(workload, hasOldPods);
-  const stableTimes = currentPods.flatMap((pod) => [
-    pod.status.conditions?.find(({ type }) => type === "Ready")?.lastTransitionTime,
-    ...containerStatusesOf(pod).flatMap((status) => (hasCrashed(status) ? status.state?.running?.startedAt : [])),
-  ]);
+  const stage = stageOf(workload, hasOldPods, nowMs);
+  const stableTimes = currentPods.flatMap((pod) =>
+    isRecycled(pod)
+      ? pod.status.startTime
+      : [
+          pod.status.conditions?.find(({ type }) => type === "Ready")?.lastTransitionTime,
+          ...containerStatusesOf(pod).flatMap((status) => (hasCrashed(status) ? status.state?.running?.startedAt : [])),
+        ],
+  );
   return {
     stage,
     hasOldPods,
@@ -111,11 +117,24 @@ function pastTimeMs(time: string | undefined, nowMs: number): number {
   return ms > nowMs + 5000 ? 0 : ms;
 }
 
+/** Whether the pod has restarted, and only because its containers end by design. */
+function isRecycled(pod: Observed<Pod>): boolean {
+  const hasPort = pod.spec.containers.some(({ ports }) => ports?.length);
+  const ended = containerStatusesOf(pod).filter((status) => status.lastState?.terminated || hasCrashed(status));
+  return (
+    ended.length > 0 && ended.every((status) => endsByDesign(pod, status, hasPort) && !wasInterrupted(pod, status))
+  );
+}
+
 const hasStarted = (pod: Observed<Pod>) =>
   containerStatusesOf(pod).length > 0 &&
   containerStatusesOf(pod).every(({ state, lastState }) => !state?.waiting || lastState?.terminated);
 
-function stageOf({ ref, object, rollout, currentPods }: LiveWorkload, hasOldPods: boolean): Readiness["stage"] {
+function stageOf(
+  { ref, object, rollout, currentPods }: LiveWorkload,
+  hasOldPods: boolean,
+  nowMs: number,
+): Readiness["stage"] {
   const hasReplicas = ref.apiVersion === "apps/v1";
   const { desired, available } = replicaCountsOf(object, ref.kind);
   const wantsNoPods = hasReplicas ? desired === 0 && !hasOldPods : fieldOf(object, "spec", "completions") === 0;
@@ -126,7 +145,8 @@ function stageOf({ ref, object, rollout, currentPods }: LiveWorkload, hasOldPods
   const pods = currentPods.filter((pod) => !isRejected(pod) && !isOnLostNode(pod));
   const isRolledOut = rollout === undefined && pods.length > 0;
   if (isRolledOut && hasReplicas && pods.every(hasCompleted)) return "completed";
-  const readyCount = pods.filter((pod) => isReady(pod) || pod.status.phase === "Succeeded").length;
+  const isUp = (pod: Observed<Pod>) => isReady(pod) || (isRecycled(pod) && isBetweenRuns(pod, nowMs));
+  const readyCount = pods.filter((pod) => isUp(pod) || pod.status.phase === "Succeeded").length;
   const replacedCount = Number(fieldOf(object, "spec", "updateStrategy", "rollingUpdate", "partition") ?? 0);
   const wanted = hasReplicas ? desired - replacedCount : 1;
   if (rollout === undefined && readyCount >= wanted) return "ready";
@@ -187,7 +207,10 @@ function failureOf(
     const message = 'it has a port, but has exited with 0. If it is a one-shot step, set restart: "no"';
     return { type: "exited", exitCode: 0, message, atMs: nowMs };
   }
-  const crash = lastCrash(currentPods, nowMs);
+  const crash = lastCrash(
+    currentPods.filter((pod) => !isRecycled(pod)),
+    nowMs,
+  );
   if (rollout?.state === "stalled") return { type: "stalled", message: crash?.message ?? rollout.reason, atMs: nowMs };
   if (crash !== undefined) return crash;
   const isStuck = currentPods.some((pod) => !isReady(pod) && pod.status.phase === "Pending" && !mayBeSlow(pod));

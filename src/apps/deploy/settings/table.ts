@@ -245,7 +245,7 @@ export const settingTable = {
   requestLog: setting(z.literal("off"), {
     flag: "--request-log",
     help: "Log the requests to the app's domains, with the clients' addresses (default: on)",
-    offHelp: "Stop logging the app's requests; they are still counted",
+    offHelp: "Stop logging the app's requests; they are still counted, and what the app prints is still kept",
     reachesPreviews: true,
   }),
   startCommand: setting(Text, {

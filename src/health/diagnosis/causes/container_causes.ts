@@ -8,6 +8,7 @@ import { terminationText } from "../exit_code.ts";
 import type { Observation, WorkloadView } from "../observation.ts";
 import {
   containerStatusesOf,
+  endsByDesign,
   eventsOf,
   hasCrashed,
   isContainerFailing,
@@ -20,14 +21,17 @@ import {
   wasInterrupted,
 } from "../pod_view.ts";
 import type { Terms } from "../terms.ts";
+import { isSite } from "./domain_causes.ts";
 import { missingObjectCause } from "./missing_object.ts";
 import { probeCause } from "./probe_cause.ts";
 
 /** Explains why containers of scheduled pods are not running. Replicas with the same cause are reported once. */
 export function containerCauses(observation: Observation): Cause[] {
   const causes = new Map<string, Cause>();
+  const hasVisitors = isSite(observation);
   for (const pod of observation.pods) {
-    if (!isPodFailing(pod, observation.nowMs) || isSucceededOrDeleting(pod) || !pod.spec.nodeName) continue;
+    if (!isPodFailing(pod, observation.nowMs, hasVisitors) || isSucceededOrDeleting(pod) || !pod.spec.nodeName)
+      continue;
     if (isRejected(pod) || pod.status.reason === "Evicted") {
       const cause = isRejected(pod) ? rejectedPodCause(observation, pod) : evictedPodCause(observation, pod);
       causes.set(cause.id, cause);
@@ -325,7 +329,13 @@ function diskSpaceRemedy(volume: Volume | undefined, pod: Observed<Pod>, workloa
 
 function crashCause(observation: Observation, pod: Observed<Pod>, status: ReadonlyContainerStatus): Cause | undefined {
   const termination = lastTermination(status);
-  if (termination === undefined || !hasCrashed(status) || wasInterrupted(pod, status)) {
+  // A container that has exited with 0 too early is a cause too, also while it runs again.
+  const hasFailed =
+    hasCrashed(status) ||
+    (status.restartCount > 0 &&
+      !endsByDesign(pod, status, isSite(observation)) &&
+      pod.spec.containers.some(({ name }) => name === status.name));
+  if (termination === undefined || !hasFailed || wasInterrupted(pod, status)) {
     const { reason, message } = status.state?.waiting ?? {};
     if (reason !== "CreateContainerError" && reason !== "RunContainerError") return undefined;
     return {

@@ -30,6 +30,11 @@ export function checksOfApp({ services, workload }: App, checks: readonly Domain
   );
 }
 
+/** Whether visitors reach the app, by a domain or a published port. */
+export const isSite = (input: Partial<App> & Pick<ReachabilityInput, "services" | "domainChecks">): boolean =>
+  checksOfApp({ workload: undefined, ...input }, input.domainChecks).length > 0 ||
+  input.services.some(({ spec }) => spec.type === "LoadBalancer" || spec.type === "NodePort");
+
 export function domainProblems(input: ReachabilityInput): ReachabilityProblem[] {
   if (input.pods.every(isSucceededOrDeleting)) return [];
   const checks = checksOfApp(input, input.domainChecks);

@@ -3,6 +3,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { ClusterApp } from "../apps.ts";
+import { isSite } from "../causes/domain_causes.ts";
 import type { Finding } from "../finding.ts";
 import { containerStatusesOf, isReady, keepsCrashing, lastTermination } from "../pod_view.ts";
 import { appFindings } from "./health_findings.ts";
@@ -23,22 +24,20 @@ export function appAlertFindings(app: ClusterApp, nowMs: number): Finding[] {
 function healthAlert(finding: Finding, app: ClusterApp, nowMs: number): Finding[] {
   if (finding.id === "JobFailed" && app.kind !== "Pod") return [finding];
   const { state, ready, wanted, reachabilityCauses, rollout, pods, failingPods } = app.status;
+  const hasVisitors = isSite(app);
   // Between two crashes the app is only degraded, but the outage goes on, unless an old pod still serves.
   const isCrashLoop =
     failingPods.length >= Math.max(1, wanted) &&
     !pods.some((pod) => isReady(pod) && !failingPods.includes(pod)) &&
-    failingPods.every((pod) => keepsCrashing(pod, nowMs));
+    failingPods.every((pod) => keepsCrashing(pod, nowMs, hasVisitors));
   const hasAllPods = wanted > 0 && ready >= wanted && !isCrashLoop;
   const isUnreachable = hasAllPods && reachabilityCauses.some(({ id }) => id !== "RequestsFail");
   // An app that serves again after a restart needs no alert. A "held" rollout waits on purpose.
   if (hasAllPods && !isUnreachable && (rollout === undefined || rollout.state === "held")) return [];
   const isDown = state === "down" || isCrashLoop;
-  const isSite =
-    app.domainChecks.length > 0 ||
-    app.services.some(({ spec }) => spec.type === "LoadBalancer" || spec.type === "NodePort");
   // A new domain often waits for its DNS record, and so for its certificate.
   const lacksOnlyCertificate = isUnreachable && reachabilityCauses.every(({ id }) => id === "CertificateNotIssued");
-  const isOutage = isDown && isSite && !lacksOnlyCertificate;
+  const isOutage = isDown && hasVisitors && !lacksOnlyCertificate;
   const id = isUnreachable ? "AppUnreachable" : app.kind === "Pod" ? "PodDown" : isDown ? "AppDown" : finding.id;
   const severity = isDown && (id !== "PodDown" || isOutage) ? "high" : "medium";
   const since = isDown &&

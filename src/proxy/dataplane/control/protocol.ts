@@ -262,6 +262,7 @@ function checkRequestCounts(value: unknown, at: string): RequestCounts {
     requests: count(counts.requests),
     clientErrors: count(counts.clientErrors),
     serverErrors: count(counts.serverErrors),
+    ...(counts.scanErrors === undefined ? {} : { scanErrors: count(counts.scanErrors) }),
     durations: Object.fromEntries(durations.map(([bucket, item]) => [bucket, count(item)])),
   };
 }

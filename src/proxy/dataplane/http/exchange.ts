@@ -25,7 +25,8 @@ import type {
 import { areValidFields, type HeaderCasing, type Headers, withoutFramingFields } from "./messages/fields.ts";
 import { chunkedBody } from "./messages/head.ts";
 import { type AppGate, GatedResponse, type GateOutput, type OutputGates } from "./output_gate.ts";
-import { outcomeOf, type RequestCounter } from "./request_counter.ts";
+import type { Outcome } from "./path_history.ts";
+import type { RequestCounter } from "./request_counter.ts";
 import type { RequestLog } from "./request_log.ts";
 import type { LiveBackend, LiveRoute } from "./routing/live_route.ts";
 import { headerValue, type RouteTable } from "./routing/route_table.ts";
@@ -688,7 +689,11 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     const [route, metrics] = [this.#route, this.#liveRoute?.metrics];
     if (route === undefined || metrics === undefined) return;
     const wallMs = this.#dependencies.nowMs();
-    const outcome = this.#isRequestComplete ? outcomeOf(status, durationMs) : status;
+    // The proxy's own redirect says nothing about a path, and a client that leaves during its upload has not waited.
+    const isJudged = status === 0 ? this.#isRequestComplete : this.#endpoint !== undefined;
+    const outcome: Outcome = isJudged
+      ? metrics.paths.judge(this.#client, this.#request, { status, durationMs, nowMs })
+      : { status };
     // Wherry asks for an ACME challenge until its route exists, and a new app is not ready by then.
     const isOwnCheck = this.#endpoint === undefined && this.#request.target.startsWith(challengePath);
     const counts = isOwnCheck
@@ -700,12 +705,13 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
         route.service ?? counts.name,
         this.#client,
         this.#request,
-        { status: outcome, sentBytes, durationMs },
+        { status: outcome.status, sentBytes, durationMs },
         wallMs,
       );
     metrics.receivedBytes += this.#receivedBytes;
     metrics.sentBytes += sentBytes;
     metrics.record(status, durationMs);
+    if (outcome.isScan) return;
     // The proxy's own 500 counts too, because it means that the route's login service fails.
     if (status === 500 || (status !== 0 && this.#endpoint !== undefined)) metrics.recordForwarded(status, nowMs);
   }

@@ -1,5 +1,6 @@
 import { durationBoundsMs, type HttpMetrics } from "../../http_metrics.ts";
 import type { EndpointAddress } from "../../state.ts";
+import { PathHistory } from "./path_history.ts";
 
 const recentCount = 20;
 const recentMs = 5 * 60_000;
@@ -20,11 +21,17 @@ export class RouteMetrics implements HttpMetrics {
    * bucket.
    */
   readonly durations = new Array<number>(durationBoundsMs.length + 1).fill(0);
+  readonly #paths = new PathHistory();
   /** When the last forwarded requests ended, as a ring. The time of a request that got 5xx is negated. */
   readonly #recent: number[] = [];
   #recentIndex = 0;
   #firstEndpoint = "";
   #hasProbeAnswered = true;
+
+  /** It is no field, because the fields are sent to the control plane. */
+  get paths(): PathHistory {
+    return this.#paths;
+  }
 
   /** Forgets the recent requests if the endpoint has changed, because they say nothing about a new version. */
   setFirstEndpoint(endpoint: EndpointAddress | undefined): void {

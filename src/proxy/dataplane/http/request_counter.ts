@@ -1,17 +1,9 @@
 import type { HttpBackend, HttpRoute } from "../../../ingress/http_state.ts";
 import { durationBucketOf, type RequestCounts } from "../../request_counts.ts";
+import type { Outcome } from "./path_history.ts";
 
 /** Limits the memory while the control plane takes nothing. It holds three hours of 50 busy Services. */
 const maxEntries = 10_000;
-
-const patienceMs = 10_000;
-
-/**
- * A visitor who gives up on a hanging page has had a failure, long before the proxy's own timeout. `status` is 0 if the
- * client left before the response.
- */
-export const outcomeOf = (status: number, durationMs: number): number =>
-  status === 0 && durationMs >= patienceMs ? 504 : status;
 
 /** Counts requests by Service and minute, until the control plane takes the counts. */
 export class RequestCounter {
@@ -24,7 +16,7 @@ export class RequestCounter {
   add(
     route: HttpRoute,
     backend: HttpBackend | undefined,
-    status: number,
+    { status, isScan }: Outcome,
     durationMs: number,
     nowMs: number,
   ): RequestCounts | undefined {
@@ -38,6 +30,7 @@ export class RequestCounter {
     counts.requests++;
     if (status >= 500) counts.serverErrors++;
     else if (status >= 400) counts.clientErrors++;
+    if (isScan) counts.scanErrors = (counts.scanErrors ?? 0) + 1;
     // The duration of a WebSocket is not a latency.
     if (status !== 101) {
       const bucket = durationBucketOf(durationMs);

@@ -5,7 +5,7 @@ import { VirtualClock } from "../../../sim/clock.ts";
 import { requestFileLimits } from "../../../wherry_api/metrics/request_files.ts";
 import { percentileMs } from "../../request_counts.ts";
 import { HttpFixture } from "./ingress_proxy.test_support.ts";
-import { outcomeOf, RequestCounter } from "./request_counter.ts";
+import { RequestCounter } from "./request_counter.ts";
 import { RequestLog, requestLogLimits } from "./request_log.ts";
 
 let fixture: HttpFixture;
@@ -77,8 +77,9 @@ test("visitors' requests are logged and counted by app, but not checks, and a ro
 test("requests are counted in the minute in which they end, and WebSockets have no latency", () => {
   const counter = new RequestCounter();
   const route = { key: "ingress/shop/a/0", path: { type: "prefix", value: "/" }, backends: [] } as const;
-  for (let n = 0; n < 100; n++) counter.add(route, undefined, n < 3 ? 404 : 200, n < 90 ? 20 : 4000, 59_000);
-  counter.add(route, undefined, 101, 3_600_000, 61_000);
+  for (let n = 0; n < 100; n++)
+    counter.add(route, undefined, { status: n < 3 ? 404 : 200 }, n < 90 ? 20 : 4000, 59_000);
+  counter.add(route, undefined, { status: 101 }, 3_600_000, 61_000);
   const [first, second] = counter.take();
   expect([first, second]).toMatchObject([
     { requests: 100, clientErrors: 3 },
@@ -132,6 +133,13 @@ test("an old file is not appended to, and an app's files are limited while nothi
   expect(filesOf("shop_shop").map((text) => text.split("\n").length - 1)).toEqual(new Array(16).fill(1));
 });
 
-test("a visitor who leaves after a long wait has had a failure, and one who leaves at once has not", () => {
-  expect([outcomeOf(0, 25_000), outcomeOf(0, 500), outcomeOf(200, 25_000)]).toEqual([504, 0, 200]);
+test("a scanner's failures are logged and counted, and marked so that they raise no alert", async () => {
+  const endpoints = [fixture.startBackend(() => new Response("", { status: 500 }))];
+  const backends = [{ key: "shop/web:80", weight: 1, protocol: "http", endpoints }] as const;
+  await fixture.apply({ "a.test": [{ key: "ingress/shop/a/0", app: "shop", backends }] });
+  for (let n = 0; n < 20; n++) await fixture.fetchText("a.test", `/wp-${n}.php`);
+  const counts = fixture.ingressProxy.takeRequests();
+  expect(counts.reduce((sum, { serverErrors }) => sum + serverErrors, 0)).toBe(20);
+  expect(counts.reduce((sum, { scanErrors = 0 }) => sum + scanErrors, 0)).toBe(17);
+  expect(fixture.ingressProxy.metrics["ingress/shop/a/0"]?.recentTraffic(0).failures).toBe(3);
 });

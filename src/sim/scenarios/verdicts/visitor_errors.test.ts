@@ -54,12 +54,46 @@ scenario("errors after a release are reported until they end, and roll nothing b
   expect((await reports.console()).text).toContain(text);
   await visit(shop, 1, 57);
   expect(reports.alerts).toMatchObject([{ key: "AppUnreachable shop/web", status: "firing" }]);
-  await visit(shop, 12, 57);
+  await visit(shop, 14, 57);
+  await shop.cluster.node.stop();
+  await shop.cluster.node.start();
+  await shop.cluster.sleep(15_000);
+  expect(await findings(shop)).toEqual([expect.stringContaining("(57%, usually 1%)")]);
+  await visit(shop, 4, 57);
   expect(reports.alerts.length).toBe(1);
   expect(await findings(shop)).toEqual([expect.stringContaining("(57%, usually 1%), after release 2")]);
   expect((await shop.releaseOutcomes()).length).toBe(2);
   await shop.mustRun("rollback shop");
   expect(await findings(shop)).toEqual([]);
+});
+
+scenario("a restart hides no errors that go on, and a scanner's do not count", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80] }), service("worker")));
+  await shop.mustRun("deploy --host web=shop.example.com --tls internal");
+  const fail = async (serverErrors: number, scanErrors = 0) => {
+    await cluster.sleep(5000);
+    const counts = { requests: 3 * serverErrors, clientErrors: 0, serverErrors, scanErrors, durations: {} };
+    const key = { namespace: "shop", app: "shop", name: "web-image-port" };
+    cluster.node.proxy.requests.push({ ...key, atMs: cluster.clock.now(), ...counts });
+    return (await findings(shop)).filter((text) => text.includes("RequestsFail")).length;
+  };
+  expect([await fail(25, 22), await fail(10)]).toEqual([0, 1]);
+  await shop.mustRun("restart shop/worker");
+  expect(await fail(1)).toBe(1);
+  await shop.mustRun("restart shop/web");
+  expect([await fail(1), await fail(2)]).toEqual([0, 1]);
+});
+
+scenario("a worker that exits with 0 by design passes its trial, and raises no alert", async (shop, cluster) => {
+  const reports = await Reports.subscribe(shop);
+  const worker = service("worker", { restart: "always", command: ["sim", "sleep", "5000", "exit", "0"] });
+  await cluster.writeProjectFiles(projectDir, composeFile(worker));
+  await shop.mustRun("deploy --wait");
+  for (let look = 0; look < 12; look++) {
+    await cluster.sleep(21_000);
+    expect(await shop.mustRun("why shop")).toContain("shop: healthy");
+  }
+  expect([await shop.releaseOutcomes(), reports.alerts]).toEqual([[expect.stringContaining("deployed")], []]);
 });
 
 scenario("a release that follows the first errors is not named", async (shop) => {

@@ -157,7 +157,7 @@ export const strings = {
     },
     requestLog: {
       label: "Request log",
-      hint: "Keeps paths and visitors' IP addresses for 7 days.",
+      hint: "Keeps paths and visitors' IP addresses for 7 days. What the app itself prints is kept either way.",
       options: Object.entries({ "": "On", off: "Off" }),
     },
     probe: {
