@@ -8,6 +8,7 @@ import { checkEffects } from "./tidy/effects.ts";
 import { checkImports } from "./tidy/imports.ts";
 import { checkLayout } from "./tidy/layout.ts";
 import { checkLock } from "./tidy/lock_file.ts";
+import { checkMessages } from "./tidy/messages.ts";
 import { checkRegistered, checkStale } from "./tidy/registry.ts";
 import { isTest, readSources, type SourceFile, type Violation } from "./tidy/source.ts";
 import { checkComments, checkMarkdownWording, checkStringWording, checkTestTitles } from "./tidy/wording.ts";
@@ -16,6 +17,7 @@ export function check(files: readonly SourceFile[]): Violation[] {
   return [
     ...checkImports(files),
     ...files.flatMap(checkEffects),
+    ...files.flatMap(checkMessages),
     ...checkLayout(files),
     ...checkRegistered(files),
     ...files.filter(({ path }) => !isTest(path)).flatMap(checkStringWording),

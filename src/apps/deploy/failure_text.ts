@@ -5,6 +5,7 @@ import type { FailureCode } from "./failure_code.ts";
 import { locationOf } from "./location.ts";
 import type { Manifest, Target } from "./manifest.ts";
 import { ApplyFailed } from "./objects.ts";
+import { isComposeWorkloadKind, projectOf } from "./record/workloads.ts";
 
 export const unwrapApplyFailure = (error: unknown): unknown => (error instanceof ApplyFailed ? error.cause : error);
 
@@ -28,8 +29,9 @@ export function failureTexts(target: Target | Manifest, failure: unknown): strin
   const error = unwrapApplyFailure(failure);
   const permissionProblem = describeRbacDenial(error);
   if (permissionProblem !== undefined) return [permissionProblem];
+  const isService = "object" in target && projectOf(target) !== undefined && isComposeWorkloadKind(target.kind);
   const withLocation = (field: string | undefined, text: string) =>
-    `${"lines" in target && target.lines !== undefined ? `${locationOf(target, field)}: ` : ""}${target.kind.kind} ${target.name}: ${text}`;
+    `${"lines" in target && target.lines !== undefined ? `${locationOf(target, field)}: ` : ""}${isService ? "service" : target.kind.kind} ${target.name}: ${text}`;
   if (!(error instanceof StatusError)) return [withLocation("", describeError(error))];
   const [, reason] = error.reason === "Forbidden" ? error.message.split(`"${target.name}" is forbidden: `) : [];
   // The owner of a Compose app has written no Ingress, and the reason names the domain.

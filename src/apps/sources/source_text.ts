@@ -18,6 +18,15 @@ export function stateText({ state, revision, status }: Pick<Source, "state" | "r
 }
 
 /** Formats an object as "deployment/web", followed by its namespace if that differs from the source's namespace. */
+export function issueText(
+  { object, message }: { readonly object: SourceObject; readonly message: string },
+  { deployment }: { readonly deployment?: { readonly type: string } | undefined },
+  sourceNamespace: string,
+): string {
+  const isService = deployment?.type === "compose" && object.kind !== "Ingress";
+  return `${isService ? `service ${object.name}` : objectText(object, sourceNamespace)}: ${message}`;
+}
+
 export function objectText({ kind, name, namespace }: SourceObject, sourceNamespace: string): string {
   const where = namespace === undefined || namespace === sourceNamespace ? "" : ` -n ${namespace}`;
   return `${kind.toLowerCase()}/${name}${where}`;

@@ -7,7 +7,6 @@ import { appliedReleases, type Release, withShownOutcome } from "../../apps/depl
 import { urlsOfIngresses } from "../../apps/deploy/urls.ts";
 import type { ClusterApp } from "../../health/diagnosis/apps.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
-import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { pauseOf } from "../../wherry_api/deploy/databases.ts";
@@ -33,9 +32,6 @@ export interface AppState extends App {
 
 type Report = Awaited<ReturnType<typeof readNamespaceHealth>>;
 type CheckOptions = { readonly isFresh: boolean };
-
-/** Those who deploy manifests know Kubernetes' terms, and need them. */
-export const wordsFor = ({ id }: Pick<App, "id">) => (id.type === "compose" ? inOwnerWords : (text: string) => text);
 
 function belongsTo({ id, record }: App, { kind, name, namespace, metadata }: ClusterApp): boolean {
   if (id.type === "manifests")

@@ -7,8 +7,8 @@ import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
 import { savedLogsHint } from "../../apps/deploy/releases/release.ts";
 import { continuationText, failureDetails } from "../../apps/deploy/trial/conclusion.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
-import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
+import { legacyTextForOwner } from "../../wherry_api/deploy/legacy_text.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
@@ -72,7 +72,8 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   if (conclusion.isReplaced) throw new Error(printableLines(conclusion.message));
   const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));
   const logLines = conclusion.logLines.map((line) => masker.mask(line));
-  const message = bundle.project === undefined ? conclusion.message : inOwnerWords(conclusion.message);
+  const isLegacy = bundle.project !== undefined && conclusion.code === undefined;
+  const message = isLegacy ? legacyTextForOwner(conclusion.message) : conclusion.message;
   const lines = [`${releaseLabel} has failed: ${message}`, ...failureDetails({ ...conclusion, logLines })];
   if (release !== undefined) lines.push(savedLogsHint({ name, namespace: bundle.namespace }, release));
   if (conclusion.rolledBackTo === undefined && release !== 1)

@@ -5,9 +5,9 @@
 
 import { descriptionOf, summarizeChanges } from "../../apps/deploy/releases/change_summary.ts";
 import type { Release } from "../../apps/deploy/releases/release.ts";
+import { ownerTextOf } from "../../apps/deploy/releases/release.ts";
 import type { ReleaseLog } from "../../apps/deploy/route/protocol.ts";
 import { shortCommit } from "../../apps/sources/source_text.ts";
-import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
@@ -26,12 +26,12 @@ export function releaseTable(releases: readonly Release[], nowMs: number, isProj
   return alignTabs([headerRow, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), kubectlTableTabStops);
 }
 
-/** Leaves out the lines about objects, which repeat the changes. A line with "|" is a release command's output. */
-const projectLogLines = (log: string) =>
+/** Leaves out the lines about objects, which repeat the changes. */
+const projectLogLines = (release: Release, log: string) =>
   log
     .split("\n")
     .filter((line) => !/^[A-Z]\w+ \S+ (created|configured|deleted)$/.test(line))
-    .map((line) => (/^\S+ \| /.test(line) ? line : inOwnerWords(line)));
+    .map((line) => (line.startsWith("error: ") ? ownerTextOf(release, line) : line));
 
 export function releaseDetails(
   release: Release,
@@ -42,7 +42,7 @@ export function releaseDetails(
   const rows: [title: string, lines: readonly string[]][] = [
     ["Release", [String(release.number)]],
     ["Outcome", [release.outcome]],
-    ["Failure", failure === undefined ? [] : [isProject ? inOwnerWords(failure) : failure]],
+    ["Failure", failure === undefined ? [] : [isProject ? ownerTextOf(release, failure) : failure]],
     ["Meanwhile", release.harmToOldVersion === undefined ? [] : [release.harmToOldVersion]],
     ["Not rolled back", release.notRolledBack === undefined ? [] : [release.notRolledBack]],
     ["Started", [release.at]],
@@ -59,7 +59,7 @@ export function releaseDetails(
         : changes.flatMap(({ object, action, fields }) => [`${action} ${object}`, ...fields.map((f) => `  ${f}`)]),
     ],
     ["Build log", buildLog === "" ? [] : buildLog.trimEnd().replaceAll("\t", "  ").split("\n")],
-    ["Log", log === "" ? [] : isProject ? projectLogLines(log) : log.split("\n")],
+    ["Log", log === "" ? [] : isProject ? projectLogLines(release, log) : log.split("\n")],
   ];
   const lines = rows.flatMap(([title, texts]) =>
     texts.map((text, index) => `${index === 0 ? `${title}:` : ""}\t${printable(text)}`),

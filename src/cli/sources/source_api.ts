@@ -10,7 +10,6 @@ import type { PreviewChange } from "../../apps/sources/previews/previews.ts";
 import { Source, SourceList, sourcesPath } from "../../apps/sources/source.ts";
 import { shortCommit } from "../../apps/sources/source_text.ts";
 import { sleep } from "../../env/clock.ts";
-import { inOwnerWords } from "../../health/diagnosis/owner_words.ts";
 import { isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { reportPendingCertificates } from "../deploy/pending_certificates.ts";
@@ -141,7 +140,6 @@ export async function waitAndReportSync(
   const { name } = initialSource;
   const deadlineMs = clock.monotonicMs() + timeout;
   let source = initialSource;
-  const words = (text: string) => (source.status.deployment?.type === "manifests" ? text : inOwnerWords(text));
   let lastPrintedStep: string | undefined;
   const printBuildLog = buildLogPrinter(cli, initialSource);
   if (source.state === "Syncing" && timeout > 0) await printBuildLog(source);
@@ -155,7 +153,7 @@ export async function waitAndReportSync(
       ? `applying ${shortCommit(applying)} ${applying.subject}`
       : isBuilding
         ? undefined
-        : rollout && `waiting for ${words(rollout)}`;
+        : rollout && `waiting for ${rollout}`;
     if (step !== undefined && step !== lastPrintedStep) await cli.warn(printableLines(step));
     lastPrintedStep = step;
     await sleep(clock, 250);
@@ -187,7 +185,7 @@ export async function waitAndReportSync(
     );
   if (error !== undefined) {
     const commit = error.commit === undefined ? "" : `commit ${shortCommit(error.commit)}: `;
-    await cli.warn(printableLines(`error: ${commit}${words(error.message)}`));
+    await cli.warn(printableLines(`error: ${commit}${error.message}`));
     // `notRolledBack` is the reason why there was no automatic rollback.
     if (error.notRolledBack) await cli.warn(printableLines(`It was not rolled back, because ${error.notRolledBack}`));
     if (error.logLines?.length) await cli.warn(printableLines(["Last log lines:", ...error.logLines].join("\n  ")));

@@ -8,7 +8,7 @@ import { settingNames, sourcePolicyNames } from "../../apps/deploy/settings/sche
 import { flagWords, policyTable, settingTable, settingTexts } from "../../apps/deploy/settings/table.ts";
 import type { Commit } from "../../apps/sources/git/git.ts";
 import type { Source } from "../../apps/sources/source.ts";
-import { objectText, shortCommit, stateText } from "../../apps/sources/source_text.ts";
+import { issueText, objectText, shortCommit, stateText } from "../../apps/sources/source_text.ts";
 import { formatGoDuration } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
@@ -23,7 +23,7 @@ export const formatRemovedObjects = ({ status, namespace }: Source): string =>
   status.removed.map((object) => objectText(object, namespace)).join(", ");
 
 export const rolloutLines = ({ status, namespace }: Source): string[] =>
-  (status.rollouts ?? []).map(({ object, message }) => `${objectText(object, namespace)}: ${message}`);
+  (status.rollouts ?? []).map((one) => issueText(one, status, namespace));
 
 /** Describes each setting in the cluster that overrides the repository, with the command that reverts it. */
 export const overrideLines = ({ status, namespace }: Source): string[] =>

@@ -16,12 +16,6 @@ export interface RemainingCopy {
   readonly mayBeInconsistent?: boolean;
 }
 
-/**
- * The warning for volumes with automatic failover. These volumes accept writes only while their node renews a lease. A
- * removed node cannot renew it, so the pods that use them are frozen.
- */
-export const freezeNote = "Its pods there freeze";
-
 const section = (heading: string, lines: readonly string[], ...advice: string[]): string[] =>
   lines.length === 0 ? [] : [heading, ...lines.map((line) => printable(`  ${line}`)), ...advice];
 
@@ -105,9 +99,10 @@ function effectOn({ volume, claim, namespace = "", workloads }: Item, node: stri
             ...flags,
           ]);
     const mixedNote = best.mayBeInconsistent ? ", and not from one instant with the workload's other volumes" : "";
+    // A volume with automatic failover accepts writes only while its node renews a lease, which a removed node cannot.
     const nextStep =
       record.armed && !isUnprotected(volume)
-        ? `${freezeNote}, and it fails over only if three votes remain. Otherwise, run`
+        ? "Its pods there freeze, and it fails over only if three votes remain. Otherwise, run"
         : `To use it, make sure that ${node} is off or uninstalled, and run`;
     return `was on ${node}. Its copy on ${best.node} is ${humanDuration(ageMs)} old${mixedNote}. ${nextStep}: ${command}`;
   };

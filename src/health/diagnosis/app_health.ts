@@ -251,18 +251,19 @@ function isStarting(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): boo
   });
 }
 
-function evictionText({ spec, status: { message = "" } }: Observed<Pod>, terms: Terms): string {
+export function evictionText(terms: Terms, message = "", nodeName?: string): string {
+  const node = nodeName === undefined ? `its ${terms.node}` : `${terms.node} ${nodeName}`;
   const resource = /low on resource: ([\w-]+)/.exec(message)?.[1];
   if (resource === undefined)
     return `a ${terms.pod} was evicted${/limit/.test(message) ? " because it exceeded its storage limit" : ""}`;
   return resource === "ephemeral-storage" || resource === "inodes"
-    ? `a ${terms.pod} was evicted because the disk of ${terms.node} ${spec.nodeName} was nearly full`
-    : `a ${terms.pod} was evicted because ${terms.node} ${spec.nodeName} was low on ${resource}`;
+    ? `a ${terms.pod} was evicted because the disk of ${node} was nearly full`
+    : `a ${terms.pod} was evicted because ${node} was low on ${resource}`;
 }
 
 function podProblem(pod: Observed<Pod>, { nowMs, portChecks, terms }: HealthInput): string {
   if (isRejected(pod)) return `the ${terms.node} rejected the ${terms.pod} (${pod.status.reason})`;
-  if (pod.status.reason === "Evicted") return evictionText(pod, terms);
+  if (pod.status.reason === "Evicted") return evictionText(terms, pod.status.message, pod.spec.nodeName);
   const statuses = containerStatusesOf(pod);
   if (statuses.some(({ state }) => isRateLimitError(state?.waiting?.message ?? "")))
     return "the registry is rate-limiting image pulls";

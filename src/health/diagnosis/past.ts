@@ -53,9 +53,10 @@ export function incidentsOf(all: readonly Incident[], scope: IncidentScope): Inc
 
 /** Adds those of an app's own list of releases that are from before the recording began. */
 export const withReleases = (recorded: readonly Incident[], releases: readonly Incident[]): Incident[] =>
-  [...recorded, ...releases.filter(({ text }) => !recorded.some((one) => one.text === text))].sort(
-    (a, b) => a.startMs - b.startMs,
-  );
+  [
+    ...recorded,
+    ...releases.filter((one) => !recorded.some(({ id, startMs }) => id === one.id && startMs === one.startMs)),
+  ].sort((a, b) => a.startMs - b.startMs);
 
 export const periodOf = ({ startMs, endMs }: Incident, nowMs: number): Period => ({ startMs, endMs: endMs ?? nowMs });
 export const overlaps = (a: Period, b: Period) => a.startMs <= b.endMs && b.startMs <= a.endMs;

@@ -14,7 +14,7 @@ export const ownerTerms: Terms = {
 };
 
 /** The terms for the user who has deployed an object with these labels. */
-export const termsFor = (labels: Readonly<Record<string, string>> | undefined): Terms =>
+export const termsFor = (labels: Readonly<Record<string, string>> | null | undefined): Terms =>
   labels?.[composeProjectLabel] === undefined ? kubernetesTerms : ownerTerms;
 
 const statesForOwner: readonly (readonly [reason: RegExp, text: string])[] = [

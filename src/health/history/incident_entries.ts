@@ -1,6 +1,8 @@
 /** Converts between findings, the history's entries and incidents. The functions here are pure. */
+
 import { humanDuration } from "../../lib/duration.ts";
 import { type Incident, incidentIds } from "../../wherry_api/cluster/incidents.ts";
+import { legacyTextForOwner } from "../../wherry_api/deploy/legacy_text.ts";
 import { type HistoryEvent, truncate } from "./history_event.ts";
 
 /** The `kind` of an entry. */
@@ -27,7 +29,9 @@ export const keyOfEntry = ({ uid }: HistoryEvent) => uid.replace(/@[^@]*$/, "");
 
 export function incidentOf({ reason, namespace, name, message, type, firstMs, lastMs, count }: HistoryEvent): Incident {
   const times = { startMs: firstMs, endMs: lastMs, ...(count > 1 && { count }) };
-  return { id: reason, namespace, name, text: message, isOutage: type === outageType, ...times };
+  // The findings about apps have always had their reader's terms, which may be Kubernetes'.
+  const text = /^(App|Pod|Job|Release)/.test(reason) ? message : legacyTextForOwner(message);
+  return { id: reason, namespace, name, text, isOutage: type === outageType, ...times };
 }
 
 /** A finding's start and its end, as entries of the ordinary history. */

@@ -68,7 +68,7 @@ export async function prepareJudgement(
     const stopped = ready.filter((one) => !servers.has(one));
     const hint = `. It was checked without ${namesOf(stopped)}. If it needs one of those, first deploy that with "expose"`;
     throw new Error(
-      `the app fails with the new version: ${failureText(issue).replace(probeAdvice, "")}${stopped.length > 0 ? hint : ""}`,
+      `the app fails with the new version: ${failureText(issue, { type: "compose" }).replace(probeAdvice, "")}${stopped.length > 0 ? hint : ""}`,
     );
   };
 }

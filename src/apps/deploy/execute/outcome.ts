@@ -3,6 +3,7 @@
 import { readList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
 import { whyCommand } from "../../../health/diagnosis/command_text.ts";
+import { termsFor } from "../../../health/diagnosis/terms.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -108,7 +109,9 @@ export async function reportHostAndPortConflicts<T extends Workload>(
     while (isBeingReleased(outcome) && context.clock.monotonicMs() < releaseDeadlineMs)
       outcome = await awaitOutcome(context, check, releaseDeadlineMs);
     if (typeof outcome === "string") continue;
-    const text = `${manifest.kind.kind} ${manifest.name}: ${outcome.problem}`;
+    const { ingress, service } = termsFor(manifest.object.metadata?.labels);
+    const noun = { Ingress: ingress, Service: service }[manifest.kind.kind] ?? manifest.kind.kind;
+    const text = `${noun} ${manifest.name}: ${outcome.problem}`;
     await context.report({ type: "error", code: outcome.code, text });
   }
 }

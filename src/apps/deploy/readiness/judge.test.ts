@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { readinessOf } from "./judge.ts";
+import { faultOf, readinessOf } from "./judge.ts";
 import { deploymentWith, nowMs, type PodState } from "./workloads.test_support.ts";
 
 const ready = { readyFor: 100 };
@@ -34,6 +34,15 @@ test.each([
 ])("a crash with %j names its cause", (exit, cause) => {
   expect(readinessOf(deploymentWith([{ crashedAgo: 1, exit }]), nowMs).failure?.message).toContain(cause);
 });
+
+test.each<[PodState, string]>([
+  [{ crashedAgo: 1 }, "Crash"],
+  [{ crashedAgo: 1, exit: { reason: "OOMKilled" } }, "OutOfMemory"],
+  [{ waitingReason: "ImagePullBackOff" }, "WrongImage"],
+  [{ waitingReason: "ContainerCreating" }, "NotReady"],
+  [lost, "NodeLost"],
+  [{}, "FailingProbe"],
+])("the fault of a pod with %j is %s", (pod, code) => expect<string>(faultOf(deploymentWith([pod]), nowMs)).toBe(code));
 
 test("a node whose clock is ahead does not make its pods seem new", () => {
   expect(readinessOf(deploymentWith([{ readyFor: -3600 }]), nowMs).stableSinceMs).toBe(0);

@@ -16,6 +16,7 @@ import {
   lastTermination,
   wasInterrupted,
 } from "../../../health/diagnosis/pod_view.ts";
+import { stateText, termsFor } from "../../../health/diagnosis/terms.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
@@ -104,6 +105,19 @@ export function readinessOf(workload: LiveWorkload, nowMs: number): Readiness {
   };
 }
 
+/** Why a workload does not serve, as a code. */
+export function faultOf(workload: LiveWorkload, nowMs: number): FailureCode {
+  const { obstacle, failure, refusal } = readinessOf(workload, nowMs);
+  const statuses = (workload.currentPods ?? []).flatMap(containerStatusesOf);
+  if (obstacle !== undefined) return obstacle.code;
+  if (statuses.some((one) => lastTermination(one)?.reason === "OOMKilled")) return "OutOfMemory";
+  if (failure?.type === "final") return "JobFailed";
+  if (failure?.exitCode !== undefined || statuses.some(hasCrashed)) return "Crash";
+  if (refusal !== undefined) return "WorseAnswer";
+  if (statuses.some(({ state, ready }) => state?.running && !ready)) return "FailingProbe";
+  return failure?.type === "stalled" ? "RolloutStalled" : "NotReady";
+}
+
 function refusalOf(pod: Observed<Pod>, nowMs: number): Readiness["refusal"] {
   const refusal = gateRefusalOf(pod);
   const readyAt = pod.status.conditions?.find(({ type }) => type === "ContainersReady")?.lastTransitionTime;
@@ -154,13 +168,14 @@ function stageOf(
 }
 
 function obstacleOf({ object, health, currentPods = [] }: LiveWorkload): Readiness["obstacle"] {
+  const terms = termsFor(object.metadata?.labels);
   const creationFailure = listAt(object, "status", "conditions").find(
     (one) => fieldOf(one, "type") === "ReplicaFailure" && fieldOf(one, "status") === "True",
   );
   if (creationFailure !== undefined && isStatusCurrent(object))
     return {
       code: "NotAdmitted",
-      problem: String(fieldOf(creationFailure, "message") ?? "its pods cannot be created"),
+      problem: String(fieldOf(creationFailure, "message") ?? "it cannot be created"),
       mayBeTransient: true,
     };
   const admitted = currentPods.filter((pod) => !isRejected(pod));
@@ -169,12 +184,18 @@ function obstacleOf({ object, health, currentPods = [] }: LiveWorkload): Readine
   for (const pod of admitted) {
     const unschedulable = pod.status.conditions?.find(({ reason }) => reason === "Unschedulable")?.message;
     if (unschedulable !== undefined)
-      return { code: "Unschedulable", problem: `its pod cannot be scheduled: ${unschedulable}`, mayBeTransient: true };
+      return {
+        code: "Unschedulable",
+        problem: `its ${terms.pod} cannot be scheduled: ${unschedulable}`,
+        mayBeTransient: true,
+      };
     for (const status of containerStatusesOf(pod)) {
       const { reason = "", message = reason } = status.state?.waiting ?? {};
       const mayBeTransient = reason.startsWith("Create");
+      // The kubelet repeats the reason in its message, as Kubernetes' does.
+      const problem = message.replace("ErrImagePull", (code) => stateText(terms, code));
       if (startFailureReasons.test(reason))
-        return { code: mayBeTransient ? "CannotStart" : "WrongImage", problem: message, mayBeTransient };
+        return { code: mayBeTransient ? "CannotStart" : "WrongImage", problem, mayBeTransient };
       const exit = status.state?.running ? undefined : lastTermination(status);
       if (/^(StartError|ContainerCannotRun)$/.test(exit?.reason ?? ""))
         return { code: "CannotStart", problem: exit?.message ?? "" };
@@ -185,7 +206,7 @@ function obstacleOf({ object, health, currentPods = [] }: LiveWorkload): Readine
   return lost && admitted.every(isOnLostNode)
     ? {
         code: "NodeLost",
-        problem: `its node ${lost.spec.nodeName} is not responding`,
+        problem: `its ${terms.node} ${lost.spec.nodeName} is not responding`,
         mayBeTransient: true,
         isNodeLost: true,
       }

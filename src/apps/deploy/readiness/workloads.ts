@@ -67,7 +67,7 @@ export async function readWorkloads(
     const podsOf = (workload: LiveObject) => currentPodsOf(all, workload) as unknown as Observed<Pod>[];
     for (const workload of workloads) {
       const { object } = workload;
-      const health = apps.find(({ uid }) => uid === object.metadata?.uid)?.status;
+      const health = apps.find(({ uid }) => uid === object.metadata?.uid)?.ownStatus;
       const pods = live.unreadable.length === 0 && { health, currentPods: podsOf(workload) };
       result.push({ ref: refOf(workload), object, rollout: health?.rollout, ...pods });
     }

@@ -18,6 +18,7 @@ import type { CheckedPlan } from "../dry_run.ts";
 import { withLock } from "../execute/lock.ts";
 import { ForkInterrupted } from "../fork/client.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
+import { deploymentIdOf } from "../plan/comparison.ts";
 import { noBaseline } from "../readiness/baseline.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { isTopLevelWorkload } from "../record/workloads.ts";
@@ -287,7 +288,7 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
     for (const other of others)
       await context.report({
         type: "progress",
-        text: `not judged, because it failed before the update too: ${failureText(other)}`,
+        text: `not judged, because it failed before the update too: ${failureText(other, deploymentIdOf(bundle))}`,
       });
     return checkData(context, dataCheck);
   }
@@ -296,7 +297,10 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const isUnchanged = isComplete && issue !== undefined && others.includes(issue);
   const note = isUnchanged ? ". The update does not change it, but may have broken it" : "";
   return {
-    message: issue && (isComplete || issue.isFinal) ? failureText(issue) + note : (applyError ?? "it was not applied"),
+    message:
+      issue && (isComplete || issue.isFinal)
+        ? failureText(issue, deploymentIdOf(bundle)) + note
+        : (applyError ?? "it was not applied"),
     logLines: issue ? await lastLogLines(context, issue.object, variables, 40) : [],
   };
 }

@@ -6,6 +6,7 @@
 import * as z from "zod/mini";
 import { type AppRef, appCommand } from "../../../health/diagnosis/command_text.ts";
 import { ExactImage, exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
+import { legacyTextForOwner } from "../../../wherry_api/deploy/legacy_text.ts";
 
 const boundedString = (maxLength: number) => z.string().check(z.maxLength(maxLength));
 
@@ -243,6 +244,10 @@ export function defaultRollbackTarget(releases: readonly Release[]): Release | u
   const running = newest.restores ?? newest.number;
   return deployed.find(({ number, restores = number }) => restores < running);
 }
+
+/** A stored text of the release, such as its failure, for the owner of a Compose app. */
+export const ownerTextOf = ({ failureCode }: Release, text: string): string =>
+  failureCode === undefined ? legacyTextForOwner(text) : text;
 
 export const rollbackCommand = (app: AppRef, ...args: readonly (string | number)[]): string =>
   appCommand("rollback", app, ...args);

@@ -72,7 +72,7 @@ async function observeAndJudge({ api, clock }: Context, step: TrialStep) {
   for (const object of objects) {
     const outcome = await ingressOrServiceOutcome(api, object);
     if (typeof outcome !== "string" && !outcome.isBeingReleased)
-      issues.push({ object: pickObjectRefFields(object), isFailing, message: outcome.problem });
+      issues.push({ object: pickObjectRefFields(object), isFailing, code: outcome.code, message: outcome.problem });
   }
   // A route can outlive its app's removal, and that is no failure.
   const isRemoved = workloads.length === 0 && objects.some(workloadKindOf);
@@ -127,7 +127,7 @@ export async function advanceTrial({ api, clock, signal }: Context, step: TrialS
       workloads.some((one) => includesRef([ref], one.ref) && one.health?.state !== "stopped");
     // A failed release must not recover merely because its failing workload was stopped, deleted or reverted.
     const mayRecover = !issue && trial.workloads.every(isActive) && (await step.runsAsReleased?.(workloads)) !== false;
-    await updateReleases(api, id, (releases) => withVerdict(releases, trial, issue, mayRecover)).catch(
+    await updateReleases(api, id, (releases) => withVerdict(releases, trial, issue, mayRecover, id)).catch(
       ignoreForbiddenOrNotFound,
     );
   }
@@ -146,6 +146,7 @@ export function withVerdict(
   { release: number, fallback }: Trial,
   issue: RolloutIssue | undefined,
   mayRecover: boolean,
+  id?: DeploymentId,
 ): readonly Release[] {
   const [current] = appliedReleases(releases);
   if (current === undefined || current.number !== number || !current.onTrial?.length) return releases;
@@ -156,7 +157,7 @@ export function withVerdict(
     const recovered = { ...passed, failureCode: undefined, isApplied: undefined };
     return releases.map((one) => ({ ...one, ...(one === current && recovered), trial: undefined }));
   }
-  const failure = failureText(issue).slice(0, maxFailureLength);
+  const failure = failureText(issue, id).slice(0, maxFailureLength);
   // The releases since the fallback share the trial, and none of them has passed it.
   const isAffected = (one: Release) => one === current || (one.trial && one.number > (fallback ?? current.number));
   return releases.map((one) => {

@@ -4,13 +4,12 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../../health/diagnosis/finding.ts";
 import { type Namespaces, outsideForks } from "../../../health/diagnosis/outside_forks.ts";
-import { inOwnerWords } from "../../../health/diagnosis/owner_words.ts";
 import { isWithinGracePeriod } from "../../../health/diagnosis/pod_view.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { releasesKey } from "../record/keys.ts";
 import { parseMarks } from "../record/marks.ts";
 import { parseRecord } from "../record/store.ts";
-import { appliedReleases, parseReleases } from "../releases/release.ts";
+import { appliedReleases, ownerTextOf, parseReleases } from "../releases/release.ts";
 import { failedApplyText, interruptedApplyText } from "./conclusion.ts";
 
 const reportedForMs = 24 * 3_600_000;
@@ -40,7 +39,7 @@ function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding
         severity: "medium",
         // The editors of the namespace can write these texts.
         finding:
-          `release ${failed.number} of ${id.name} has failed (${id.type === "compose" ? inOwnerWords(cause) : cause}), and ${result}`.replace(
+          `release ${failed.number} of ${id.name} has failed (${id.type === "compose" ? ownerTextOf(failed, cause) : cause}), and ${result}`.replace(
             /\p{Cc}/gu,
             " ",
           ),

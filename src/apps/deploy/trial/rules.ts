@@ -9,9 +9,10 @@ import { keyOf, type ObjectRef } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { Change } from "../preview.ts";
 import { baselineOfTrial, compareDomain, comparePorts, noBaseline, withImprovements } from "../readiness/baseline.ts";
-import { hasFailed, type Readiness, readinessOf, startupGraceMs } from "../readiness/judge.ts";
+import { faultOf, hasFailed, type Readiness, readinessOf, startupGraceMs } from "../readiness/judge.ts";
 import type { Site } from "../readiness/site.ts";
 import { type LiveWorkload, workloadKindOf } from "../readiness/workloads.ts";
+import type { DeploymentId } from "../record/record.ts";
 import { containersOf } from "../record/workloads.ts";
 import type { Release, StoredTrial } from "../releases/release.ts";
 
@@ -73,7 +74,11 @@ const slowStartMs = 180_000;
 /** How long a service that has become ready may respond wrongly. A slow start uses up the grace period. */
 const warmUpMs = 15_000;
 
-export const failureText = ({ object, message }: RolloutIssue): string => `${object.kind} ${object.name}: ${message}`;
+/** The owner of a Compose app has written services and domains, and no objects. */
+export function failureText({ object, message }: RolloutIssue, app?: Pick<DeploymentId, "type">): string {
+  const noun = app?.type !== "compose" ? object.kind : object.kind === "Ingress" ? "route" : "service";
+  return `${noun} ${object.name}: ${message}`;
+}
 
 export const includesRef = (refs: readonly ObjectRef[] | undefined, ref: ObjectRef): boolean =>
   refs?.some((one) => keyOf(one) === keyOf(ref)) === true;
@@ -118,18 +123,26 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
   const workloads = judgeWorkloads(rules, observation);
   const domains = judgeDomains(rules, observation, workloads);
   const { closedPorts, lost } = workloads;
-  const found = worstFirst([...workloads.own, ...domains.own, ...closedPorts]);
+  const withCode = (issue: RolloutIssue) =>
+    issue.code ? issue : { ...issue, code: codeOf(issue, observation, timing) };
+  const found = worstFirst([...workloads.own, ...domains.own, ...closedPorts]).map(withCode);
   // Any service can fail because another one, such as its database, is on the lost node.
   const lostNode = lost.find(({ object }) => found.length > 0 || rules.isWatched(object));
   const own = lostNode ? [lostNode, ...found.map((one) => ({ ...one, isFailing: false }))] : found;
   const stableMs = timing.nowMs - workloads.stableSinceMs;
-  const { stillDown } = domains;
+  const stillDown = domains.stillDown && withCode(domains.stillDown);
   const hasPassed =
     Math.min(stableMs, timing.nowMs - timing.appliedAtMs) >= minTrialMs && stillDown?.isFailing !== false;
   const state = own[0]?.isFailing ? "failed" : own.length > 0 ? "starting" : hasPassed ? "passed" : "serving";
-  const others = worstFirst([...workloads.others, ...domains.others]);
+  const others = worstFirst([...workloads.others, ...domains.others]).map(withCode);
   const warnings = [...new Set([...domains.warnings, ...workloads.warnings])];
   return { state, own, others, closedPorts, warnings, lostNode, stillDown, stableMs };
+}
+
+function codeOf({ object, isOfRequests }: RolloutIssue, { workloads }: Observation, { nowMs }: Timing): FailureCode {
+  if (isOfRequests) return "WorseAnswer";
+  const workload = workloads.find(({ ref }) => includesRef([ref], object));
+  return workload ? faultOf(workload, nowMs) : "RouteRefused";
 }
 
 type Rules = ReturnType<typeof rulesOf>;
@@ -175,7 +188,8 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     const pods = observation.ports.filter(isOfWorkload);
     const [port] = pods.flatMap((pod) => comparePorts(pod.isReady ? rules.baseline : noBaseline, pod) ?? []);
     const portIssue =
-      port && failIfLate({ object, message: port.message, isFailing: port.isLoopback && rules.isPastGrace });
+      port &&
+      failIfLate({ object, code: "WrongPort", message: port.message, isFailing: port.isLoopback && rules.isPastGrace });
     const isStarting = stage === "pending" || stage === "started";
     const isNew = (isWatched(object) || sinceMs > appliedAtMs) && nowMs - sinceMs < slowStartMs;
     const isListening = pods.some(({ checks }) => checks.some(({ result }) => result === "open"));
@@ -188,7 +202,7 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     if (isWatched(object) && stage !== "completed") found.stableSinceMs = Math.max(found.stableSinceMs, sinceMs);
     if (obstacle?.isNodeLost) found.lost.push({ object, isFailing: false, message: obstacle.problem });
     else if ((isStarting || stage === "ready") && includesRef(observation.onLostNodes, object))
-      found.lost.push({ object, isFailing: false, message: "its node is not responding" });
+      found.lost.push({ object, isFailing: false, message: "its server is not responding" });
 
     const issues = isWatched(object) ? found.own : found.others;
     if (refusal !== undefined && failure?.type !== "exited") refused.push({ object, ...refusal });

@@ -4,6 +4,7 @@ import { humanDuration } from "../../../lib/duration.ts";
 import type { DeployContext } from "../context.ts";
 import { waitUntilUnlocked } from "../execute/lock.ts";
 import { isFinished } from "../execute/stopped.ts";
+import type { FailureCode } from "../failure_code.ts";
 import { refOf, type Target } from "../manifest.ts";
 import { startupGraceMs } from "../readiness/judge.ts";
 import type { Owner } from "../record/record.ts";
@@ -58,7 +59,7 @@ export async function runTrial(
   const apply = await withRetries(context, () => waitForApply(context, request, options));
   if (apply !== "stalled") return new TrialRun(context, request, options, apply === "killed").until("serving");
   const message = `the command that deploys the release has not responded for ${humanDuration(maxStallMs)}`;
-  return { conclusion: { outcome: "failed", message, logLines: [], cause: "stalled" } };
+  return { conclusion: { outcome: "failed", code: "Interrupted", message, logLines: [], cause: "stalled" } };
 }
 
 /** An expired lock shows only that the client is slow. It was killed if its connection has ended too. */
@@ -123,12 +124,12 @@ class TrialRun {
     const { elapsedMs } = this.#loop;
     const isApplying = current?.outcome === "unfinished" && elapsedMs < maxUnfinishedMs;
     const inactive = current?.outcome === "unfinished" || isIncomplete ? undefined : findInactive(trial, workloads);
-    if (inactive !== undefined) return failed(`${inactive.name} was stopped or removed in the meantime`);
+    if (inactive !== undefined) return failed("Conflict", `${inactive.name} was stopped or removed in the meantime`);
     if (lostNode !== undefined) {
       if (!isIncomplete && elapsedMs < timeoutMs) return this.#loop.reportWait(lostNode);
-      const noRollbackReason = "a lost node says nothing about the release";
-      const message = [...new Set(own.slice(0, 2).map(failureText))].join(". ");
-      return { conclusion: { outcome: "failed", message, logLines: [], noRollbackReason } };
+      const noRollbackReason = "a lost server says nothing about the release";
+      const message = [...new Set(own.slice(0, 2).map((one) => failureText(one, id)))].join(". ");
+      return { conclusion: { outcome: "failed", code: "NodeLost", message, logLines: [], noRollbackReason } };
     }
     if (state === "failed") return this.#fail(trial, releases, own[0]);
     // The grace period gives the user time to repeat the command.
@@ -150,7 +151,9 @@ class TrialRun {
       // Pods that keep becoming unready never pass. The leader goes on watching them.
       const hasExpired = elapsedMs > timeoutMs + 5 * minTrialMs;
       if (isOver) return { conclusion: { outcome: "deployed", warnings } };
-      return hasExpired ? failed("it has not served for a minute without a break. It stays in place") : undefined;
+      return hasExpired
+        ? failed("NotReady", "it has not served for a minute without a break. It stays in place")
+        : undefined;
     }
     const finish = isOver ? undefined : () => this.until("passed");
     const [other] = others;
@@ -188,20 +191,26 @@ class TrialRun {
   }
 
   #replacedBy(current: Release, releases: readonly Release[]): TrialResult {
-    const failure = releases.find(({ number }) => number === this.#number)?.failure;
+    const { failure, failureCode = "Unknown" } = releases.find(({ number }) => number === this.#number) ?? {};
     const replacement = `release ${current.number} has replaced release ${this.#number} in the meantime`;
-    if (current.isAutomatic && failure) return failed(`${failure}. It is being rolled back`);
-    return { conclusion: { outcome: "failed", message: replacement, logLines: [], isReplaced: true } };
+    // Safe cast: readers accept unknown codes.
+    if (current.isAutomatic && failure)
+      return failed(failureCode as FailureCode, `${failure}. It is being rolled back`);
+    return {
+      conclusion: { outcome: "failed", code: "Replaced", message: replacement, logLines: [], isReplaced: true },
+    };
   }
 
   /** Reads the log before any rollback deletes the pod. */
   async #describe(issue: RolloutIssue | undefined) {
     if (issue === undefined) {
-      const message = this.#wasKilled ? interruptedApplyText : failedApplyText;
-      return { outcome: "failed", message, logLines: [], cause: "incomplete" } as const;
+      const [code, message] = this.#wasKilled
+        ? (["Interrupted", interruptedApplyText] as const)
+        : (["ApplyFailed", failedApplyText] as const);
+      return { outcome: "failed", code, message, logLines: [], cause: "incomplete" } as const;
     }
     const logLines = await lastLogLines(this.#context, issue.object, this.#options.variables ?? {});
-    return { outcome: "failed", code: issue.code, message: failureText(issue), logLines } as const;
+    return { outcome: "failed", code: issue.code, message: failureText(issue, this.#request.id), logLines } as const;
   }
 
   /** An incomplete apply is rolled back even if its pods run, because it may have left a port or a domain closed. */
@@ -223,7 +232,11 @@ class TrialRun {
     if (trial.release !== undefined && releases[0]?.number === trial.release) {
       const notRolledBack =
         "obstacle" in outcome && outcome !== noFallback ? outcome.obstacle.slice(0, maxFailureLength) : undefined;
-      const change = { outcome: "failed", notRolledBack } as const;
+      const change = {
+        outcome: "failed",
+        notRolledBack,
+        ...(this.#wasKilled && !issue && { failureCode: failure.code }),
+      } as const;
       await updateRelease(this.#context.api, id, trial.release, change).catch(ignoreForbiddenOrNotFound);
     }
     if ("obstacle" in outcome) return { conclusion: { ...failure, noRollbackReason: outcome.obstacle } };
@@ -231,7 +244,7 @@ class TrialRun {
     const request = { ...this.#request, release: result.release, objects: [], waitsForVerdict: undefined };
     const restored = result.isComplete
       ? await new TrialRun(this.#context, request, this.#options).until("serving")
-      : failed(result.errors[0]?.text ?? "");
+      : failed("ApplyFailed", result.errors[0]?.text ?? "");
     const { conclusion, finish } = restored;
     if (conclusion.outcome === "deployed" || conclusion.rolledBackTo !== undefined) {
       const rolledBackTo = conclusion.outcome === "failed" ? conclusion.rolledBackTo : release;
@@ -242,4 +255,6 @@ class TrialRun {
   }
 }
 
-const failed = (message: string): TrialResult => ({ conclusion: { outcome: "failed", message, logLines: [] } });
+const failed = (code: FailureCode, message: string): TrialResult => ({
+  conclusion: { outcome: "failed", code, message, logLines: [] },
+});

@@ -23,7 +23,7 @@ import { appliedObjects, inventoryAfterRollback } from "../inventory.ts";
 import { type AttemptContext, createAttemptContext, failureOf } from "../load_commit.ts";
 import type { Failure, Trial } from "../source.ts";
 import { SourceError } from "../source_error.ts";
-import { objectText } from "../source_text.ts";
+import { issueText } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
 import type { SyncState } from "./sync_state.ts";
 
@@ -54,7 +54,7 @@ export async function checkWorkloads(
   state.update({ warnings: judgement.warnings.length === 0 ? undefined : judgement.warnings.slice(0, 10) });
   const [issue] = own;
   if (issue?.isFailing && trial.failure === undefined) {
-    const message = `${objectText(issue.object, definition.namespace)}: ${issue.message}`;
+    const message = issueText(issue, state.status, definition.namespace);
     const { variables } = await readValuesToMask(state, source, attempt);
     trial = { ...trial, failure: { message, logLines: await lastLogLines(attempt, issue.object, variables) } };
     // If the leader changes during the rollback, the next leader finds the failure and finishes the rollback.
@@ -157,7 +157,7 @@ export function failureIfDegraded(state: SyncState, source: StoredSource): Failu
   const failing = state.status.rollouts?.filter(({ isFailing }) => isFailing) ?? [];
   const [first] = failing;
   if (first === undefined) return undefined;
-  const lines = failing.map(({ object, message }) => `${objectText(object, definition.namespace)}: ${message}`);
+  const lines = failing.map((one) => issueText(one, state.status, definition.namespace));
   const { kind, name, namespace } = first.object;
   const { deployment: id } = state.status;
   const why =

@@ -9,7 +9,7 @@ import { isReplicated, replicaRecordOf } from "../../../kinds/storage/replicated
 import type { Cli } from "../../cli.ts";
 import { readAgents } from "../../status/agents.ts";
 import { readMembers } from "../../status/members.ts";
-import { freezeNote, removalWarnings } from "../../volumes/removal_warnings.ts";
+import { removalWarnings } from "../../volumes/removal_warnings.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -39,7 +39,7 @@ export function define(cli: Cli) {
       if (warning !== undefined) await cli.warn(warning);
       if (target === undefined || target.role === "witness") return;
       await cli.print(
-        `Its ${warning?.includes(freezeNote) ? "other " : ""}pods keep running until you run wherry uninstall on that host.\nTo replace them on other nodes now, run: wherry delete node ${target.name}`,
+        `Its pods${warning === undefined ? "" : ", unless they freeze,"} keep running until you run wherry uninstall on that host.\nTo replace them on other nodes now, run: wherry delete node ${target.name}`,
       );
     });
 }

@@ -148,7 +148,8 @@ async function waitUntilStarted(cli: Cli, namespace: string, timeoutMs: number, 
     { api, clock: cli.env.clock, report: () => undefined },
     { objects, baseline: hasData ? baseline : noBaseline, timeoutMs, servesForMs: 0 },
   );
-  for (const text of [...warnings, ...own.map(failureText)]) await cli.warn(`warning: ${printable(text)}`);
+  for (const text of [...warnings, ...own.map((one) => failureText(one))])
+    await cli.warn(`warning: ${printable(text)}`);
   await warnOfRedirectsToOriginal(cli, namespace);
   const waiting = [...new Set(own.map(({ object }) => object.name))];
   if (waiting.length > 0)

@@ -1,11 +1,12 @@
 /** Picks from an app's events what may explain a period of trouble. Pure. */
 
-import { inOwnerWords } from "../../../health/diagnosis/owner_words.ts";
+import { evictionText } from "../../../health/diagnosis/app_health.ts";
 import { isExit, minuteMs, type Period } from "../../../health/diagnosis/past.ts";
 import { lastSeenMs } from "../../../health/diagnosis/pod_view.ts";
+import { ownerTerms } from "../../../health/diagnosis/terms.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { changeEventReason, crashReason } from "../../../wherry_api/cluster/event_history.ts";
+import { changeEventReason, crashReason, parseChange } from "../../../wherry_api/cluster/event_history.ts";
 import { type Incident, incidentIds } from "../../../wherry_api/cluster/incidents.ts";
 
 export interface Step {
@@ -54,22 +55,30 @@ export function eventSteps(
     // An incident tells the crash, unless an earlier release saw it, or Docker's restart caused it.
     if (reason === crashReason && incidents.some((one) => isExit(one) && one.name === workload)) return [];
     if (reason === crashReason || reason === "Evicted")
-      return [{ ...step, text: `${workload}: ${inOwnerWords(message)}` }];
+      return [
+        { ...step, text: `${workload}: ${reason === crashReason ? message : evictionText(ownerTerms, message)}` },
+      ];
     // This is all that a drain leaves in the app's namespace. It follows a start in the same second.
     if (reason === "Scheduled" && !workloads.some((one) => one.name === workload && one.kind?.endsWith("Job")))
       return [
         { ...step, atMs: atMs + 1, text: `${workload} got a new container on the server ${message.split(" ").at(-1)}` },
       ];
-    return reason === changeEventReason ? [{ ...step, text: changeText(`${message} of ${name}`) }] : [];
+    return reason === changeEventReason ? [{ ...step, text: changeText(message, name) }] : [];
   });
 }
 
-const changeText = (text: string) =>
-  text
-    .replace(/ changed \S+restartedAt of /, " restarted ")
-    .replace(" changed replicas to 0 of ", " stopped ")
-    .replace(" changed replicas from 0 of ", " started ")
-    .replace(" changed replicas of ", " scaled ");
+const verbsByField: Readonly<Record<string, string>> = {
+  restartedAt: "restarted",
+  "replicas to 0": "stopped",
+  "replicas from 0": "started",
+  replicas: "scaled",
+};
+
+function changeText(message: string, name: string): string {
+  const { author, fields = [] } = parseChange(message) ?? {};
+  const verb = verbsByField[fields.join().replace(/^[^,]*restartedAt$/, "restartedAt")];
+  return verb === undefined ? `${message} of ${name}` : `${author} ${verb} ${name}`;
+}
 
 /** Orders the steps by time. A step that is repeated keeps its first time. */
 export function mergeSteps(steps: readonly Step[]): Step[] {

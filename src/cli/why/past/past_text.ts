@@ -25,7 +25,6 @@ export interface PastTextOptions {
   readonly timeZone: string;
   /** Whether the user chose the period. If not, only trouble is told. */
   readonly isAsked: boolean;
-  readonly inOwnWords: (text: string) => string;
   /** Builds a command about the app or the selected service. */
   readonly command: (verb: string, ...flags: string[]) => string;
 }
@@ -40,7 +39,7 @@ const flagTime = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`;
 
 /** Returns the paragraphs. There are none if nothing happened, unless the user asked. */
 export function pastSections(past: Past, options: PastTextOptions): string[] {
-  const { nowMs, width, timeZone, isAsked, inOwnWords, command } = options;
+  const { nowMs, width, timeZone, isAsked, command } = options;
   const { time, period } = timeTexts(timeZone);
   const { troubles, smallerTroubles, uptime, missing } = past;
   const told = new Set(troubles.flatMap((trouble) => incidentsAround(past.incidents, trouble)));
@@ -68,9 +67,7 @@ export function pastSections(past: Past, options: PastTextOptions): string[] {
     const count = same.reduce((sum, { count = 1 }) => sum + count, 0);
     const since = same.length > 1 ? `, first on ${time(same[0]?.startMs ?? startMs)}` : "";
     const line =
-      id === incidentIds.release || isExit(one)
-        ? incidentText({ text, count }) + since
-        : `${inOwnWords(text)} (${length})`;
+      id === incidentIds.release || isExit(one) ? incidentText({ text, count }) + since : `${text} (${length})`;
     return wrapText(line, width, "      ", `  ${time(startMs)}  `);
   });
   if (others.length > maxOtherIncidents) otherLines.unshift(`  (${others.length - maxOtherIncidents} more in -o json)`);
@@ -91,7 +88,7 @@ export function pastSections(past: Past, options: PastTextOptions): string[] {
 }
 
 function troubleLines(trouble: ExplainedTrouble, options: PastTextOptions): string[] {
-  const { width, inOwnWords, command } = options;
+  const { width, command } = options;
   const { startMs, endMs, steps, failedPaths, logGaps, cause } = trouble;
   const { time, near, period } = timeTexts(options.timeZone);
   const block = (title: string, lines: readonly string[]) => (lines.length === 0 ? [] : [`  ${title}`, ...lines]);
@@ -103,7 +100,7 @@ function troubleLines(trouble: ExplainedTrouble, options: PastTextOptions): stri
   const [otherFailures, unlisted] = [sumOf(failedPaths.slice(maxPaths)), trouble.failures - sumOf(failedPaths)];
   const stepLines = ({ atMs, text, count }: Step) => {
     const start = `    ${near(atMs, startMs)}  `;
-    return wrapText(incidentText({ text: inOwnWords(text), count }), width, " ".repeat(start.length), start);
+    return wrapText(incidentText({ text, count }), width, " ".repeat(start.length), start);
   };
   const errors = trouble.errors.slice(0, maxNewLines);
   const uncompared = trouble.uncompared.filter((name) => errors.some(({ service }) => service === name));

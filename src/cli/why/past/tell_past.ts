@@ -4,7 +4,6 @@ import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import type { WorkloadView } from "../../../health/diagnosis/observation.ts";
 import { dayMs } from "../../../health/diagnosis/past.ts";
 import { incidentDays } from "../../../wherry_api/cluster/incidents.ts";
-import { wordsFor } from "../../apps/state.ts";
 import type { Cli } from "../../cli.ts";
 import { textWidth } from "../../output/word_wrap.ts";
 import { readNamespaceHealth } from "../../status/own_apps.ts";
@@ -32,7 +31,7 @@ export async function tellPast(
   const [width, timeZone] = [textWidth(terminal), clock.timeZone ?? "UTC"];
   return {
     past,
-    story: pastSections(past, { nowMs, width, timeZone, isAsked, command, inOwnWords: wordsFor(subject) }),
+    story: pastSections(past, { nowMs, width, timeZone, isAsked, command }),
   };
 }
 

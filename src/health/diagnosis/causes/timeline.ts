@@ -2,12 +2,14 @@ import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { firstDifference } from "../../../kinds/machinery/equality.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { isAddedStartupProbe } from "../closed_ports.ts";
 import { changeEventReason, crashReason, parseChange } from "../../../wherry_api/cluster/event_history.ts";
+import { evictionText } from "../app_health.ts";
+import { isAddedStartupProbe } from "../closed_ports.ts";
 import type { TimelineStep } from "../diagnosis.ts";
 import { terminationText } from "../exit_code.ts";
 import type { Observation } from "../observation.ts";
 import { containerStatusesOf, lastSeenMs } from "../pod_view.ts";
+import { ownerTerms } from "../terms.ts";
 import { relatedNameMatcher } from "./event_history.ts";
 import { isKillByProbe, probeFailureOf } from "./probe_cause.ts";
 
@@ -171,10 +173,11 @@ function eventTextForOwner({ involvedObject, reason, type, message = "" }: Obser
     return fields?.at(-1)?.endsWith("restartedAt") ? `${author} restarted it` : undefined;
   }
   if (involvedObject.kind !== "Pod" || reason === "FailedScheduling") return undefined;
-  if (reason === "Evicted") return "the container was evicted";
+  if (reason === "Evicted") return evictionText(ownerTerms, message);
   if (reason === "Killing" && isKillByProbe(message))
     return "the container was stopped, because its health check fails";
-  if (reason === "Unhealthy") return `the health check failed: ${probeFailureOf(message).output}`;
+  if (reason === "Unhealthy")
+    return ["the health check failed", probeFailureOf(message).output].filter(Boolean).join(": ");
   return type === "Warning" || reason === crashReason ? message : undefined;
 }
 

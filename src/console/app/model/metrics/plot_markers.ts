@@ -1,6 +1,5 @@
 /** Marks an app's releases, outages, failovers and events on its plots. The functions here are pure. */
 
-import { inOwnerWords } from "../../../../health/diagnosis/owner_words.ts";
 import { outagesOf } from "../../../../health/diagnosis/past.ts";
 import { lastSeenMs } from "../../../../health/diagnosis/pod_view.ts";
 import type { Event } from "../../../../kinds/core/event_versions.ts";
@@ -60,7 +59,7 @@ export function incidentMarkers(incidents: readonly Incident[], nowMs: number): 
   );
   const others = incidents.flatMap(({ id, startMs, text }) => {
     const kind = markerKinds[id];
-    return kind === undefined ? [] : { atMs: startMs, kind, text: inOwnerWords(text) };
+    return kind === undefined ? [] : { atMs: startMs, kind, text };
   });
   return [...outages, ...others];
 }

@@ -1,6 +1,5 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { asSentence } from "../../../../health/diagnosis/diagnosis.ts";
-import { inOwnerWords } from "../../../../health/diagnosis/owner_words.ts";
 import {
   counted,
   incidentsAround,
@@ -86,7 +85,7 @@ export function PeriodCard({ subject, incidents, period, onZoom, onClose }: Peri
           {steps.map((one) => (
             <li key={`${one.startMs}${one.text}`}>
               <time>{near(one.startMs, startMs)}</time>
-              {subject.app === undefined ? incidentText(one) : inOwnerWords(incidentText(one))}
+              {incidentText(one)}
             </li>
           ))}
         </ul>

@@ -1,9 +1,8 @@
 import { useEffect, useState } from "preact/hooks";
 import type { DeploymentId } from "../../../../apps/deploy/record/record.ts";
-import { appliedReleases, type Release } from "../../../../apps/deploy/releases/release.ts";
+import { appliedReleases, ownerTextOf, type Release } from "../../../../apps/deploy/releases/release.ts";
 import type { ReleaseLog } from "../../../../apps/deploy/route/protocol.ts";
 import { appCommand } from "../../../../health/diagnosis/command_text.ts";
-import { inOwnerWords } from "../../../../health/diagnosis/owner_words.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { changedPartsOf } from "../../model/deploy/change_words.ts";
@@ -86,7 +85,7 @@ export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
       {restores !== undefined && ` (${strings.rollbackNote(restores)})`} {commit && <CommitLine commit={commit} />}
       {changed.length > 0 && <small>{strings.changed(changed)}</small>}
       <small>{bylineParts.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
-      {failure && <small>{inOwnerWords(failure)}</small>}
+      {failure && <small>{ownerTextOf(release, failure)}</small>}
     </span>
   );
 }
