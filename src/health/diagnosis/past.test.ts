@@ -74,3 +74,13 @@ test("an earlier reboot, and the risks that it brings, do not explain a period",
   const own = incidentsOf(all, { names: [], hasWholeNamespace: true, isSite: true });
   expect(incidentsAround(own, { startMs: 60 * minuteMs, endMs: 61 * minuteMs })).toEqual(all.slice(2));
 });
+
+test("faults that begin together are told together", () => {
+  const troubles = troublesOf(
+    [],
+    [fault("Crashed", 5), fault("DiskWasFull", 5.1)],
+    { startMs: 0, endMs: dayMs },
+    dayMs,
+  );
+  expect(troubles.map(({ cause }) => cause?.id)).toEqual(["DiskWasFull"]);
+});

@@ -37,6 +37,7 @@ const faultMarginMs = 15_000;
 /** The faults that can cause trouble. An earlier one is more likely the cause of a later one than its effect. */
 const faultIds: readonly string[] = ["FailedOver", incidentIds.fullDisk, incidentIds.outOfMemory, incidentIds.crash];
 export const isFault = ({ id }: Incident) => faultIds.includes(id);
+const deepestFirst = (a: Incident, b: Incident) => faultIds.indexOf(a.id) - faultIds.indexOf(b.id);
 export const isExit = ({ id }: Incident) => id === incidentIds.crash || id === incidentIds.outOfMemory;
 
 /** Each reboot of a server causes these for a few minutes. */
@@ -147,7 +148,7 @@ function causeOf(incidents: readonly Incident[], period: Period): Incident | und
       .filter((one) => isFault(one) && overlaps(periodOf(one, period.endMs), beginning))
       // A worker that has been crashing for hours is not why the site fails now.
       .filter((one) => !isExit(one) || one.startMs >= period.startMs - 5 * minuteMs)
-      .sort((a, b) => faultIds.indexOf(a.id) - faultIds.indexOf(b.id))[0]
+      .sort(deepestFirst)[0]
   );
 }
 
@@ -160,10 +161,14 @@ export function troublesOf(series: readonly Counts[], incidents: readonly Incide
   const isTold = (fault: Incident) =>
     periods.some(({ startMs, endMs }) => fault.startMs >= startMs - minuteMs && fault.startMs <= endMs);
   const faults = incidents.filter((one) => isFault(one) && overlaps(periodOf(one, nowMs), within) && !isTold(one));
-  // A fault that comes back is explained once, the last time. The margins take in the lines that were logged about it.
-  const quiet = [...Map.groupBy(faults, ({ text }) => text).values()].flatMap((same) => {
-    const { startMs, endMs = nowMs } = same.at(-1) ?? within;
-    return { startMs: startMs - faultMarginMs, endMs: Math.min(nowMs, endMs + faultMarginMs), cause: same.at(-1) };
+  // A fault that comes back is explained once, the last time.
+  const latest = [...Map.groupBy(faults, ({ text }) => text).values()].flatMap((same) => same.slice(-1));
+  const starts = latest.map(({ startMs }) => ({ startMs, endMs: startMs }));
+  // Faults that begin together share a period. Its margins take in the lines that were logged about them.
+  const quiet = merged(starts, faultMarginMs).map((begin) => {
+    const own = latest.filter(({ startMs }) => startMs >= begin.startMs && startMs <= begin.endMs);
+    const endMs = Math.min(nowMs, Math.max(...own.map((one) => one.endMs ?? nowMs)) + faultMarginMs);
+    return { startMs: begin.startMs - faultMarginMs, endMs, cause: own.sort(deepestFirst)[0] };
   });
   return [...measure(periods, series, incidents, nowMs), ...measure(quiet, [], [], nowMs)].sort(
     (a, b) => a.startMs - b.startMs,

@@ -47,6 +47,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import {
   manifestsReportLabel,
   manifestsReportNamespace,
@@ -123,13 +124,17 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     certificates,
   };
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));
-  const datedByLastContact = (one: Finding): Finding =>
-    one.id === "NodeNotReady" ? { ...one, sinceMs: lastContactMs(leases.items, one.about) } : one;
+  const dated = (one: Finding): Finding => {
+    if (one.id === "NodeNotReady") return { ...one, sinceMs: lastContactMs(leases.items, one.about) };
+    const { conditions } = nodes.items.find(({ metadata }) => metadata.name === one.about)?.status ?? {};
+    const sinceMs = timeMs(conditions?.find(({ type }) => type === "DiskPressure")?.lastTransitionTime);
+    return one.id === "DiskPressure" ? { ...one, sinceMs } : one;
+  };
   const findings = [
     // Leave out the findings about failing pods, because `collectAppFindings` reports failures per application.
     ...clusterFindings(snapshot)
       .filter(({ id }) => id !== "PodFails" && id !== "PodsFail")
-      .map(datedByLastContact),
+      .map(dated),
     ...outsideForks(appFindings, namespaces),
     ...disks.flat(),
     // A failover cannot pass by itself, so it does not wait for `for`.
