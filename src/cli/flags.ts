@@ -74,11 +74,19 @@ export function parseDurationMs(text: string): number {
 }
 
 /** Reads --since and --until, which take a time or a duration before now. */
-export function parsePeriodFlags(flags: { readonly since?: string; readonly until?: string }, nowMs: number) {
+export async function parsePeriodFlags(
+  flags: { readonly since?: string; readonly until?: string },
+  nowMs: number,
+  warn: (text: string) => Promise<void>,
+) {
   const period = parseTypedPeriod(flags.since, flags.until, nowMs);
   const flag = Number.isNaN(period.sinceMs) || flags.until === undefined ? "since" : "until";
   if (Number.isNaN(period.sinceMs) || Number.isNaN(period.untilMs))
     throw new UsageError(`--${flag} ${JSON.stringify(flags[flag])} is not a time: use ${typedTimeExamples}`);
+  for (const text of [flags.since, flags.until]) {
+    const [, hours, minutes] = /^(1\d|2[0-3])([0-5]\d)$/.exec(text ?? "") ?? [];
+    if (hours) await warn(`note: ${text} is read as seconds ago. For the time of day, write ${hours}:${minutes}`);
+  }
   return period;
 }
 

@@ -102,7 +102,7 @@ export function parseTypedTime(typed: string, nowMs: number, afterMs?: number): 
   return times.find((atMs) => atMs <= nowMs) ?? times[0];
 }
 
-/** Four digits are a time of day, except for whole minutes such as 1800, which scripts pass as seconds. */
+/** 0930 is a time of day. 1330 is not, because scripts pass seconds. */
 const normalized = (typed: string) =>
   typed
     .trim()
@@ -110,9 +110,7 @@ const normalized = (typed: string) =>
     .replace(/(?<=\d)t(?=\d)|\s+/g, " ")
     .replace(/\bnoon\b/, "12:00")
     .replace(/\bmidnight\b/, "0:00")
-    .replace(/^([01]\d|2[0-3])([0-5]\d)$/, (all, hours, minutes) =>
-      Number(all) % 60 === 0 && all[0] !== "0" ? all : `${hours}:${minutes}`,
-    );
+    .replace(/^(0\d)([0-5]\d)$/, "$1:$2");
 
 /**
  * Reads the two ends of a period. `since` may have both, as in "Mon 4 Jan 02:10 to 02:15". If it names a time of day,

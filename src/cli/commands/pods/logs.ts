@@ -56,7 +56,7 @@ export function define(baseCli: Cli) {
       "\nExamples:\n  wherry logs shop --tail 50\n  wherry logs -f shop/worker\n  wherry logs shop --since 12h --until 11h --grep error -C 3\n  wherry logs shop --requests --status 5xx --since yesterday\n  wherry logs -n monitoring --since 2d\n  wherry logs -f deployment/web",
     )
     .action(async (target, container, typed) => {
-      const period = parsePeriodFlags(typed, nowMs());
+      const period = await parsePeriodFlags(typed, nowMs(), baseCli.warn);
       const flags = { ...typed, since: period.sinceMs, until: period.untilMs };
       const cli = withLastKnownState(baseCli);
       const sinceMs = flags.since ?? (flags.sinceTime ? Date.parse(flags.sinceTime) : undefined);

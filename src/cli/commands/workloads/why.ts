@@ -51,7 +51,7 @@ export function define(baseCli: Cli) {
       if (args.length === 0) throw new UsageError("specify what to diagnose: wherry why APP, POD or NODE");
       const cli = withLastKnownState(baseCli);
       const nowMs = cli.env.clock.now();
-      const { sinceMs, untilMs } = parsePeriodFlags(flags, nowMs);
+      const { sinceMs, untilMs } = await parsePeriodFlags(flags, nowMs, cli.warn);
       if (sinceMs !== undefined && sinceMs >= Math.min(untilMs ?? nowMs, nowMs))
         throw new UsageError(`--since ${since} is not before ${until === undefined ? "now" : `--until ${until}`}`);
       await explain(cli, args, { isJson: output === "json", sinceMs, untilMs });
