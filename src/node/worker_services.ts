@@ -48,6 +48,7 @@ export function createWorkerContext(options: KubeletOptions, components: Kubelet
   return {
     ...shared,
     client,
+    volumeClient: options.adminClient ?? client,
     clock,
     files,
     hostInfo,

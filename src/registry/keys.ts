@@ -89,6 +89,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/backup", "object", "Leaves the volume out of backups. On a claim, it counts only if the claim is bound", "false"],
   ]),
   ...group("annotation", "PersistentVolumeClaim", "editor", [
+    ["compose.wherry.io/unfinished-setup", "object", "Marks the data of a database that exited during its first start", "true"],
     ["wherry.io/failover-after", "object", "Overrides the `failoverAfter` of a replicated volume's class with a duration or `never`. Wherry copies it to the volume, and to the pods of a Compose service", "30s"],
     ["wherry.io/failover-armed", "object", "Shows that a replicated volume would fail over now: `true`, or `sync` if it would keep every confirmed write", "true"],
     ["wherry.io/holder", "object", "Shows the node that holds a replicated volume", "n1"],
@@ -238,6 +239,7 @@ export const registeredKeys: readonly Key[] = [
   ...group("name", "A pod's condition", "node", [
     ["compose.wherry.io/ImagePorts", "object", "Reports the ports that the image exposes"],
     ["wherry.io/PostgresImages", "object", "Reports the version and the command of each image of PostgreSQL"],
+    ["compose.wherry.io/DatabaseSetup", "object", "Reports that a database sets up its data, or has exited meanwhile"],
     ["compose.wherry.io/Passed", "object", "A readiness gate: the new pod of a service answers as the version that it replaces did"],
   ]),
   ...group("name", "A PersistentVolume's finalizer", "node", [

@@ -36,6 +36,7 @@ import type { RealApp } from "./real_app.ts";
 import { rehearsalSteps } from "./rehearsals.ts";
 import { type Journey, type Steps, steps } from "./steps.ts";
 import { busyDeploys } from "./under_load/busy_deploys.ts";
+import { goodDeploys } from "./under_load/good_deploys.ts";
 import { matrices } from "./under_load/matrix.ts";
 import { Visitor } from "./visitor.ts";
 
@@ -46,7 +47,7 @@ const rehearsals = { name: "rehearsals", app: wagtail, appSteps: rehearsalSteps 
 /** Each group is a part of the release check. */
 const groups = {
   apps: [...apps, rehearsals, ...forks],
-  load: [...matrices, busyDeploys],
+  load: [...matrices, busyDeploys, goodDeploys],
   journeys,
   frameworks,
 };

@@ -50,6 +50,8 @@ export type DeployEvent =
       readonly text: string;
       /** True for a line that a release command has printed. */
       readonly isOutput?: true;
+      /** True for a crash's log or a wrong port, before any verdict. */
+      readonly isEvidence?: true;
       /** True for the progress of a rehearsal. */
       readonly isRehearsal?: true;
     }

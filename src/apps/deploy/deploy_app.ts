@@ -56,6 +56,8 @@ export interface App {
   readonly images?: ImageOptions | undefined;
   /** Runs the apply, for a command that follows the logs meanwhile. */
   readonly attach?: ((apply: (signal?: AbortSignal) => Promise<ApplyResult>) => Promise<ApplyResult>) | undefined;
+  /** For a caller that follows the release itself: gets the apply, to report its crashes meanwhile. */
+  readonly watch?: (<T>(apply: Promise<T>) => Promise<T>) | undefined;
   /** Undefined if the caller does not wait. The leader, or the Git source, then follows the trial. */
   readonly trial?: (Pick<TrialRequest, "timeoutMs" | "rollsBack"> & { readonly follow: FollowTrial }) | undefined;
 }
@@ -184,7 +186,8 @@ async function apply(context: DeployContext, app: App, plan: ApprovedPlan, start
       const options = { ...plan.options, digest: undefined, onChecked: undefined };
       return attempt(signal, await approvePlan({ ...context, signal }, plan.bundle, options));
     });
-  return { result: await (app.attach?.(attempt) ?? attempt()), applied };
+  const applying = app.attach?.(attempt) ?? attempt();
+  return { result: await (app.watch?.(applying) ?? applying), applied };
 }
 
 const withUndo = (conclusion: Conclusion | undefined, undoCommand: string | undefined) =>

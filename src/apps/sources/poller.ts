@@ -152,7 +152,8 @@ export class Poller {
           clock.monotonicMs() + Math.min(source.definition.spec.intervalSeconds * 1000, sync.msUntilBuildRetry);
       checksDuringRollout = sync.isProgressing ? checksDuringRollout + 1 : 0;
       const intervalMs = sync.hasOpenTrial ? trialCheckIntervalMs : workloadCheckIntervalMs;
-      const waitMs = checksDuringRollout === 0 ? intervalMs : Math.min(checksDuringRollout * 200, 5000);
+      const waitMs =
+        checksDuringRollout === 0 ? intervalMs : Math.min(checksDuringRollout * 200, sync.hasOpenTrial ? 2000 : 5000);
       const untilPollMs = nextPollMs - clock.monotonicMs();
       await sync.trigger.sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), seenTriggerCount, signal);
       // Make the next iteration a poll if a poll was triggered, or if the loop has just slept until the poll time. In

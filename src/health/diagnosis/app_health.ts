@@ -9,6 +9,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { hasUnfinishedSetup, unfinishedSetupText } from "../../wherry_api/deploy/database_setup.ts";
 import { gateRefusalOf, gateRefusalText } from "../../wherry_api/deploy/gate.ts";
 import { isFailedCheck } from "../../wherry_api/networking/checks.ts";
 import { checksOfApp, domainProblems, isSite } from "./causes/domain_causes.ts";
@@ -152,6 +153,7 @@ export function appHealth(input: HealthInput): Health {
   if (hasPodProblem && !isServing) return withPodProblem(isOperatorPod ? "degraded" : "down");
   const outage = problems.find(({ impact }) => impact === "down");
   if (outage !== undefined) return healthOf("down", outage.cause.summary, outage.cause);
+  if (active.some(hasUnfinishedSetup)) return healthOf("degraded", unfinishedSetupText);
   if (hasPodProblem) return withPodProblem("degraded");
   const partialOutage = problems.find(({ impact }) => impact === "degraded");
   if (partialOutage !== undefined) return healthOf("degraded", partialOutage.cause.summary, partialOutage.cause);
@@ -168,9 +170,14 @@ export function readinessText(
 ): string {
   const { ready, wanted, rollout, failingPods } = health;
   const countsOldPods = rollout !== undefined && ready >= wanted && failingPods.length > 0;
-  return countsOldPods
-    ? `a ${terms.pod} is failing during the ${terms.rollout}`
-    : `${ready} of ${wanted} ${terms.pod}s ready`;
+  if (!countsOldPods) return `${ready} of ${wanted} ${terms.pod}s ready`;
+  const isSlow = (pod: Observed<Pod>) =>
+    pod.status.phase === "Running" &&
+    !containerStatusesOf(pod).some(hasCrashed) &&
+    gateRefusalOf(pod)?.reason !== "Failing";
+  return failingPods.every(isSlow)
+    ? "the new version is not ready yet"
+    : `a ${terms.pod} is failing during the ${terms.rollout}`;
 }
 
 /** Judges pods that get traffic although they are not ready, as those of a Compose service do. */

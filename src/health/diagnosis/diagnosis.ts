@@ -64,6 +64,7 @@ export type CauseId =
   | "OutOfMemory"
   | "FailingProbe"
   | "Crash"
+  | "UnfinishedSetup"
   | "Quota"
   | "NotAdmitted"
   | "UnboundClaim"

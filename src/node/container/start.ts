@@ -21,15 +21,18 @@ import { VolumeError } from "../volumes/volume_error.ts";
 import type { BackOff } from "./back_off.ts";
 import { containerSettings, withComposeSettings } from "./compose.ts";
 import { containerConfig } from "./config.ts";
+import { type DatabaseSetupWatch, dataDirectoryOf } from "./database_setup.ts";
 import { readFileKeyValues } from "./env_file.ts";
 import { ConfigError, environmentOf } from "./environment.ts";
 import { hookTimeoutMs, runHook } from "./lifecycle_hook.ts";
-import { type ImageAccounts, RuntimeError } from "./runtime.ts";
+import { type ContainerConfig, type ImageAccounts, RuntimeError } from "./runtime.ts";
 import { requestsConfinement, seLinuxWarning } from "./selinux.ts";
 
 export interface PreparedContainer {
   readonly start: ContainerStart;
   readonly id: string;
+  /** Set for a database's server. */
+  readonly database?: { readonly directory: string; readonly config: ContainerConfig } | undefined;
 }
 
 const configRetryMs = 5000;
@@ -43,9 +46,11 @@ export class ContainerStarter {
   readonly #podContext: PodContext;
   readonly #directory: PodDirectory;
   readonly #backOff: BackOff;
+  readonly #setup: DatabaseSetupWatch;
   readonly #waitingStates = new Map<string, WaitingState>();
 
-  constructor(podContext: PodContext, directory: PodDirectory, backOff: BackOff) {
+  constructor(podContext: PodContext, directory: PodDirectory, backOff: BackOff, setup: DatabaseSetupWatch) {
+    this.#setup = setup;
     this.#podContext = podContext;
     this.#directory = directory;
     this.#backOff = backOff;
@@ -230,7 +235,8 @@ export class ContainerStarter {
     });
     this.#waitingStates.delete(name);
     recordEvent("Normal", "Created", "Container created");
-    return { start, id };
+    const directory = dataDirectoryOf(pod, container, pullResult.image, config);
+    return { start, id, database: directory ? { directory, config } : undefined };
   }
 
   /** Sets up an image volume. Returns its path, or the reason why the container must wait for the image. */
@@ -274,7 +280,7 @@ export class ContainerStarter {
     return latest.id;
   }
 
-  async start(pod: Observed<Pod>, { start, id }: PreparedContainer, podIp: string): Promise<void> {
+  async start(pod: Observed<Pod>, { start, id, database }: PreparedContainer, podIp: string): Promise<void> {
     const { container } = start;
     const { context, identity, terminationSignal } = this.#podContext;
     const { runtime } = context;
@@ -286,6 +292,7 @@ export class ContainerStarter {
         if (terminationSignal.aborted) return;
       }
       await ensurePodAddress(this.#podContext, pod);
+      if (database) await this.#setup.begin(container, id, database.directory, database.config);
       await this.#podContext.runInStartQueue(() => runtime.startContainer(id));
     } catch (error) {
       // Only log the error. The next sync discards this container, and reports the same error when it tries to create a

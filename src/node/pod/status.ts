@@ -6,6 +6,7 @@ import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from ".
 import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { copyJson, equalJson, type Fields } from "../../lib/json/fields.ts";
+import { type DatabaseSetup, databaseSetupCondition } from "../../wherry_api/deploy/database_setup.ts";
 import { imagePortsCondition } from "../../wherry_api/deploy/image_ports.ts";
 import { postgresImagesCondition } from "../../wherry_api/deploy/postgres_image.ts";
 import { appliedSettings, reportedSettings } from "../container/applied_settings.ts";
@@ -45,6 +46,7 @@ export interface StatusInput extends Omit<PlanInput, "backOffMs"> {
     readonly errorMessage: string | undefined;
   };
   readonly postgresImages?: string | undefined;
+  readonly databaseSetup?: DatabaseSetup | undefined;
   readonly podIp: string | undefined;
   readonly nodeIp: string;
   /** True if the pod is terminating or has terminated. Its containers are then not restarted. */
@@ -344,6 +346,9 @@ export function podStatus(input: StatusInput): PodStatus {
   const imagePorts = imagePortsMessage(pod, observed.containers);
   if (imagePorts !== undefined) setCondition(imagePortsCondition, true, "Exposed", imagePorts);
   if (input.postgresImages) setCondition(postgresImagesCondition, true, "Inspected", input.postgresImages);
+  const { databaseSetup: setup } = input;
+  if (setup !== undefined) setCondition(databaseSetupCondition, false, setup.state, setup.path);
+  previousConditions.delete(databaseSetupCondition);
   if (input.failure?.isDisruption)
     setCondition("DisruptionTarget", true, "TerminationByKubelet", input.failure.message);
   const { pending, errorMessage } = input.resize;

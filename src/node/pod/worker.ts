@@ -12,6 +12,7 @@ import { backoffDelayMs } from "../../lib/backoff.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { BackOff, dockerBackOff } from "../container/back_off.ts";
+import { DatabaseSetupWatch } from "../container/database_setup.ts";
 import type { PodIdentity } from "../container/names.ts";
 import { ContainerResizer } from "../container/resize.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
@@ -53,6 +54,7 @@ export class PodWorker {
   readonly #directory: PodDirectory;
   readonly #sandboxes: PodSandboxes;
   readonly #containerStarter: ContainerStarter;
+  readonly #databaseSetup: DatabaseSetupWatch;
   readonly #terminationMessages: TerminationMessages;
   readonly #postgresImages: PostgresImages;
   readonly #resizer: ContainerResizer;
@@ -103,7 +105,13 @@ export class PodWorker {
     this.#restartBackOff = pod !== undefined && composeSettingsOf(pod) ? dockerBackOff() : new BackOff();
     this.#directory = new PodDirectory(podContext);
     this.#sandboxes = new PodSandboxes(podContext);
-    this.#containerStarter = new ContainerStarter(podContext, this.#directory, this.#restartBackOff);
+    this.#databaseSetup = new DatabaseSetupWatch(podContext, () => this.requestSync());
+    this.#containerStarter = new ContainerStarter(
+      podContext,
+      this.#directory,
+      this.#restartBackOff,
+      this.#databaseSetup,
+    );
     this.#terminationMessages = new TerminationMessages(podContext);
     this.#postgresImages = new PostgresImages(podContext);
     this.#resizer = new ContainerResizer(podContext);
@@ -238,6 +246,7 @@ export class PodWorker {
       this.#isSyncBackingOff = false;
     }
     this.#prober.stop();
+    this.#databaseSetup.stop();
   }
 
   /** Waits until a sync is requested or `ms` have passed. Volumes are refreshed meanwhile, without a full sync. */
@@ -384,7 +393,7 @@ export class PodWorker {
     if (pod === undefined) return;
     await this.#postgresImages.read();
     const observation = this.#podContext.observation();
-    await this.#terminationMessages.read(pod);
+    await Promise.all([this.#terminationMessages.read(pod), this.#databaseSetup.settle()]);
     const sandbox = runningSandbox(observation);
     const running = sandbox
       ? [
@@ -496,6 +505,7 @@ export class PodWorker {
         this.#crashLoopingContainers.includes(name) ? this.#restartBackOff.delayMs(name) : undefined,
       terminationMessage: (id) => this.#terminationMessages.get(id),
       postgresImages: this.#postgresImages.message,
+      databaseSetup: this.#databaseSetup.status,
       podIp,
       nodeIp: this.#context.nodeIp,
       isTerminating: pod.metadata.deletionTimestamp !== undefined || this.#failure !== undefined,

@@ -43,6 +43,8 @@ import { type PodStatusReporter, PodStatusWriter } from "./status_writer.ts";
 export interface WorkerContext extends SourcesOptions {
   readonly admission: PodAdmitter;
   readonly client: Client;
+  /** May list volumes and mark claims, which a server's kubelet may not do with its own identity. */
+  readonly volumeClient: Client;
   readonly runtime: ContainerRuntime;
   readonly podNetwork: PodNetwork;
   readonly runtimeCache: RuntimeCache;

@@ -2,8 +2,10 @@ import { describe, expect, test } from "bun:test";
 import type { AdmissionRequest } from "../../api/admission/admission.ts";
 import { agentsGroup } from "../../api/rbac/node_authorizer.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
+import { unfinishedSetupAnnotation } from "../../wherry_api/deploy/database_setup.ts";
 import { imageVolumeKey } from "../../wherry_api/storage/image_volumes.ts";
 import { AgentRestriction, type AgentRestrictionOptions } from "./restriction.ts";
 
@@ -152,4 +154,18 @@ test("an agent can resize its local volume, but cannot change its hold annotatio
     return { ...old, metadata: { name: "pv", annotations: { [imageVolumeKey]: JSON.stringify(record) } } };
   };
   expect(await validateUpdate(ofImageOn("worker"), ofImageOn("n1"))).toContain("to another node");
+});
+
+test("an agent can mark an unfinished setup on a claim that its pods use, and change nothing else", async () => {
+  const update = (isUsed: boolean, annotations: object) => {
+    const own = new AgentRestriction({ index: { anyPodUses: () => isUsed } } as unknown as AgentRestrictionOptions);
+    const old = { metadata: { namespace: "shop", name: "data" }, spec: {} };
+    const object = { ...old, metadata: { ...old.metadata, annotations } };
+    const request = { kind: persistentVolumeClaimKind, operation: "UPDATE", name: "data", identity, old, object };
+    return Promise.resolve(own.validate(request as unknown as AdmissionRequest)).then(() => "allowed", String);
+  };
+  const mark = { [unfinishedSetupAnnotation]: "uid" };
+  expect(await update(true, mark)).toBe("allowed");
+  expect(await update(false, mark)).toContain("can only");
+  expect(await update(true, { ...mark, other: "1" })).toContain("can only");
 });

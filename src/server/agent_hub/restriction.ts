@@ -29,6 +29,7 @@ import {
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { roamingAnnotation } from "../../node/network/node_routes.ts";
+import { unfinishedSetupAnnotation } from "../../wherry_api/deploy/database_setup.ts";
 import {
   declaredTaintsAnnotation,
   declaredTaintsOf,
@@ -249,6 +250,12 @@ export class AgentRestriction implements AdmissionPlugin {
     if (claim === undefined) return "cannot delete claims";
     const { namespace = "", name } = claim.metadata;
     if (old !== undefined && subresource === undefined) {
+      const unmarked = (one: Claim) => {
+        const metadata = writableMetadata(one);
+        return [{ ...metadata, annotations: { ...metadata.annotations, [unfinishedSetupAnnotation]: "" } }, one.spec];
+      };
+      const isUsed = this.#options.index.anyPodUses(agent, namespace, ({ claims }) => claims.has(name));
+      if ((isUsed || imageVolumeOf(old)?.node === agent) && equalJson(unmarked(claim), unmarked(old))) return undefined;
       const { [volumeAnnotations.selectedNode]: _, ...annotations } = old.metadata.annotations ?? {};
       const onlyClearsSelectedNode = equalJson(
         [writableMetadata(claim), claim.spec],

@@ -82,6 +82,9 @@ export class SimProcess {
         case "exit-on-sigterm":
           this.#sigtermExitCode = 0;
           break;
+        case "crash-until":
+          if (this.#clock.now() < Number(script[++at])) this.#finish(1);
+          break;
         case "exit":
           this.#finish(Number(script[++at]));
           break;

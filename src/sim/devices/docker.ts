@@ -3,9 +3,9 @@
  * seed. The kubelet uses it through runtime.ts.
  *
  * A script is a list of instructions: `print TEXT`, `print-error TEXT`, `sleep MS`, `copy` (standard input to standard
- * output, until EOF), `ignore-sigterm` (ignore SIGTERM from now on), `exit-on-sigterm` (exit with 0 on SIGTERM) and
- * `exit CODE`. After the last instruction, the process runs until it is stopped. A command that does not start with
- * "sim" runs indefinitely, so any image works. "/no/such/program" fails to start.
+ * output, until EOF), `ignore-sigterm` (ignore SIGTERM from now on), `exit-on-sigterm` (exit with 0 on SIGTERM),
+ * `crash-until TIME_MS` and `exit CODE`. After the last instruction, the process runs until it is stopped. A command
+ * that does not start with "sim" runs indefinitely, so any image works. "/no/such/program" fails to start.
  *
  * A process responds with 200 on every port, unless its script has `listen ADDRESS:PORT STATUS`. It then accepts
  * connections only where it has listened so far. The address is 0.0.0.0 or 127.0.0.1.

@@ -5,6 +5,14 @@ import { Guestbook, goodUpdate, report, shapes } from "./guestbook.ts";
 
 const updateCount = 20;
 
+export function withBusyCores<T>(work: () => Promise<T>): Promise<T> {
+  const length = process.env.NO_LOAD ? 0 : availableParallelism();
+  const burners = Array.from({ length }, () => Bun.spawn(["sh", "-c", "while kill -0 $PPID; do :; done"]));
+  return work().finally(() => {
+    for (const burner of burners) burner.kill();
+  });
+}
+
 export const busyDeploys = {
   name: "busy-deploys",
   images: { "postgres:15": "postgres:15" },
@@ -19,14 +27,10 @@ export const busyDeploys = {
         if (await report(`${app.name}, ${word}`, () => goodUpdate(app, word, command))) passed++;
       }
     };
-    const length = process.env.NO_LOAD ? 0 : availableParallelism();
-    const burners = Array.from({ length }, () => Bun.spawn(["sh", "-c", "while kill -0 $PPID; do :; done"]));
-    try {
+    await withBusyCores(async () => {
       const created = await Promise.all(apps.map((app) => report(`${app.name}, first deploy`, () => app.create())));
       if (created.every(Boolean)) await Promise.all(apps.map(keepUpdating));
-    } finally {
-      for (const burner of burners) burner.kill();
-    }
+    });
     console.log(`busy-deploys: ${passed} of ${updateCount} passed, at a load average of ${loadavg()[0]?.toFixed(1)}`);
     return passed === updateCount;
   },

@@ -9,6 +9,7 @@ import { dependenciesOf } from "../plan/usage.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { isComposeWorkloadKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
+import type { FindFault } from "./faults.ts";
 import { awaitOutcome, judgeWorkload, type Workload, workloadOutcome } from "./outcome.ts";
 
 export interface UnmetDependency {
@@ -22,6 +23,7 @@ export interface UnmetDependency {
   readonly isFailedJob?: true;
 }
 
+const faultIntervalMs = 1000;
 const startTimeoutMs = 5 * 60_000;
 /** How long to wait for a dependency before suggesting `wherry why`. */
 const hintDelayMs = 20_000;
@@ -38,6 +40,7 @@ export async function waitForDependencies(
   workloads: readonly Workload[],
   failedServices: ReadonlyMap<string, UnmetDependency>,
   readyTimeoutMs = startTimeoutMs,
+  findFault: FindFault = async () => undefined,
 ): Promise<"met" | UnmetDependency> {
   for (const [name, condition] of Object.entries(dependenciesOf(object))) {
     const cause = failedServices.get(name);
@@ -50,7 +53,7 @@ export async function waitForDependencies(
       const text = `still waiting for ${name}, for up to ${durationText(timeoutMs)}. For details, run: ${whyCommand(name, namespace, object)}`;
       void context.report({ type: "progress", text });
     });
-    const result = await waitForCondition(context, dependency, condition, dependent, timeoutMs).finally(() =>
+    const result = await waitForCondition(context, dependency, condition, dependent, timeoutMs, findFault).finally(() =>
       hintTimer.cancel(),
     );
     if (result !== "met") return result;
@@ -66,6 +69,7 @@ async function waitForCondition(
   condition: string,
   dependent: string,
   timeoutMs: number,
+  findFault: FindFault,
 ): Promise<"met" | UnmetDependency> {
   const { clock } = context;
   const { name } = dependency;
@@ -97,8 +101,13 @@ async function waitForCondition(
     hasReportedWait = true;
     return false;
   };
-  const nextWaitMs = () => Math.min(gateIntervalMs, Math.max(1000, deadlineMs - clock.monotonicMs()));
-  while (!(await waitForObject(context, dependency, nextWaitMs(), isSettled, hasReportedWait))) {
+  for (let gateDueMs = clock.monotonicMs() + gateIntervalMs; ; ) {
+    const isOver = await waitForObject(context, dependency, faultIntervalMs, isSettled, hasReportedWait);
+    const fault = isFailed ? undefined : await findFault(dependency);
+    if (fault !== undefined) return { failedService: name, problem: `failed: ${fault}` };
+    if (isOver) break;
+    if (clock.monotonicMs() < Math.min(gateDueMs, deadlineMs)) continue;
+    gateDueMs = clock.monotonicMs() + gateIntervalMs;
     // A pod at the gate is healthy in Compose's sense, and may need the rest of the deploy to pass.
     if ((await judgeWorkload(context, dependency).catch(() => undefined))?.refusal) return "met";
     if (clock.monotonicMs() >= deadlineMs) return timeoutResult(needsCompletion ? "complete" : "healthy");

@@ -10,6 +10,7 @@ import { isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { withoutSetupMark } from "../../../wherry_api/deploy/database_setup.ts";
 import type { DeployContext } from "../context.ts";
 import { flushBeforeOtherData } from "../databases/flush.ts";
 import { interruptedUpgradeNote, type UpgradeOptions, upgradeDatabase } from "../databases/upgrade.ts";
@@ -30,6 +31,7 @@ import type { DeploymentRecord } from "../record/record.ts";
 import { deleteRecord, writeRecord } from "../record/store.ts";
 import { deleteAndWait, objectsWithUids, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
+import { type FindFault, faultFinder } from "./faults.ts";
 import { holdRequests } from "./hold.ts";
 import { OldWriters } from "./one_shots.ts";
 import { pullImages } from "./pull.ts";
@@ -92,6 +94,7 @@ export class Execution {
   #mayWriteRecord = true;
   #failedPull: { readonly record: DeploymentRecord | undefined } | undefined;
   readonly #oldWriters: OldWriters;
+  readonly #findFault: FindFault;
 
   constructor(context: DeployContext, checked: CheckedPlan, options: ExecuteOptions) {
     this.#context = context;
@@ -99,6 +102,9 @@ export class Execution {
     this.#options = options;
     const applied = checked.plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
     this.#manifests = [...applied, ...(options.unchangedDependencies ?? [])];
+    const isInPlace = (one: Manifest) => !applied.includes(one) || this.#appliedUids.has(keyOf(refOf(one)));
+    const acceptsData = checked.plan.unfinishedSetups === undefined;
+    this.#findFault = faultFinder(context, () => this.#manifests.filter(isInPlace).map(refOf), acceptsData);
     this.#oldWriters = new OldWriters(
       context,
       checked,
@@ -130,6 +136,7 @@ export class Execution {
   }
 
   async #runSteps(): Promise<DeploymentRecord | undefined> {
+    await this.#acceptUnfinishedSetups();
     for (const group of groupSteps(this.#checkedPlan.plan.steps)) {
       const isOk = await this.#runAll(group);
       // A "release" step detaches a PVC from its owners. Stop if it fails, because deleting the owners would delete the
@@ -140,6 +147,14 @@ export class Execution {
     }
     await this.#oldWriters.resumeUnreplaced();
     return this.#saveRecord();
+  }
+
+  /** A pod keeps its node's report for life, so it is replaced. */
+  async #acceptUnfinishedSetups(): Promise<void> {
+    for (const { claims, pods } of this.#checkedPlan.plan.unfinishedSetups ?? []) {
+      for (const claim of claims) await patchWorkload(this.#context, claim, withoutSetupMark);
+      for (const pod of pods) await deleteAndWait(this.#context, pod);
+    }
   }
 
   /** Runs the steps concurrently and waits for all of them, even if one throws. Returns whether all succeeded. */
@@ -270,7 +285,7 @@ export class Execution {
     for (const workload of step.exposedWorkloads ?? []) {
       if (this.#failedManifests.includes(workload))
         throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
-      await waitForRollout(context, workload, this.#options.readyTimeoutMs);
+      await waitForRollout(context, workload, this.#findFault, this.#options.readyTimeoutMs);
     }
     if (live !== undefined) await flushBeforeOtherData(context, { ...manifest, object: live }, manifest.object);
     if (replacesPods || action === "replace") await this.#options.beforePodsGo?.(manifest);
@@ -354,6 +369,7 @@ export class Execution {
       this.#manifests,
       this.#failedServices,
       this.#options.readyTimeoutMs,
+      this.#findFault,
     );
     if (dependencyResult === "met") return;
     // Mark the dependency as failed too, so that its other dependents do not wait for it again.

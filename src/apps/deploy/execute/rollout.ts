@@ -10,6 +10,7 @@ import { type CheckedPlan, liveObject } from "../dry_run.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { hasFailed, readinessOf } from "../readiness/judge.ts";
 import { waitForObject } from "../wait.ts";
+import type { FindFault } from "./faults.ts";
 import { awaitOutcome, judgeWorkload } from "./outcome.ts";
 
 const [progressMessageDelayMs, defaultTimeoutMs] = [5000, 5 * 60_000];
@@ -42,6 +43,7 @@ export function isUpToDate({ observed, decisions, preview }: CheckedPlan, worklo
 export async function waitForRollout(
   context: DeployContext,
   workload: Manifest,
+  findFault: FindFault,
   timeoutMs = defaultTimeoutMs,
 ): Promise<void> {
   const { name, namespace } = workload;
@@ -52,6 +54,8 @@ export async function waitForRollout(
   const check = async () => {
     const { hasOldPods, failure, obstacle, refusal } = (await judgeWorkload(context, workload)) ?? {};
     if (!hasOldPods) return "ok";
+    const fault = await findFault(workload);
+    if (fault !== undefined) return { problem: fault };
     if (refusal?.isLasting) return { problem: refusal.message };
     return failure && hasFailed(failure, appliedAtMs) ? { problem: failure.message } : (obstacle ?? "pending");
   };

@@ -27,6 +27,7 @@ import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts"
 import { ownerHazards } from "./hazards/owner.ts";
 import { removedRestrictionNotes, restrictionHazards } from "./hazards/restriction.ts";
 import { templateDomainHazards } from "./hazards/template_domains.ts";
+import { unfinishedSetups } from "./hazards/unfinished_setup.ts";
 import { planDataHandover } from "./hazards/writer.ts";
 import { oneOffHazardsForDeploy } from "./hazards/writer_one_off.ts";
 import { planPortHandover } from "./hazards/writer_ports.ts";
@@ -79,7 +80,9 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const steps = withUpgradesFirst(orderedSteps(comparison, leftovers, deleteSteps, blocking), upgrades);
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
 
+  const unfinished = bundle.copyOf === undefined ? unfinishedSetups(comparison) : undefined;
   const hazards = [
+    ...(unfinished ?? []).map(({ hazard }) => hazard),
     ...endedForkHazards(comparison),
     ...ownerHazards(comparison),
     ...versions.flatMap(({ hazard }) => hazard ?? []),
@@ -142,6 +145,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ],
     failover,
     upgrades,
+    unfinishedSetups: unfinished,
     keepsDatabase: versions.some(({ isKept }) => isKept),
     inspected: versions.flatMap(({ inspected }) => inspected ?? []),
     archived: archiving.turnedOn,

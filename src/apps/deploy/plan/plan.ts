@@ -146,6 +146,8 @@ export interface Plan {
   readonly keepsDatabase?: boolean | undefined;
   /** The databases whose extensions decide the plan. It must be made again with `PlanOptions.extensions`. */
   readonly inspected?: readonly string[] | undefined;
+  /** The marked data that the hazards' confirmation accepts. Undefined for a rollback or a copy, which ignore marks. */
+  readonly unfinishedSetups?: readonly Record<"claims" | "pods", readonly LiveObject[]>[] | undefined;
   /** The running databases that get continuous backups with this deploy. */
   readonly archived?: readonly string[] | undefined;
   /** Objects that are not deleted, although they were removed from the files or their removal was requested. */

@@ -93,6 +93,9 @@ export function withImprovements(before: Baseline, now = noBaseline): Baseline {
   };
 }
 
+export const hasListened = ({ ports }: Pick<Baseline, "ports">, workload: ObjectRef): boolean =>
+  Object.entries(ports).some(([key, had]) => had && key.startsWith(portKey(workload, "")));
+
 /** Whether a service without a domain has answered HTTP. */
 export const hasAnsweredHttp = ({ backends }: Baseline, name: string): boolean =>
   Object.values(backends?.[name] ?? {}).some(isAnswer);
@@ -252,7 +255,7 @@ export function comparePorts(
   const isOpen = ({ result }: PortCheck) => result === "open";
   const lost = checks.filter((one) => before(one) === true && !isOpen(one));
   // A service whose port has moved must listen on the new one, even if that is not published.
-  const hadListened = Object.entries(ports).some(([key, had]) => had && key.startsWith(portKey(workload, "")));
+  const hadListened = hasListened({ ports }, workload);
   const wanted = hadListened && expected.length === 0 ? checks : checks.filter(({ port }) => expected.includes(port));
   const closed = lost.length > 0 || wanted.some(isOpen) ? lost : wanted.filter((one) => before(one) === undefined);
   const worst = closed.find(({ result }) => result === "loopback") ?? closed[0];

@@ -24,6 +24,8 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import { mustKeepRunning } from "../../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
 import { gateRefusalOf, gateRefusalText } from "../../../wherry_api/deploy/gate.ts";
+import { describeLive } from "../../../wherry_api/deploy/service_description.ts";
+import { newVolumePath, oldVolumePath } from "../databases/container.ts";
 import { isStopped } from "../execute/stopped.ts";
 import type { FailureCode } from "../failure_code.ts";
 import { containersOf } from "../record/workloads.ts";
@@ -65,6 +67,8 @@ export interface Failure {
   /** "final" is not retried. "stalled" needs a change. "exited" and "broken" may pass while the app starts. */
   readonly type: "final" | "stalled" | "exited" | "broken";
   readonly exitCode?: number | undefined;
+  /** For a crash, when it happened. */
+  readonly crashedAtMs?: number | undefined;
 }
 
 /** How long a new version may crash, because a service often exits a few times until its database is up. */
@@ -281,15 +285,27 @@ function lastCrash(pods: readonly Observed<Pod>[], nowMs: number): Failure | und
   const statuses = pods.flatMap((pod) =>
     /^(Succeeded|Failed)$/.test(pod.status.phase ?? "")
       ? []
-      : containerStatusesOf(pod).filter((one) => !wasInterrupted(pod, one)),
+      : containerStatusesOf(pod).flatMap((status) =>
+          hasCrashed(status) && !wasInterrupted(pod, status) ? { pod, status } : [],
+        ),
   );
-  const crashes = statuses.filter(hasCrashed).flatMap((status): Failure[] => {
+  const crashes = statuses.flatMap(({ pod, status }): Failure[] => {
     const { exitCode, finishedAt } = lastTermination(status) ?? {};
     const running = status.state?.running;
     if (running && nowMs - pastTimeMs(running.startedAt, nowMs) >= stableAfterCrashMs) return [];
     const cause = causeOfExit(lastTermination(status)) ?? `exit code ${exitCode}`;
-    const message = `it ${status.restartCount > 1 ? "keeps crashing" : "has crashed"} (${cause})`;
-    return [{ type: "exited", exitCode, message, atMs: running ? pastTimeMs(finishedAt, nowMs) : nowMs }];
+    const message = `it ${status.restartCount > 1 ? "keeps crashing" : "has crashed"} (${cause})${mountAdvice(pod, status.name)}`;
+    const crashedAtMs = pastTimeMs(finishedAt, nowMs);
+    return [{ type: "exited", exitCode, message, crashedAtMs, atMs: running ? crashedAtMs : nowMs }];
   });
   return crashes.toSorted((a, b) => b.atMs - a.atMs)[0];
+}
+
+/** Most tutorials still have the path that the official image refuses since version 18. */
+function mountAdvice(pod: Observed<Pod>, name: string): string {
+  const container = pod.spec.containers.find((one) => one.name === name);
+  const { isServer, major = 0 } = container ? describeLive(pod, container) : {};
+  const hasOldMount = container?.volumeMounts?.some(({ mountPath }) => mountPath.replace(/\/$/, "") === oldVolumePath);
+  if (!isServer || major < 18 || !hasOldMount || container?.env?.some((one) => one.name === "PGDATA")) return "";
+  return `. PostgreSQL ${major} refuses a mount at ${oldVolumePath}: change that path to ${newVolumePath}`;
 }

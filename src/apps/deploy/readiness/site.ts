@@ -49,6 +49,8 @@ export interface SiteOptions {
   readonly alsoPublished?: readonly string[] | undefined;
   /** Whether a Compose service gets an HTTP request of its own if it has no domain (default: none does). */
   readonly isAsked?: (workload: ObjectRef) => boolean;
+  /** If true, the app gets no request. */
+  readonly skipsApps?: boolean;
 }
 
 /** Checks the routes among `objects`, any other route that leads to one of `workloads`, and the workloads' ports. */
@@ -56,7 +58,7 @@ export async function readSite(
   api: RestClient,
   objects: readonly ObjectRef[],
   workloads: readonly LiveWorkload[],
-  { alsoPublished = [], isAsked }: SiteOptions = {},
+  { alsoPublished = [], isAsked, skipsApps = false }: SiteOptions = {},
 ): Promise<Site> {
   const sites: Site[] = [];
   const routes = objects.filter(({ kind }) => /^(Ingress|[A-Z]+Route)$/.test(kind));
@@ -64,7 +66,7 @@ export async function readSite(
     [...routes, ...workloads.map(({ ref }) => ref)].flatMap((one) => one.namespace ?? []),
   )) {
     const [checks, ports, services] = await Promise.all([
-      readDomainChecks(api, namespace, { isFresh: true }),
+      readDomainChecks(api, namespace, { isFresh: true, skipsApps }),
       readPortChecks(api, namespace, { isFresh: true, namesLostPods: true }),
       readList(api, serviceKind, namespace).catch(ignoreForbiddenOrNotFound),
     ]);

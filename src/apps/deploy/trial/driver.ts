@@ -1,5 +1,5 @@
 /**
- * The one driver of trials. A step observes the app, judges it, and stores a verdict in the release. It keeps no state,
+ * The one driver of trials. A step observes the app, judges it, and stores a verdict in the release. It needs no state,
  * so the deploy route, a Git source and the leader can each take a step at any time.
  */
 
@@ -12,6 +12,7 @@ import { transientProblemGraceMs } from "../execute/outcome.ts";
 import { stopRecordOf } from "../execute/pinned_images.ts";
 import { type ObjectRef, pickObjectRefFields } from "../manifest.ts";
 import { baselineOf, baselineOfTrial, hasAnsweredHttp } from "../readiness/baseline.ts";
+import type { CrashCount } from "../readiness/crashes.ts";
 import { noSite, readSite } from "../readiness/site.ts";
 import { type LiveWorkload, readWorkloads, workloadKindOf } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -52,6 +53,8 @@ export interface TrialStep {
   readonly stalledMs?: () => number;
   /** The Services that count as published, although a fork does not publish them. */
   readonly published?: readonly string[] | undefined;
+  /** The caller's memory between steps. Without it, no release fails early. */
+  readonly crashes?: CrashCount | undefined;
   readonly findMoreIssues?: (workloads: readonly LiveWorkload[]) => Promise<RolloutIssue[]>;
   /** Whether a release that has failed still runs, so that its healthy pods show that it has recovered. */
   readonly runsAsReleased?: (workloads: readonly LiveWorkload[]) => Promise<boolean>;
@@ -67,6 +70,7 @@ async function observeAndJudge({ api, clock }: Context, step: TrialStep) {
   const { id, trial } = step;
   const objects = [...step.objects, ...(trial?.workloads ?? []).filter((one) => !includesRef(step.objects, one))];
   const workloads = await readWorkloads(api, objects, clock.now());
+  const counted = await step.crashes?.observe({ api, clock }, workloads, trial?.workloads ?? [], trial);
   const issues = [...((await step.findMoreIssues?.(workloads)) ?? [])];
   const isFailing = clock.now() >= step.appliedAtMs + transientProblemGraceMs;
   for (const object of objects) {
@@ -86,7 +90,10 @@ async function observeAndJudge({ api, clock }: Context, step: TrialStep) {
   const release = releases?.find(({ number }) => number === trial?.release);
   const [nowMs, nodeLostMs] = [clock.now(), timeMs(release?.nodeLostAt) ?? 0];
   const appliedAtMs = Math.max(step.appliedAtMs + (step.stalledMs?.() ?? 0), nodeLostMs);
-  const judgement = judgeTrial(trial, { ...site, workloads, issues }, { ...step, appliedAtMs, nowMs });
+  const crashes = counted && step.crashes?.verdict(counted, release?.baseline !== undefined, nowMs);
+  const acceptsData = release === undefined || release.restores !== undefined;
+  const observation = { ...site, workloads, issues, crashes, acceptsData };
+  const judgement = judgeTrial(trial, observation, { ...step, appliedAtMs, nowMs });
   const sinceTrial = appliedReleases(releases ?? []).filter(({ number }) => number <= (release?.number ?? 0));
   const overlap = { id, trial, releases: sinceTrial, workloads, site };
   const explained = await explainOverlap({ api, clock }, judgement, overlap);
@@ -173,7 +180,7 @@ export function withVerdict(
 export async function advanceCurrentTrial(
   context: Context,
   id: DeploymentId,
-  timing: Pick<TrialStep, "appliedAtMs" | "timeoutMs">,
+  timing: Pick<TrialStep, "appliedAtMs" | "timeoutMs" | "crashes">,
   number?: number,
 ): Promise<StepResult | undefined> {
   const [release] = appliedReleases(await readReleases(context.api, id));

@@ -1,4 +1,4 @@
-import { abortAfter } from "../../../env/clock.ts";
+import { abortAfter, sleep } from "../../../env/clock.ts";
 import { withShortStacks } from "../../../health/diagnosis/stack_frames.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
@@ -7,7 +7,7 @@ import { findByKindAndName } from "../record/workloads.ts";
 import { maskedLog } from "../releases/pod_logs.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "../releases/pods.ts";
 
-const [linesRead, maxLineLength, timeoutMs] = [1000, 300, 5000];
+const [linesRead, maxLineLength, timeoutMs, statusDelayMs] = [1000, 300, 10_000, 700];
 
 /**
  * Returns the last log lines of the workload's least healthy container, with Secret values and `variables` masked.
@@ -21,19 +21,26 @@ export async function lastLogLines(
 ) {
   const { api, clock } = context;
   const timeout = abortAfter(clock, timeoutMs);
-  try {
+  const read = async () => {
     const { objects } = await listWorkloads(api, namespace);
     const workload = findByKindAndName(objects, kind, namespace, name);
     const containers = (workload === undefined ? [] : currentPodsOf(objects, workload)).flatMap((pod) =>
       containerStatuses(pod).map((status) => ({ pod, status })),
     );
     const [worstContainer] = containers.toSorted((a, b) => failureRank(b.status) - failureRank(a.status));
-    if (worstContainer === undefined) return [];
+    if (worstContainer === undefined) return { lines: [] };
     const { pod, status } = worstContainer;
-    const isRestarted = fieldOf(status, "state", "running") !== undefined && restartsOf(status) > 0;
-    const options = { container: String(fieldOf(status, "name")), tailLines: linesRead, variables };
-    const lines = maskedLog(api, pod, { ...options, previous: isRestarted ? "true" : undefined }, timeout.signal);
-    return withShortStacks(await Array.fromAsync(lines))
+    const hasEnded = fieldOf(status, "state", "terminated") !== undefined;
+    const previous = !hasEnded && fieldOf(status, "lastState", "terminated") !== undefined ? "true" : undefined;
+    const options = { container: String(fieldOf(status, "name")), tailLines: linesRead, variables, previous } as const;
+    const lines = await Array.fromAsync(maskedLog(api, pod, options, timeout.signal));
+    return { lines, previous, mayRestart: hasEnded && fieldOf(pod, "status", "phase") === "Running" };
+  };
+  try {
+    const first = await read();
+    // The status follows a restart with a delay, so those lines may be from the next run already.
+    const second = first.mayRestart ? await sleep(clock, statusDelayMs).then(read) : undefined;
+    return withShortStacks(second?.previous ? second.lines : first.lines)
       .slice(-maxLines)
       .map((line) => line.slice(0, maxLineLength));
   } catch {

@@ -3,7 +3,7 @@ import { sleep } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { DeployContext } from "../context.ts";
 import { advanceTrial, type TrialStep } from "./driver.ts";
-import type { RolloutIssue } from "./rules.ts";
+import { graceText, type RolloutIssue, waitText } from "./rules.ts";
 
 export type LoopContext = Pick<DeployContext, "api" | "clock" | "signal" | "report">;
 
@@ -17,13 +17,15 @@ const quietMs = 5000;
 /** The time during which this process has stalled, or the API was unavailable, does not count against the app. */
 export class TrialLoop {
   readonly #context: LoopContext;
-  readonly #reported = new Set<string>();
+  readonly #reported: Set<string>;
   readonly startedAtMs: number;
   #stalledMs = 0;
   #tickedAtMs: number;
   #isApiDown = false;
 
-  constructor(context: LoopContext) {
+  /** `reported` has the waits that need no further line. */
+  constructor(context: LoopContext, reported = new Set<string>()) {
+    this.#reported = reported;
     this.#context = context;
     this.startedAtMs = context.clock.now();
     this.#tickedAtMs = context.clock.monotonicMs();
@@ -65,11 +67,11 @@ export class TrialLoop {
     return advanceTrial(this.#context, { ...step, ...timing });
   }
 
-  async reportWait({ object, message }: RolloutIssue): Promise<undefined> {
-    const text = `waiting for ${object.name}: ${message}`;
+  async reportWait(issue: RolloutIssue): Promise<undefined> {
+    const text = waitText(issue);
     if (this.elapsedMs < quietMs || this.#reported.has(text)) return;
     this.#reported.add(text);
-    await this.#context.report({ type: "progress", text });
+    await this.#context.report({ type: "progress", text: text + graceText(issue) });
   }
 
   #measureStalls(): number {

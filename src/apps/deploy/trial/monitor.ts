@@ -2,12 +2,14 @@
  * The leader's part in trials, for releases that nobody follows, such as those of `compose up`. It only marks them. It
  * never rolls back, because it does not have the deploying user's identity.
  */
+
 import type { Informer } from "../../../client/informer.ts";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { ConfigMap } from "../../../kinds/core/config_map.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import type { CrashCount } from "../readiness/crashes.ts";
 import { releasesKey } from "../record/keys.ts";
 import { appliedReleases, hasYetToServe, isOnTrial, parseReleases } from "../releases/release.ts";
 
@@ -39,6 +41,7 @@ interface OpenTrial {
   atMs: number;
   /** Until when its steps come sooner. */
   earlyUntilMs: number;
+  crashes?: CrashCount;
 }
 
 /** Resolves when `signal` is aborted and the last check has ended. */
@@ -84,7 +87,8 @@ async function tryCheckTrial(options: MonitorOptions, trial: OpenTrial, signal: 
     const { parseRecord } = await import("../record/store.ts");
     const { advanceCurrentTrial, unattendedTimeoutMs } = await import("./driver.ts");
     const id = parseRecord(trial.record)?.id;
-    const timing = { appliedAtMs: trial.atMs, timeoutMs: unattendedTimeoutMs };
+    trial.crashes ??= new (await import("../readiness/crashes.ts")).CrashCount();
+    const timing = { appliedAtMs: trial.atMs, timeoutMs: unattendedTimeoutMs, crashes: trial.crashes };
     const judgement = id && (await advanceCurrentTrial({ ...options, signal }, id, timing, trial.number));
     if (judgement?.awaitsStart) trial.atMs = options.clock.now();
   } catch (error) {

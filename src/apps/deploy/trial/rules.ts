@@ -3,13 +3,15 @@
 import { hasProblem } from "../../../health/diagnosis/diagnosis.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
+import { databaseSetupOf, unfinishedSetupText } from "../../../wherry_api/deploy/database_setup.ts";
 import { isStopped } from "../execute/stopped.ts";
 import type { FailureCode } from "../failure_code.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { Change } from "../preview.ts";
 import { baselineOfTrial, compareDomain, comparePorts, noBaseline, withImprovements } from "../readiness/baseline.ts";
-import { faultOf, hasFailed, type Readiness, readinessOf, startupGraceMs } from "../readiness/judge.ts";
+import type { CrashVerdict } from "../readiness/crashes.ts";
+import { type Failure, faultOf, hasFailed, type Readiness, readinessOf, startupGraceMs } from "../readiness/judge.ts";
 import type { Site } from "../readiness/site.ts";
 import { type LiveWorkload, workloadKindOf } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -33,12 +35,18 @@ export interface RolloutIssue {
   readonly isFinal?: boolean | undefined;
   /** True if only the app's responses show it. */
   readonly isOfRequests?: boolean | undefined;
+  /** True if it fails the release at the end of the grace period, and not only at the time limit. */
+  readonly isDefinitive?: boolean | undefined;
 }
 
 export interface Observation extends Site {
   readonly workloads: readonly LiveWorkload[];
   /** What else the caller has found, such as a host or a port that is taken. */
   readonly issues: readonly RolloutIssue[];
+  /** Undefined if nobody counts the crashes. */
+  readonly crashes?: CrashVerdict | undefined;
+  /** True for a rollback or a copy, which must run on whatever data there is. */
+  readonly acceptsData?: boolean | undefined;
 }
 
 export interface Timing {
@@ -79,6 +87,14 @@ export function failureText({ object, message }: RolloutIssue, app?: Pick<Deploy
   const noun = app?.type !== "compose" ? object.kind : object.kind === "Ingress" ? "route" : "service";
   return `${noun} ${object.name}: ${message}`;
 }
+
+export const waitText = ({ object, message }: Pick<RolloutIssue, "object" | "message">): string =>
+  `waiting for ${object.name}: ${message}`;
+
+export const limitText = (limitMs: number): string => `. Wherry waits for up to ${humanDuration(limitMs)}`;
+
+export const graceText = ({ isDefinitive, isFailing }: RolloutIssue): string =>
+  isDefinitive && !isFailing ? limitText(startupGraceMs) : "";
 
 export const includesRef = (refs: readonly ObjectRef[] | undefined, ref: ObjectRef): boolean =>
   refs?.some((one) => keyOf(one) === keyOf(ref)) === true;
@@ -205,11 +221,19 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
       found.lost.push({ object, isFailing: false, message: "its server is not responding" });
 
     const issues = isWatched(object) ? found.own : found.others;
+    const [setup] = observation.acceptsData
+      ? []
+      : (workload.currentPods ?? []).flatMap((pod) => databaseSetupOf(pod) ?? []);
+    if (setup?.state === "Unfinished")
+      issues.push({ object, isFailing: true, code: "UnfinishedSetup", message: unfinishedSetupText });
+    // Without a health check, or with one that the temporary server passes, it is ready during its setup.
+    else if (setup && stage === "ready" && isWatched(object) && !rules.isLate)
+      issues.push({ object, isFailing: false, message: "it is setting up its new database" });
     if (refusal !== undefined && failure?.type !== "exited") refused.push({ object, ...refusal });
     else if (failure !== undefined) {
       // The Deployment's deadline can pass before the trial's, and says nothing about the cause.
       const { message } = failure.message === rollout?.reason ? (port ?? failure) : failure;
-      const issue = { object, message, isFailing: hasFailed(failure, appliedAtMs) };
+      const issue = { object, message, isFailing: counts(failure, object, observation, appliedAtMs) };
       issues.push(
         failure.type === "final" ? { ...issue, isFinal: true } : isWatched(object) ? failIfLate(issue) : issue,
       );
@@ -227,9 +251,18 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
   for (const { object, message: cause, isLasting, mayBeSlow } of refused) {
     const message = mayBeSlow && !rules.isPastGrace && !rules.isLate ? "its new version is starting" : cause;
     const isFailing = isLasting && rules.isPastGrace && found.starting.length === 0;
-    (isWatched(object) ? found.own : found.others).push(failIfLate({ object, message, isFailing }));
+    (isWatched(object) ? found.own : found.others).push(
+      failIfLate({ object, message, isFailing, isDefinitive: !mayBeSlow }),
+    );
   }
   return found;
+}
+
+function counts(failure: Failure, object: ObjectRef, { crashes }: Observation, appliedAtMs: number): boolean {
+  if (crashes?.failing && includesRef([crashes.failing], object)) return true;
+  // The pause before a restart can outlast the grace period, although the cause of the crash has gone.
+  const isExcused = includesRef(crashes?.excused, object);
+  return hasFailed({ ...failure, atMs: (isExcused && failure.crashedAtMs) || failure.atMs }, appliedAtMs);
 }
 
 /** A built service without a port is a worker, and no database that the app could be waiting for. */
@@ -270,7 +303,13 @@ function judgeDomains(
     const issue = failIfLate(
       awaited
         ? { object: awaited, isFailing: false, message: `it is starting, and ${message}` }
-        : { object, isFailing, message, isOfRequests: check.result !== "notServed" },
+        : {
+            object,
+            isFailing,
+            message,
+            isDefinitive: isDefinitive && verdict === "worse",
+            isOfRequests: check.result !== "notServed",
+          },
     );
     // A deploy can break a domain through any service, such as the database.
     const isOwn = verdict === "worse" || (verdict === "new" && (isWatched(route) || isWatched(workload)));

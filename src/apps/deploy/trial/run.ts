@@ -6,6 +6,7 @@ import { waitUntilUnlocked } from "../execute/lock.ts";
 import { isFinished } from "../execute/stopped.ts";
 import type { FailureCode } from "../failure_code.ts";
 import { refOf, type Target } from "../manifest.ts";
+import { CrashCount } from "../readiness/crashes.ts";
 import { startupGraceMs } from "../readiness/judge.ts";
 import type { Owner } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
@@ -21,6 +22,7 @@ import {
   type TrialRequest,
 } from "./conclusion.ts";
 import { findInactive } from "./driver.ts";
+import { EarlyReport } from "./early_report.ts";
 import { describePossibleMigration } from "./evidence.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import { TrialLoop, withRetries } from "./loop.ts";
@@ -56,6 +58,24 @@ export async function runTrial(
   request: TrialRequest,
   options: TrialOptions,
 ): Promise<TrialResult> {
+  const { id, objects, timeoutMs } = request;
+  const startedAtMs = context.clock.now();
+  const [current] = id ? await withRetries(context, () => readAppliedReleases(context, id)) : [];
+  const trial = id && current && trialOfRelease(id.namespace, current);
+  const changed = trial?.workloads ?? objects;
+  const early = new EarlyReport(startedAtMs, { changed, timeoutMs, variables: options.variables });
+  const crashes = new CrashCount();
+  // This runs during the apply too, which may wait for a dependency.
+  const work = followRelease(context, request, { ...options, crashes, shown: early.shown });
+  return early.during(context, objects, work, (workloads) => crashes.observe(context, workloads, changed, trial));
+}
+
+interface RunOptions extends TrialOptions {
+  readonly crashes: CrashCount;
+  readonly shown: Set<string>;
+}
+
+async function followRelease(context: DeployContext, request: TrialRequest, options: RunOptions): Promise<TrialResult> {
   const apply = await withRetries(context, () => waitForApply(context, request, options));
   if (apply !== "stalled") return new TrialRun(context, request, options, apply === "killed").until("serving");
   const message = `the command that deploys the release has not responded for ${humanDuration(maxStallMs)}`;
@@ -78,18 +98,18 @@ async function waitForApply(context: DeployContext, { id, release }: TrialReques
 class TrialRun {
   readonly #context: DeployContext;
   readonly #request: TrialRequest;
-  readonly #options: TrialOptions;
+  readonly #options: RunOptions;
   /** Whether the deploy ended between its first write and its last. */
   readonly #wasKilled: boolean;
   readonly #loop: TrialLoop;
   #number: number | undefined;
 
-  constructor(context: DeployContext, request: TrialRequest, options: TrialOptions, wasKilled = false) {
+  constructor(context: DeployContext, request: TrialRequest, options: RunOptions, wasKilled = false) {
     this.#wasKilled = wasKilled;
     this.#context = context;
     this.#request = request;
     this.#options = options;
-    this.#loop = new TrialLoop(context);
+    this.#loop = new TrialLoop(context, options.shown);
     this.#number = request.release;
   }
 
@@ -106,7 +126,7 @@ class TrialRun {
     if (current !== undefined && current.number !== this.#number) return this.#replacedBy(current, releases);
     // A client that had only lost its connection is back, or has finished the apply.
     if (this.#wasKilled && (this.#options.isClientConnected?.() || current?.outcome === "deployed"))
-      return runTrial(context, this.#request, this.#options);
+      return followRelease(context, this.#request, this.#options);
     const trial: Trial =
       id && current ? trialOfRelease(id.namespace, current) : { startedAt: "", workloads: [...objects] };
     const isIncomplete = current?.outcome === "failed" && current.failure === undefined;
@@ -114,7 +134,8 @@ class TrialRun {
     const spentMs = isIncomplete
       ? Math.min(this.#loop.startedAtMs - Date.parse(current.at), timeoutMs - minReadyMs)
       : 0;
-    const judgement = await this.#loop.advance({ id, trial, objects, timeoutMs: timeoutMs - Math.max(0, spentMs) });
+    const step = { id, trial, objects, crashes: this.#options.crashes, timeoutMs: timeoutMs - Math.max(0, spentMs) };
+    const judgement = await this.#loop.advance(step);
     const { state, own, others, stableMs, workloads, lostNode } = judgement;
     const harm = this.#request.release === undefined ? undefined : current?.harmToOldVersion;
     const warnings = [

@@ -3,17 +3,22 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { DeployError, HazardError } from "../../deploy/context.ts";
-import { deployApp } from "../../deploy/deploy_app.ts";
+import { type App, deployApp } from "../../deploy/deploy_app.ts";
 import { gitSyncHolderIdentity, LockLostError } from "../../deploy/execute/lock.ts";
 import { RegistryError } from "../../deploy/execute/pull.ts";
+import { refOf } from "../../deploy/manifest.ts";
 import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
 import { checkBundle, type Preview, preview } from "../../deploy/preview.ts";
+import { CrashCount } from "../../deploy/readiness/crashes.ts";
 import { writeRecordFromBundle } from "../../deploy/record/adopt.ts";
 import { readRecord } from "../../deploy/record/store.ts";
 import { RehearsalError } from "../../deploy/rehearsal/rehearse.ts";
 import { noUndoHazardId } from "../../deploy/rehearsal/undo.ts";
 import { listStopIds, requireNoNewStop, StoppedError } from "../../deploy/releases/stops.ts";
 import { sourcePolicyOf } from "../../deploy/settings/schema.ts";
+import { unattendedTimeoutMs } from "../../deploy/trial/driver.ts";
+import { EarlyReport } from "../../deploy/trial/early_report.ts";
+import { watchedObjects } from "../../deploy/trial/rules.ts";
 import { urlsOf } from "../../deploy/urls.ts";
 import { logPage } from "../builds/build_log.ts";
 import { markImagesApplied } from "../builds/stored_builds.ts";
@@ -121,7 +126,13 @@ export async function applyCommit(
   };
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
   const policy = { ...sourcePolicyOf(definition.spec), skipRehearsal };
-  const app = { bundle, plan, policy, images: { pulls: pull }, options: { ...options, onChecked, release } };
+  const watch: App["watch"] = (apply) => {
+    const [changed, { variables }] = [watchedObjects([], previewResult.changes), state.valuesToMask(source)];
+    state.crashes = new CrashCount();
+    state.earlyReport = new EarlyReport(clock.now(), { changed, variables, timeoutMs: unattendedTimeoutMs });
+    return state.earlyReport.during({ ...attempt, report }, bundle.manifests.map(refOf), apply);
+  };
+  const app = { bundle, plan, policy, watch, images: { pulls: pull }, options: { ...options, onChecked, release } };
   const deploying = deployApp({ ...attempt, holder, report }, app)
     .catch(fail)
     .finally(finish);

@@ -21,9 +21,14 @@ export interface ApplyLog {
   finish(): Promise<void>;
 }
 
+export function appendToSourceLog(state: SyncState, text: string, isRunning = false): void {
+  const log = state.builds.log ?? { build: withoutBuild, start: 0, text: "", isRunning };
+  state.builds = { ...state.builds, log: { ...finishLog(log, text), isRunning } };
+}
+
 /**
- * Logs rehearsals and release commands. A database's upgrade stops the app for minutes, so its steps are logged too.
- * A step is stored at once, and a command's output with the next step or status.
+ * Logs rehearsals, release commands and first crashes. A database's upgrade stops the app for minutes, so its steps
+ * are logged too. A step is stored at once, and a command's output with the next step or status.
  */
 export function applyLog(
   state: SyncState,
@@ -37,16 +42,13 @@ export function applyLog(
   let heading = isUpgrade ? "" : `running the release command of ${shortCommit(commit)}\n`;
   let hasLines = false;
   let stored = Promise.resolve();
-  const append = (text: string, isRunning: boolean) => {
-    const log = state.builds.log ?? { build: withoutBuild, start: 0, text: "", isRunning };
-    state.builds = { ...state.builds, log: { ...finishLog(log, text), isRunning } };
-  };
+  const append = (text: string, isRunning: boolean) => appendToSourceLog(state, text, isRunning);
   return {
     report(event) {
       // The status has the plan's notes.
       if (event.type === "object" || preview.codedNotes?.some((note) => equalJson(note, event))) return;
-      const { isOutput, isRehearsal } = event.type === "progress" ? event : {};
-      if (!(isOutput || isRehearsal || isUpgrade)) return;
+      const { isOutput, isRehearsal, isEvidence } = event.type === "progress" ? event : {};
+      if (!(isOutput || isRehearsal || isEvidence || isUpgrade)) return;
       if (!hasLines) append(`deploying ${shortCommit(commit)} at ${rfc3339(state.context.clock.now())}\n`, true);
       hasLines = true;
       append(`${isOutput ? heading : ""}${masker.mask(event.text)}\n`, true);

@@ -7,6 +7,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { appCommand, wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { applyBundle } from "../../deploy/apply.ts";
+import type { DeployEvent } from "../../deploy/context.ts";
 import { readStoredValues } from "../../deploy/generated_values.ts";
 import { keyOf, pickObjectRefFields } from "../../deploy/manifest.ts";
 import { preview } from "../../deploy/preview.ts";
@@ -15,6 +16,7 @@ import { savedLogsHint } from "../../deploy/releases/release.ts";
 import { advanceTrial, unattendedTimeoutMs } from "../../deploy/trial/driver.ts";
 import { lastLogLines } from "../../deploy/trial/last_log_lines.ts";
 import { rollBackTrial } from "../../deploy/trial/rollback.ts";
+import { graceText } from "../../deploy/trial/rules.ts";
 import { requireNoProblems } from "../commit_check.ts";
 import { matchesAppliedCommit } from "../commit_match.ts";
 import { driftOf } from "../drift.ts";
@@ -25,6 +27,7 @@ import type { Failure, Trial } from "../source.ts";
 import { SourceError } from "../source_error.ts";
 import { issueText } from "../source_text.ts";
 import type { StoredSource } from "../stored_source.ts";
+import { appendToSourceLog } from "./apply_log.ts";
 import type { SyncState } from "./sync_state.ts";
 
 /** Judges the applied commit, and rolls it back if it has failed its trial. */
@@ -40,6 +43,7 @@ export async function checkWorkloads(
   const judgement = await advanceTrial(attempt, {
     ...{ id, trial, objects: appliedObjects(state.status), timeoutMs: unattendedTimeoutMs },
     appliedAtMs: applied === undefined ? 0 : Date.parse(applied.at),
+    crashes: state.crashes,
     findMoreIssues: (workloads) => findJobIssues(state, attempt, workloads),
     runsAsReleased: async (workloads) => {
       if (trial?.failure !== undefined) await measureDrift(state, source, poll, workloads);
@@ -48,11 +52,15 @@ export async function checkWorkloads(
   });
   const { own, others, closedPorts, workloads } = judgement;
   // A sync does not wait for a published port. The trial does.
-  const issues = [...own.filter((one) => one.isFailing || !closedPorts.includes(one)), ...others].slice(0, 100);
+  const issues = [...own.filter((one) => one.isFailing || !closedPorts.includes(one)), ...others]
+    .slice(0, 100)
+    .map((one) => ({ ...one, message: one.message + graceText(one) }));
   state.update({ rollouts: issues.length === 0 ? undefined : issues });
   if (trial === undefined) return workloads;
   state.update({ warnings: judgement.warnings.length === 0 ? undefined : judgement.warnings.slice(0, 10) });
   const [issue] = own;
+  const report = (event: DeployEvent) => void ("text" in event && appendToSourceLog(state, `${event.text}\n`));
+  if (issue?.isFailing === false) await state.earlyReport?.look({ ...attempt, report }, workloads);
   if (issue?.isFailing && trial.failure === undefined) {
     const message = issueText(issue, state.status, definition.namespace);
     const { variables } = await readValuesToMask(state, source, attempt);

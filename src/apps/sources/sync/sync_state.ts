@@ -1,10 +1,13 @@
 /** What the leader knows about one Git source. */
+
 import { rfc3339 } from "../../../env/clock.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { coolifyGeneratorOf } from "../../compose/coolify.ts";
 import type { PreviewOptions } from "../../deploy/preview.ts";
 import { withGenerated } from "../../deploy/read/generated.ts";
+import { CrashCount } from "../../deploy/readiness/crashes.ts";
+import type { EarlyReport } from "../../deploy/trial/early_report.ts";
 import { finishLog } from "../builds/build_log.ts";
 import type { StoredBuilds } from "../builds/stored_builds.ts";
 import type { SourceContext } from "../context.ts";
@@ -44,6 +47,9 @@ export class SyncState {
   hasDeploymentRecord = false;
   /** The Compose project that an older Wherry version deployed for this source. Set when its objects are adopted. */
   legacyProject: string | undefined;
+  /** What this leader has seen of the applied commit's crashes, and has put in the log. */
+  crashes = new CrashCount();
+  earlyReport: EarlyReport | undefined;
   readonly #generatedSecrets: Record<string, string> = {};
   #status: SourceStatus;
   #storedStatusJson: string;

@@ -10,6 +10,7 @@ import type { Client, ObjectName } from "../../../client/client.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { ignoreNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import {
@@ -21,6 +22,7 @@ import {
 } from "../../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { isMarkedUnfinished, withoutSetupMark } from "../../../wherry_api/deploy/database_setup.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
@@ -174,6 +176,7 @@ export async function stageVolume(
         await createOrUpdateVolume(cluster, { ...volume, metadata }, replica);
       } else {
         await createOrUpdateVolume(cluster, volume, replica);
+        if (path === undefined) await clearSetupMark(client, existing);
         await updateHold(
           client,
           name,
@@ -203,6 +206,17 @@ function checkHold(name: string, existingHold: VolumeHold | undefined, path: str
   if (existingHold === undefined) return;
   if (existingHold.operation !== restoreOperationName || (path !== undefined && existingHold.data?.path !== path))
     throw volumeHeldError(name, existingHold);
+}
+
+/** The mark of an unfinished setup describes the data that the restore has replaced. */
+async function clearSetupMark(client: Client, { spec: { claimRef: { namespace, name } = {} } }: Volume): Promise<void> {
+  if (name && isMarkedUnfinished(await getIfExists(client, persistentVolumeClaimKind, { namespace, name })))
+    await client.patch(
+      persistentVolumeClaimKind,
+      { namespace, name },
+      "application/merge-patch+json",
+      withoutSetupMark,
+    );
 }
 
 const replayTargetOf = ({ replay }: VolumeRestoreRequest) => replay && (replay.at ?? "end");

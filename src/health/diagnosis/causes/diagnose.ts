@@ -1,5 +1,6 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { hasUnfinishedSetup, unfinishedSetupText } from "../../../wherry_api/deploy/database_setup.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { appHealth, type Health, readinessText, stoppedByDeployReason } from "../app_health.ts";
 import { wherryCommand } from "../command_text.ts";
@@ -66,6 +67,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
           // Skip scheduling causes if a volume is unavailable, for example on a lost node. The scheduler would only
           // report a node affinity conflict, which no change to the workload can fix.
           ...(isVolumeUnavailable ? [] : schedulingCauses(observation)),
+          ...(activePods.some(hasUnfinishedSetup) ? [unfinishedSetupCause] : []),
           ...firstNonEmpty(commandProblems, containerCauses(observation)),
           ...(isReplacementBlocked ? [] : stuckPodProblems),
           ...(creationProblems.length > 0 ? [] : rolloutCauses(health?.rollout, workload, activePods)),
@@ -96,6 +98,12 @@ export function diagnose(fullObservation: Observation): Diagnosis {
     lastLogLines: subject.kind === "Node" ? [] : [...currentLogLines, ...earlierLogLines],
   };
 }
+
+const unfinishedSetupCause: Cause = {
+  id: "UnfinishedSetup",
+  summary: unfinishedSetupText,
+  remedy: { text: "Correct its init scripts. A deploy then shows how to start afresh", command: "wherry deploy" },
+};
 
 function healthOf(observation: Observation): Health | undefined {
   const { subject, workload } = observation;

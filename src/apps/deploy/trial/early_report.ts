@@ -1,0 +1,121 @@
+/** Shows a crash's log or a wrong port as soon as it appears, although the verdict may have to wait. */
+import { sleep } from "../../../env/clock.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { childAbortController } from "../../../lib/abort.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { portProblemText } from "../../../wherry_api/networking/checks.ts";
+import type { DeployContext } from "../context.ts";
+import { keyOf, type ObjectRef } from "../manifest.ts";
+import { reachablePorts } from "../readiness/crashes.ts";
+import { readinessOf } from "../readiness/judge.ts";
+import { readSite } from "../readiness/site.ts";
+import { type LiveWorkload, readWorkloads } from "../readiness/workloads.ts";
+import { lastLogLines } from "./last_log_lines.ts";
+import { includesRef, limitText, waitText } from "./rules.ts";
+
+export interface EarlyReportOptions {
+  /** The workloads that the deploy changes. Their pods from before it have the version that it replaces. */
+  readonly changed: readonly ObjectRef[];
+  readonly timeoutMs: number;
+  /** Values to mask in log lines. */
+  readonly variables?: Readonly<Record<string, string>> | undefined;
+}
+
+const intervalMs = 1000;
+/** A pod's time is in seconds, and may be from another clock. */
+const clockToleranceMs = 2000;
+
+/** Reports each service's first crash and first wrong port. It decides nothing. */
+export class EarlyReport {
+  /** The waits that have been explained, as `waitText` gives them. */
+  readonly shown = new Set<string>();
+  readonly #crashed = new Set<string>();
+  /** The UIDs of the pods that listen, or whose wrong port has been reported. */
+  readonly #settledPods = new Set<string>();
+  readonly #options: EarlyReportOptions;
+  readonly #startedAtMs: number;
+
+  constructor(startedAtMs: number, options: EarlyReportOptions) {
+    this.#startedAtMs = startedAtMs;
+    this.#options = options;
+  }
+
+  /** Keeps looking until `work` has ended, and passes each observation on to `onLook`. */
+  async during<T>(
+    context: DeployContext,
+    objects: readonly ObjectRef[],
+    work: Promise<T>,
+    onLook?: (workloads: readonly LiveWorkload[]) => Promise<unknown>,
+  ): Promise<T> {
+    const { api, clock } = context;
+    const done = childAbortController(context.signal ?? new AbortController().signal);
+    const report: DeployContext["report"] = (event) => (done.signal.aborted ? undefined : context.report(event));
+    const look = async () => {
+      const workloads = await readWorkloads(api, objects, clock.now());
+      await this.look({ ...context, report }, workloads);
+      await onLook?.(workloads);
+    };
+    const keepLooking = async () => {
+      // `work` meets and reports the same errors.
+      for (await sleep(clock, intervalMs, done.signal); !done.signal.aborted; )
+        await Promise.all([look().catch(() => undefined), sleep(clock, intervalMs, done.signal)]);
+    };
+    void keepLooking();
+    return work.finally(() => done.abort());
+  }
+
+  async look(context: DeployContext, all: readonly LiveWorkload[]): Promise<void> {
+    const isNew = ({ currentPods = [] }: LiveWorkload) =>
+      currentPods.some(
+        ({ metadata }) => (timeMs(metadata.creationTimestamp) ?? 0) >= this.#startedAtMs - clockToleranceMs,
+      );
+    for (const workload of all.filter((one) => isNew(one) || !includesRef(this.#options.changed, one.ref)))
+      await this.#reportCrash(context, workload);
+    const isUnsettled = ({ currentPods = [] }: LiveWorkload) =>
+      currentPods.some(({ metadata, status }) => status.phase === "Running" && !this.#settledPods.has(metadata.uid));
+    await this.#reportPorts(context, all.filter(isNew).filter(isUnsettled));
+  }
+
+  async #reportCrash(context: DeployContext, workload: LiveWorkload): Promise<void> {
+    const { ref } = workload;
+    const { failure } = readinessOf(workload, context.clock.now());
+    if (failure?.type !== "exited" || this.#crashed.has(keyOf(ref))) return;
+    this.#crashed.add(keyOf(ref));
+    await this.#show(context, ref, failure.message, async () => {
+      const lines = await lastLogLines(context, ref, this.#options.variables ?? {});
+      return lines.length === 0 ? "" : [". Last log lines:", ...lines].join("\n  ");
+    });
+  }
+
+  async #reportPorts(context: DeployContext, workloads: readonly LiveWorkload[]): Promise<void> {
+    const { domains, ports } = await readSite(context.api, [], workloads, { skipsApps: true });
+    for (const { ref, object, currentPods = [] } of workloads) {
+      const pods = ports.filter(({ workload }) => workload === ref);
+      const checks = pods.flatMap((pod) => pod.checks);
+      // A port that nothing waits for may be only a guess from the image's name.
+      const isAwaited =
+        pods.some(({ isReady, expected }) => !isReady || expected.length > 0) ||
+        domains.some(({ workload }) => workload === ref);
+      const isOpen = checks.some(({ result }) => result === "open");
+      const wrong = isOpen || !isAwaited ? undefined : checks.find(({ listening }) => reachablePorts(listening).length);
+      if (isOpen || wrong) for (const { metadata } of currentPods) this.#settledPods.add(metadata.uid);
+      if (wrong === undefined) continue;
+      const [port, other] = new Set(reachablePorts(wrong.listening));
+      const advice = object.metadata?.labels?.[composeProjectLabel]
+        ? `. If that is right, deploy with --port ${other ? "PORT" : port}, or correct the port in the Compose file`
+        : "";
+      await this.#show(
+        context,
+        ref,
+        portProblemText(wrong, "it") ?? "",
+        () => advice + limitText(this.#options.timeoutMs),
+      );
+    }
+  }
+
+  async #show(context: DeployContext, object: ObjectRef, message: string, details: () => string | Promise<string>) {
+    const text = waitText({ object, message });
+    this.shown.add(text);
+    await context.report({ type: "progress", text: text + (await details()), isEvidence: true });
+  }
+}

@@ -1,0 +1,57 @@
+/** Tests how soon a deploy explains a crash or a wrong port, and when crashes end it. */
+import { expect } from "bun:test";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+
+const crash = "sim print no-such-setting sleep 200 exit 1";
+const web = (command: string, more = {}) => service("web", { expose: [80], command, ...more });
+const db = (command: string, more = {}) => service("db", { expose: [5432], command, ...more });
+const [serves, listens] = ["listen 0.0.0.0:80 200", "listen 0.0.0.0:5432 200"];
+
+/** Ends the command after `limitMs`. */
+async function deploy({ cluster }: Shop, services: Parameters<typeof composeFile>, flags = "", limitMs = 400_000) {
+  await cluster.writeProjectFiles(projectDir, composeFile(...services));
+  const startMs = cluster.nowMs();
+  const { code, stderr } = await cluster.wherry(projectDir, `deploy${flags}`.split(" "), limitMs);
+  return { code, stderr, seconds: (cluster.nowMs() - startMs) / 1000 };
+}
+
+scenario("crashes fail a release early, unless a database is starting or briefly away", async (shop, cluster) => {
+  const until = (seconds: number) => web(`sim crash-until ${cluster.nowMs() + seconds * 1000} ${serves}`);
+  // The pause after its last crash outlasts the grace period.
+  const slow = db(`sim sleep 38000 ${listens}`);
+  expect(await deploy(shop, [until(38), slow], " --wait")).toMatchObject({ code: 0 });
+  expect(await deploy(shop, [until(10), slow], " --wait")).toMatchObject({ code: 0 });
+
+  const { stderr, seconds } = await deploy(shop, [web(crash), slow]);
+  expect(stderr).toMatch(/waiting for web: .*Last log lines:\n {2}no-such-setting\n.*Rolled back/s);
+  expect(stderr.split("error: ")[0]?.match(/no-such-setting/g)).toHaveLength(1);
+  expect(seconds).toBeLessThan(35);
+});
+
+scenario("a dependency's crash is shown at once, and ends the wait if it keeps crashing", async (shop) => {
+  const services: Parameters<typeof composeFile> = [
+    web(`sim ${serves}`, { depends_on: { db: { condition: "service_healthy" } } }),
+    db(crash, { healthcheck: { test: ["CMD", "sim", "exit", "1"], interval: "1s" } }),
+  ];
+  expect((await deploy(shop, services, "", 5000)).stderr).toContain("no-such-setting");
+  await shop.mustRun("remove shop --yes");
+  const { code, stderr, seconds } = await deploy(shop, services);
+  expect(stderr).toContain("web was not applied because db failed: it keeps crashing");
+  expect([code, seconds < 30]).toEqual([1, true]);
+});
+
+scenario("a wrong port and a refused error are shown with their time limits", async (shop) => {
+  const flags = " --host web=shop.example.com";
+  await deploy(shop, [web(`sim ${serves}`)], flags);
+  const wrongPort = await deploy(shop, [web("sim listen 0.0.0.0:9090 200")], flags, 4000);
+  expect(wrongPort.stderr).toMatch(/but on port 9090.*--port 9090.*up to 5m/);
+  expect((await deploy(shop, [web("sim listen 0.0.0.0:80 500")], flags)).stderr).toMatch(/500.*waits for up to 45s/);
+});
+
+scenario("a Git source shows a crash before its verdict", async (shop, cluster) => {
+  await shop.mustRun(`source add ${await cluster.push("shop", composeFile(web(`sim ${serves}`)))}`);
+  await cluster.push("shop", composeFile(web(crash)));
+  expect((await cluster.wherry(projectDir, ["source", "sync", "shop"], 5000)).stderr).toContain("no-such-setting");
+  await cluster.sleep(35_000);
+  expect(await shop.mustRun("source show shop")).toContain("rolled back to release 1");
+});
