@@ -105,16 +105,16 @@ export function runReplicaController<T extends KubeObject>(
         if (failure !== undefined) failure = { ...failure, message: describeError(error) };
       }
     } else failure = recordedFailureOf(replicaSet);
-    const status = adapter.dropUnsupportedStatusFields(
-      replicaSetStatus(replicaSet, ownership.owned, failure, clock.now()),
-    );
+    // The status and the requeue share one time. A pod that became available between two would be missed by both.
+    const nowMs = clock.now();
+    const status = adapter.dropUnsupportedStatusFields(replicaSetStatus(replicaSet, ownership.owned, failure, nowMs));
     if (!jsonEqual(status, replicaSet.status))
       await client.updateStatus(adapter.kind, adapter.withStatus(object, status));
     if (cause !== undefined) throw cause;
     // The cache does not show the new pods yet. Their watch events trigger another reconcile, so this requeue is only a
     // fallback.
     if (!areExpectationsSatisfied) return { requeueAfterMs: 1000 };
-    const nextAvailableInMs = untilNextAvailableMs(replicaSet, ownership.owned, clock.now());
+    const nextAvailableInMs = untilNextAvailableMs(replicaSet, ownership.owned, nowMs);
     return {
       requeueAfterMs:
         createDelayMs > 0 ? Math.min(createDelayMs, nextAvailableInMs ?? createDelayMs) : nextAvailableInMs,

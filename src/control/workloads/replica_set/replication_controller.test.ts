@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import type { Clock } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { replicationControllerKind } from "../../../kinds/core/replication_controller.ts";
 import { simulate } from "../../../sim/simulation.ts";
@@ -42,3 +43,25 @@ test("a ReplicationController adopts and releases pods by label to maintain its 
     await clock.advance(10_000);
     expect(pods.list().map(({ metadata: { name } }) => name)).toEqual(["first"]);
   }));
+
+test.each([1, 2, 3, 4, 5])("a pod becomes available although timers fire %d ms early on a slow host", (earlyMs) =>
+  simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    const { client, clock } = cluster;
+    // Each reading takes a millisecond.
+    let lastMs = 0;
+    const slowClock: Clock = {
+      now: () => (lastMs = Math.max(lastMs + 1, clock.now())),
+      monotonicMs: () => clock.monotonicMs(),
+      schedule: (ms, callback) => clock.schedule(ms > 1000 ? ms - earlyMs : ms, callback),
+    };
+    runFakeNode(cluster, { readyAfterMs: () => 1000 });
+    cluster.run((context, signal) => runReplicationController({ ...context, clock: slowClock }, signal));
+    const metadata = { namespace: "default", name: "web" };
+    const template = { metadata: { labels: { app: "web" } }, spec: { containers: [{ name: "main" }] } };
+    const spec = { replicas: 1, minReadySeconds: 3, selector: { app: "web" }, template };
+    await client.create(replicationControllerKind, { metadata, spec });
+    await clock.advance(10_000);
+    expect((await client.get(replicationControllerKind, metadata)).status.availableReplicas).toBe(1);
+  }),
+);
