@@ -119,6 +119,7 @@ scenario(
     await shop.cluster.writeProjectFiles(projectDir, { "compose.yaml": text });
     await shop.mustRun("backup schedule @yearly --to /mnt/backups");
     await shop.mustRun("deploy --auto-update @daily");
+    expect(await shop.mustRun("get pods -n shop -o yaml")).toContain("wherry.io/PostgresImages");
     publishPostgres(2, 17);
     expect(await nextCheck(shop)).toContain("postgres:latest is now PostgreSQL 17");
     publish(shop, { web: 2 });
