@@ -274,13 +274,9 @@ async function nodeDiskFindings(node: string, { kubelets, clock }: FindingSource
       .sort((a, b) => a.availableBytes / a.capacityBytes - b.availableBytes / b.capacityBytes);
     if (fs === undefined) return [];
     const { availableBytes, capacityBytes, inodes, inodesFree } = fs;
-    // The path is a placeholder, which is replaced with the node's name in the message below.
+    // The summary has no path, so the advice names the usual one.
     const info = { path: "/var/lib", sizeBytes: capacityBytes, availableBytes, inodes, freeInodes: inodesFree };
-    return diskFindings(info).map((finding) => ({
-      ...finding,
-      about: node,
-      finding: finding.finding.replace("of /var/lib ", `of the node ${node} `),
-    }));
+    return diskFindings(info, `the server ${node}`).map((finding) => ({ ...finding, about: node }));
   } catch {
     return [];
   } finally {

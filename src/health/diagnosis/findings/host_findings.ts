@@ -14,7 +14,7 @@ export function hostFindings(
   settings: NodeSettings = {},
 ): Finding[] {
   return [
-    ...hostInfo.disks.flatMap(diskFindings),
+    ...hostInfo.disks.flatMap((disk) => diskFindings(disk)),
     ...memoryFindings(hostInfo),
     ...hugePageFindings(hostInfo),
     ...clockFindings(hostInfo),
@@ -36,7 +36,10 @@ function severityOf(free: number, highBelow: number, mediumBelow: number): Sever
 const gibibyte = 2 ** 30;
 
 /** Reports a disk that is low on space or inodes. The severity is high no later than the node reports DiskPressure. */
-export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInodes }: DiskDiagnostics): Finding[] {
+export function diskFindings(
+  { path, sizeBytes, availableBytes, inodes, freeInodes }: DiskDiagnostics,
+  owner = path,
+): Finding[] {
   // Do not suggest `docker image prune`, because it would also delete images that users built or pushed on this host.
   const cleanupRemedy = (duFlags: string) => ({
     command: `wherry images prune   # then check: du ${duFlags} --max-depth=2 ${quoted(path)} | sort -h | tail`,
@@ -56,7 +59,7 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
           {
             id: "DiskFull" as const,
             severity: spaceSeverity,
-            finding: `the disk of ${path} is ${100 - percent(availableBytes, sizeBytes)} % full: ${formatCapacity(availableBytes)} left`,
+            finding: `the disk of ${owner} is ${100 - percent(availableBytes, sizeBytes)} % full: ${formatCapacity(availableBytes)} left`,
             risk,
             ...cleanupRemedy("-xh"),
           },
@@ -67,7 +70,7 @@ export function diskFindings({ path, sizeBytes, availableBytes, inodes, freeInod
           {
             id: "NoInodes" as const,
             severity: inodeSeverity,
-            finding: `the disk of ${path} has only ${freeInodes} free inodes`,
+            finding: `the disk of ${owner} has only ${freeInodes} free inodes`,
             risk,
             ...cleanupRemedy("-x --inodes"),
           },
