@@ -236,7 +236,8 @@ function failureOf(
     currentPods.filter((pod) => !isRecycled(pod)),
     nowMs,
   );
-  if (rollout?.state === "stalled") return { type: "stalled", message: crash?.message ?? rollout.reason, atMs: nowMs };
+  if (rollout?.state === "stalled")
+    return { type: "stalled", message: crash?.message ?? rollout.reason, crashedAtMs: crash?.crashedAtMs, atMs: nowMs };
   if (crash !== undefined) return crash;
   const isStuck = currentPods.some((pod) => !isReady(pod) && pod.status.phase === "Pending" && !mayBeSlow(pod));
   const lacksPods = health !== undefined && health.ready < health.wanted && !currentPods.some(mayBeSlow);

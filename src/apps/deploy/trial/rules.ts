@@ -232,8 +232,14 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     if (refusal !== undefined && failure?.type !== "exited") refused.push({ object, ...refusal });
     else if (failure !== undefined) {
       // The Deployment's deadline can pass before the trial's, and says nothing about the cause.
-      const { message } = failure.message === rollout?.reason ? (port ?? failure) : failure;
-      const issue = { object, message, isFailing: counts(failure, object, observation, appliedAtMs) };
+      const cause = failure.type === "stalled" && failure.crashedAtMs === undefined ? portIssue : undefined;
+      const { message } = (cause && port) ?? failure;
+      const issue = {
+        object,
+        code: cause?.code,
+        message,
+        isFailing: counts(failure, object, observation, appliedAtMs),
+      };
       issues.push(
         failure.type === "final" ? { ...issue, isFinal: true } : isWatched(object) ? failIfLate(issue) : issue,
       );
