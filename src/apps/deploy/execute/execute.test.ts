@@ -54,7 +54,8 @@ async function startCluster(sim: Simulation) {
     const ready = options?.refreshesServices
       ? await resolveImages(contextOf(client), bundle, options)
       : { bundle, options };
-    return applyBundle(contextOf(client), ready.bundle, ready.options);
+    const result = await applyBundle(contextOf(client), ready.bundle, ready.options);
+    return { ...result, errors: result.errors.map(({ text }) => text) };
   };
   const list = async (path: string) => listItems(await runToCompletion(api.json({ method: "GET", path })));
   const containers = () => [...node.docker.containers.values()].filter(({ config }) => config.pod.namespace === "shop");
