@@ -12,8 +12,11 @@ const readers = new Set([
   "src/data/backup/schedule.ts",
   "src/data/databases/postgres.ts",
   "src/data/volumes/backup/real/freezer.ts",
-  "src/health/diagnosis/findings/node_check_findings.ts",
+  // The kubelet's evictions and missing paths, and the scheduler's reasons.
+  "src/health/diagnosis/app_health.ts",
   "src/health/diagnosis/pod_view.ts",
+  "src/health/diagnosis/storage/volume_problems.ts",
+  "src/wherry_api/node/legacy_text.ts",
   "src/wherry_api/node/runtime_down.ts",
 ]);
 

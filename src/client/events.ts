@@ -73,6 +73,7 @@ export class EventRecorder {
     message: string,
     /** The part of the object that the event is about: "spec.containers{nginx}". */
     fieldPath?: string,
+    annotations?: Record<string, string>,
   ): void {
     const { metadata } = subject;
     if (!this.#takeToken(metadata.uid)) return;
@@ -87,7 +88,7 @@ export class EventRecorder {
     };
     const atMs = this.#options.clock.now();
     this.#lastWrite = this.#lastWrite.then(() =>
-      this.#write(involvedObject, type, reason, message, atMs).catch((error: unknown) =>
+      this.#write(involvedObject, type, reason, message, atMs, annotations).catch((error: unknown) =>
         this.#options.log.debug("cannot write an event", { reason, error: describeError(error) }),
       ),
     );
@@ -132,12 +133,13 @@ export class EventRecorder {
     reason: string,
     originalMessage: string,
     atMs: number,
+    annotations: Record<string, string> | undefined,
   ): Promise<void> {
     const { client, component, host } = this.#options;
     const isCombined = this.#shouldCombine(involvedObject.uid, type, reason, originalMessage, atMs);
     const message = isCombined ? `(combined from similar events): ${originalMessage}` : originalMessage;
     const details = isCombined ? [] : [involvedObject.fieldPath ?? "", message];
-    const key = JSON.stringify([involvedObject.uid, type, reason, ...details]);
+    const key = JSON.stringify([involvedObject.uid, type, reason, annotations, ...details]);
     const recorded = this.#recordedEvents.get(key);
     if (recorded !== undefined) {
       try {
@@ -154,7 +156,7 @@ export class EventRecorder {
     const namespace = involvedObject.namespace ?? "default";
     const name = `${involvedObject.name}.${this.#nameSuffix(atMs)}`;
     const event: Event = {
-      metadata: { namespace, name },
+      metadata: { namespace, name, ...(annotations && { annotations }) },
       involvedObject,
       type,
       reason,

@@ -273,3 +273,7 @@ export type HttpPathChange =
    * state files from earlier releases.
    */
   | { readonly type: "regex"; readonly value: string };
+
+/** The problem of a port that is free, but that the proxy leaves to the host process that had it. */
+export const keptPortProblem = (port: number) =>
+  `port ${port} stays reserved, usually for a minute or two, in case the program that used it is only restarting`;

@@ -1,5 +1,8 @@
+import { z } from "zod";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { tryParseJsonAs } from "../lib/json/try_parse.ts";
+import { legacyUnavailablePorts } from "../wherry_api/node/legacy_text.ts";
 
 /**
  * A Node condition type. The condition is "True" while the node serves at least one port for Ingresses or Gateways. Its
@@ -16,22 +19,14 @@ export function portProblem({ metadata, status }: Observed<Node>): string | unde
 /** The advice that follows the list of port problems in the condition's message. */
 export const portAdvice = ": stop that process, or start this node with --disable ingress";
 
-/** The problem of a port that is free, but that the proxy leaves to the host process that had it. */
-export const keptPortProblem = (port: number) =>
-  `port ${port} stays reserved, usually for a minute or two, in case the program that used it is only restarting`;
+/** Repeats the message of the condition that it belongs to, because a downgraded node leaves it behind. */
+export const unavailablePortsAnnotation = "wherry.io/unavailable-ports";
+const UnavailablePorts = z.object({ message: z.string(), ports: z.array(z.tuple([z.number(), z.string()])) });
 
-/**
- * Returns the reason for each port that the node could not open, by port number. The reasons are parsed from the
- * condition's message, which has the same format in all releases.
- */
-export function unavailablePorts({ status }: Observed<Node>): Map<number, string> {
-  const condition = status.conditions?.find(({ type }) => type === ingressReadyCondition);
-  const problems =
-    condition?.reason === "PortTaken" ? (condition.message ?? "").replace(portAdvice, "").split("; ") : [];
-  return new Map(
-    problems.flatMap((problem) => {
-      const [, port] = /^(?:port |cannot listen on [\d.]+:)(\d+)/.exec(problem) ?? [];
-      return port === undefined ? [] : [[Number(port), problem] as const];
-    }),
-  );
+/** Returns the reason for each port that the node could not open, by port number. */
+export function unavailablePorts({ metadata, status }: Observed<Node>): Map<number, string> {
+  const { reason, message } = status.conditions?.find(({ type }) => type === ingressReadyCondition) ?? {};
+  if (reason !== "PortTaken") return new Map();
+  const stored = tryParseJsonAs(UnavailablePorts, metadata.annotations?.[unavailablePortsAnnotation]);
+  return new Map(stored && stored.message === message ? stored.ports : legacyUnavailablePorts(message));
 }

@@ -200,6 +200,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     problems: () =>
       [runtimeProblem, network.problem, shutdown.notReadyReason].filter((problem) => problem !== undefined),
     networkProblems: () => [...networkRepair.problems, ...pathMonitor.problems],
+    networkFix: () => networkRepair.fixCommand ?? pathMonitor.fixCommand,
     devices: (capacity) => devices.refreshDeviceCounts(capacity),
     onReady: () => ready.resolve(),
   });

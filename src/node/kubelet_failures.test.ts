@@ -219,6 +219,11 @@ describe("after a failure on the host, the kubelet", () => {
       "the proxy's problem",
       10_000,
     );
+    const fix = () => node.nodeObject()?.metadata.annotations?.["wherry.io/network-fix"];
+    node.network.restore = async () => ({ restored: [], problems: ["blocked"], fixCommand: "firewall-cmd --reload" });
+    await node.until(() => fix() === "firewall-cmd --reload", "the fix", 10_000);
+    node.network.restore = async () => ({ restored: [], problems: [] });
+    await node.until(() => fix() === undefined, "no fix", 10_000);
   });
 
   test("records Node events when readiness changes and when the node is cordoned", async () => {

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { keptPortProblem, portAdvice } from "../ingress/node_condition.ts";
+import { keptPortProblem } from "../ingress/http_state.ts";
+import { portAdvice } from "../ingress/node_condition.ts";
 import { stored } from "../ingress/objects.test_support.ts";
 import type { Node } from "../kinds/core/node.ts";
 import { hostReportAnnotations } from "../wherry_api/node/host_report.ts";

@@ -1,8 +1,8 @@
 /** Computes the endpoints of Gateways' TCP and UDP listeners, and the ports that the ingress proxy must not open. */
 
 import type { ForwardedPort } from "../ingress/gateway/gateway_routes.ts";
-import type { HttpState } from "../ingress/http_state.ts";
-import { keptPortProblem, unavailablePorts } from "../ingress/node_condition.ts";
+import { type HttpState, keptPortProblem } from "../ingress/http_state.ts";
+import { unavailablePorts } from "../ingress/node_condition.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { formatPort } from "../wherry_api/networking/held_ports.ts";

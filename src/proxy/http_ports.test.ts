@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { EventRecorder } from "../client/events.ts";
 import { testCluster } from "../control/cluster.test_support.ts";
+import { unavailablePorts } from "../ingress/node_condition.ts";
 import { eventKind } from "../kinds/core/event.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { simulate } from "../sim/simulation.ts";
@@ -17,7 +18,7 @@ test("the node's IngressReady condition reports which HTTP ports are in use by a
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, log, informers } = cluster;
-    const problemsByPort = new Map([[80, "port 80 is in use by nginx (process 812)"]]);
+    const problemsByPort = new Map([[80, "nginx (process 812) has it"]]);
     let requestedPorts: readonly number[] = [];
     const link: ProxyLink = {
       async apply({ http }) {
@@ -48,11 +49,10 @@ test("the node's IngressReady condition reports which HTTP ports are in use by a
     await reportingLink.apply(stateWithHttpPorts(80));
     await clock.runUntil(() => condition() === "False PortTaken", 1000, "no port is served");
     await clock.runUntil(() => recordedEvents.list().length === 1, 1000, "the event");
-    expect(recordedEvents.list()[0]?.message).toStartWith(
-      "port 80 is in use by nginx (process 812): stop that process, or",
-    );
+    expect(recordedEvents.list()[0]?.message).toStartWith("nginx (process 812) has it: stop that process, or");
     await reportingLink.apply(stateWithHttpPorts(80, 443));
     await clock.runUntil(() => condition() === "True PortTaken", 1000, "one port is served");
+    expect(nodes.list().map(unavailablePorts)).toEqual([problemsByPort]);
     await reportingLink.apply(stateWithHttpPorts());
     await clock.runUntil(() => condition() === undefined, 1000, "no route needs the taken port");
     await reportingLink.apply(stateWithHttpPorts(80, 443));

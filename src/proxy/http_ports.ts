@@ -3,7 +3,8 @@ import type { EventRecorder } from "../client/events.ts";
 import { retryOnConflict } from "../client/retry_on_conflict.ts";
 import { type Clock, rfc3339, sleep } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
-import { ingressReadyCondition, keptPortProblem, portAdvice } from "../ingress/node_condition.ts";
+import { keptPortProblem } from "../ingress/http_state.ts";
+import { ingressReadyCondition, portAdvice, unavailablePortsAnnotation } from "../ingress/node_condition.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { mutableCopy } from "../kinds/kind.ts";
 import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
@@ -42,7 +43,9 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
     }
     const { http } = (await link.status?.()) ?? {};
     const listeners = http?.listeners ?? [];
-    const problems = listeners.flatMap(({ problem }) => problem ?? []);
+    const problems = listeners.flatMap(({ port, problem }) =>
+      problem === undefined ? [] : [[port, problem] as const],
+    );
     const isOnlyKept = listeners.every(({ port, problem }) => [undefined, keptPortProblem(port)].includes(problem));
     isConditionRemoved = false;
     // Compare with the Node every time, because a concurrent report of the kubelet can overwrite the condition.
@@ -114,16 +117,21 @@ function removeCondition({ client, nodeName }: HttpPortsOptions): Promise<void> 
 
 async function updateCondition(
   { client, events, clock, log, nodeName }: HttpPortsOptions,
-  problems: readonly string[],
+  problems: readonly (readonly [port: number, problem: string])[],
   advice: string,
   isServing: boolean,
 ): Promise<void> {
-  const message =
-    problems.length === 0 ? "the ports for Ingresses and Gateways are open" : problems.join("; ") + advice;
+  const text = problems.map(([, problem]) => problem).join("; ");
+  const message = problems.length === 0 ? "the ports for Ingresses and Gateways are open" : text + advice;
   const reason = problems.length === 0 ? "PortsOpen" : "PortTaken";
+  const ports = problems.length === 0 ? null : JSON.stringify({ message, ports: problems });
   // The kubelet also updates the node's status.
   await retryOnConflict(async () => {
-    const node = await client.get(nodeKind, { name: nodeName });
+    let node = await client.get(nodeKind, { name: nodeName });
+    if ((node.metadata.annotations?.[unavailablePortsAnnotation] ?? null) !== ports) {
+      const body = { metadata: { annotations: { [unavailablePortsAnnotation]: ports } } };
+      node = await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
+    }
     const oldCondition = node.status.conditions?.find(({ type }) => type === ingressReadyCondition);
     const status = isServing ? "True" : "False";
     if (oldCondition?.status === status && oldCondition.message === message) return;

@@ -135,6 +135,8 @@ export const registeredKeys: readonly Key[] = [
   ]),
   ...group("annotation", "Event", "editor", [
     ["wherry.io/last-lines", "object", "Holds a crashed container's last log lines, for users who may read its log", "text"],
+    ["wherry.io/change", "object", "Names who changed which fields of a workload", "{}"],
+    ["wherry.io/path-hold", "object", "Describes the hold of a host path that keeps the pod from starting", "{}"],
     ["wherry.io/run-output", "object", "Tells whether those lines are the output of `run`, which a viewer does not get", "true"],
   ]),
   ...group("annotation", "Pod", "editor", [
@@ -178,6 +180,8 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/closed-to-ipv6", "node", "Lists what the host's firewall rules keep from IPv6: `pods`, `ports` or both"],
     ["wherry.io/other-addresses", "node", "Lists the host's other IPs, whose used ports `externalIPs` cannot take"],
     ["wherry.io/networks", "node", "Lists the host's networks, on which it can announce load balancer IPs"],
+    ["wherry.io/unavailable-ports", "node", "Lists the HTTP ports that the node could not open, each with the reason"],
+    ["wherry.io/network-fix", "node", "Holds the command that `doctor` suggests for the node's network problem"],
     ["wherry.io/pod-network", "cluster", "Selects how other nodes reach this node's pods"],
     ["wherry.io/pod-network-default", "cluster", "Makes `--pod-network auto` use VXLAN for this node: `vxlan`"],
     ["wherry.io/wireguard-key", "node", "Holds the node's WireGuard public key"],

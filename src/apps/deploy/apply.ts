@@ -293,15 +293,12 @@ export function requireApproved<Plan extends CheckedPlan>(checked: Plan, digest:
   const { preview, unconfirmed } = checked;
   const { problems } = preview;
   if (problems.length > 0) {
-    const message = `nothing was changed, because${problems.length === 1 ? " " : ":\n  "}${problems.join("\n  ")}`;
+    const message = { because: problems.join("\n  "), isList: problems.length > 1 };
     if (unconfirmed.length > 0) throw new HazardError(message, unconfirmed);
     throw new DeployError(message, preview.problemKinds?.includes("forbidden") ? "Forbidden" : "Invalid");
   }
   if (digest !== undefined && digest !== preview.digest)
-    throw new DeployError(
-      "nothing was changed, because the preview is out of date. Review the changes again",
-      "Conflict",
-    );
+    throw new DeployError({ because: "the preview is out of date. Review the changes again" }, "Conflict");
   return checked;
 }
 

@@ -67,9 +67,12 @@ export type DeployEvent =
 export class DeployError extends Error {
   override readonly name = "DeployError";
   readonly code: FailureCode;
+  /** The message as a clause that can follow "because". */
+  readonly clause: string;
 
-  constructor(message: string, code: FailureCode = "Invalid") {
-    super(message);
+  constructor(message: ErrorMessage, code: FailureCode = "Invalid") {
+    super(typeof message === "string" ? message : refusalText(message));
+    this.clause = typeof message === "string" ? message : message.because;
     this.code = code;
   }
 }
@@ -82,8 +85,14 @@ export class HazardError extends DeployError {
   /** Only the unconfirmed hazards. */
   readonly hazards: readonly Hazard[];
 
-  constructor(message: string, hazards: readonly Hazard[]) {
+  constructor(message: ErrorMessage, hazards: readonly Hazard[]) {
     super(message, "Hazard");
     this.hazards = hazards;
   }
 }
+
+/** An object is a refusal before the first change. Several causes have one indented line each. */
+export type ErrorMessage = string | { readonly because: string; readonly outcome?: string; readonly isList?: boolean };
+
+const refusalText = ({ because, outcome = "nothing was changed", isList }: Exclude<ErrorMessage, string>) =>
+  `${outcome}, because${isList ? ":\n  " : " "}${because}`;

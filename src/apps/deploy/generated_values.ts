@@ -137,7 +137,7 @@ export async function storeValues(api: RestClient, project: ProjectRef, values: 
   const changed = Object.keys(values).filter((name) => stored[name] !== values[name]);
   if (changed.length === 0) return;
   if (changed.some((name) => stored[name]))
-    throw new DeployError("nothing was changed, because another deploy has generated the variables first. Try again");
+    throw new DeployError({ because: "another deploy has generated the variables first. Try again" });
   const { namespace, name } = secretTargetOf(project);
   const metadata = existingSecret?.metadata ?? { name, labels: { [generatedValuesLabel]: objectName(project.name) } };
   const body = { apiVersion: "v1", kind: "Secret", metadata, stringData: { ...stored, ...values } };

@@ -23,6 +23,7 @@ const Report = z.object({
       gaps: Gaps,
       promise: z.string().optional(),
       conditions: z.string().array(),
+      domainConditions: z.number().optional(),
     })
     .array(),
 });

@@ -64,3 +64,10 @@ test("a lost server gets no finding about the images that it could not fetch", (
   const findings = imageCopyFindings([node("n1", "True"), node("n2", "Unknown")] as never);
   expect(findings.map(({ about }) => about)).toEqual(["n1"]);
 });
+
+test("the app takes the place of the subjects that a finding names", () => {
+  const fields = { finding: "its files are gone", risk: "db-1 stops", subjects: { data: "its files", users: "db-1" } };
+  expect(reduce("Unknown", finding("VolumeOnLostNode", "db-data", fields))).toMatchObject([
+    { finding: "the data of shop (db-data) are gone", risk: "shop stops" },
+  ]);
+});

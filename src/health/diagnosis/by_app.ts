@@ -68,11 +68,11 @@ function merged(title: string, lead: Finding, others: readonly Finding[]): Parti
     return also.length === 0 ? common : { ...common, finding: `${lead.finding}. Also failing: ${also.join(", ")}` };
   }
   const claims = [lead, ...others].filter(({ id }) => id === lead.id).map(nameOf);
-  const subject = new RegExp(`the (data of the |replicated )?volume ${RegExp.escape(lead.about ?? "")}`);
+  const { data = `the volume ${lead.about}`, users } = lead.subjects ?? {};
   return {
     ...common,
-    finding: lead.finding.replace(subject, `the data of ${title} (${shortList(claims.toSorted())})`),
-    risk: lead.risk.replace(/^.*? cannot run/, `${title} cannot run`),
+    finding: lead.finding.replace(data, `the data of ${title} (${shortList(claims.toSorted())})`),
+    risk: users === undefined ? lead.risk : lead.risk.replace(users, title),
   };
 }
 

@@ -3,7 +3,14 @@ import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { hasGeneratedName } from "../../wherry_api/access/runs.ts";
-import { changeEventReason, lastLinesAnnotation, runOutputAnnotation } from "../../wherry_api/cluster/event_history.ts";
+import {
+  Change,
+  changeAnnotation,
+  changeEventReason,
+  changeOf,
+  lastLinesAnnotation,
+  runOutputAnnotation,
+} from "../../wherry_api/cluster/event_history.ts";
 
 /** One entry of the long-term event history: a Kubernetes Event, merged with its repeats. */
 export const HistoryEvent = z.object({
@@ -36,6 +43,7 @@ export const HistoryEvent = z.object({
   lastLines: z.array(z.string()).optional(),
   /** Whether `run` started that container. Absent in the entries of earlier releases. */
   isRun: z.boolean().optional(),
+  change: z.optional(Change),
 });
 export type HistoryEvent = z.infer<typeof HistoryEvent>;
 
@@ -113,7 +121,7 @@ export function addOrMergeEvent(entries: Map<string, HistoryEvent>, event: Histo
 
 /** Converts an entry to an Event, for clients that read Events. */
 export function asEvent(entry: HistoryEvent): Observed<Event> {
-  const { namespace, kind, name, part, uid, lastLines, isRun, by } = entry;
+  const { namespace, kind, name, part, uid, lastLines, isRun, change, by } = entry;
   const [component = "", host = ""] = by.split("/");
   const time = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`;
   const fieldPath = part === undefined ? {} : { fieldPath: part };
@@ -127,6 +135,7 @@ export function asEvent(entry: HistoryEvent): Observed<Event> {
       uid,
       resourceVersion: "0",
       creationTimestamp: time(entry.firstMs),
+      ...(change && { annotations: { [changeAnnotation]: JSON.stringify(change) } }),
       ...(lastLines === undefined ? {} : { annotations: { [lastLinesAnnotation]: lastLines.join("\n"), ...mark } }),
     },
     involvedObject: { kind, name, ...fieldPath, ...(kind === "Node" ? {} : { namespace }) },
@@ -145,8 +154,10 @@ export function asEvent(entry: HistoryEvent): Observed<Event> {
 /** Converts an Event to an entry, including the last log lines from its annotation. */
 export function toHistoryEventWithLogLines(event: Observed<Event>): HistoryEvent {
   const { [lastLinesAnnotation]: lines, [runOutputAnnotation]: mark } = event.metadata.annotations ?? {};
+  const change = changeOf(event);
   return {
     ...toHistoryEvent(event),
+    ...(change && { change }),
     ...(lines === undefined ? {} : { lastLines: lines.split("\n") }),
     ...(mark === undefined ? {} : { isRun: mark === "true" }),
   };

@@ -85,7 +85,7 @@ export class ContainerStarter {
     } catch (error) {
       await sandboxReady;
       if (error instanceof VolumeError) {
-        this.#podContext.recordEvent("Warning", error.reason, error.message);
+        this.#podContext.recordEvent("Warning", error.reason, error.message, undefined, error.annotations);
         return { retryMs: configRetryMs };
       }
       if (error instanceof ConfigError) {

@@ -25,6 +25,7 @@ export class NetworkRepair {
   readonly #options: NetworkRepairOptions;
   #problems: readonly string[] = [];
   #lastRestored = "";
+  fixCommand: string | undefined;
 
   constructor(options: NetworkRepairOptions) {
     this.#options = options;
@@ -51,13 +52,14 @@ export class NetworkRepair {
       return {
         restored: [...network.restored, ...rules.restored],
         problems: [...network.problems, ...rules.problems, ...(endpointProblem === undefined ? [] : [endpointProblem])],
+        fixCommand: network.fixCommand,
       };
     } catch (error) {
       return { restored: [], problems: [describeError(error)] };
     }
   }
 
-  #report({ restored, problems }: NetworkRepairResult): void {
+  #report({ restored, problems, fixCommand }: NetworkRepairResult): void {
     const { log, onProblemsChanged } = this.#options;
     const text = restored.join(", ");
     // If the same parts have to be restored several times in a row, log them only the first time.
@@ -69,6 +71,7 @@ export class NetworkRepair {
       if (!this.#problems.includes(problem)) log.warn("the pod network has a problem", { problem });
     if (problems.length === 0) log.info("the pod network is healthy again");
     this.#problems = problems;
+    this.fixCommand = fixCommand;
     onProblemsChanged();
   }
 }

@@ -181,15 +181,17 @@ export function hasRulesForPods(listing: string, { bridge, proxyAddress, cluster
   return [bridge, proxyAddress, clusterCidr].some((name) => listing.includes(name));
 }
 
+export const fixCommandFor = ({ family, table }: FirewallChain, { clusterCidr }: FirewallConfig): string | undefined =>
+  table === "firewalld" && family !== "ip6"
+    ? `firewall-cmd --permanent --zone=trusted --add-source=${clusterCidr} && firewall-cmd --reload`
+    : undefined;
+
 /** Instructions for a chain that Wherry cannot change, because another process owns its table. */
-export function manualFixFor(chain: FirewallChain, rules: readonly string[], { clusterCidr }: FirewallConfig): string {
+export function manualFixFor(chain: FirewallChain, rules: readonly string[], config: FirewallConfig): string {
   if (chain.family === "ip6")
     return `the firewall (nft ip6 ${chain.table} ${chain.name}) may block ${chain.hook === "input" ? "Ingress" : "pods"} over IPv6, and cannot be changed by Wherry. Add to that chain: ${rules.join("; ")}`;
   const destination = chain.hook === "input" ? "Services and the API" : "other hosts";
-  const fix =
-    chain.table === "firewalld"
-      ? `firewall-cmd --permanent --zone=trusted --add-source=${clusterCidr} && firewall-cmd --reload`
-      : `add to that chain, before any drop rule: ${rules.join("; ")}`;
+  const fix = fixCommandFor(chain, config) ?? `add to that chain, before any drop rule: ${rules.join("; ")}`;
   return `the firewall (nft ${chain.family} ${chain.table} ${chain.name}) may cut pods off from ${destination}, and cannot be changed by Wherry. Allow them: ${fix}`;
 }
 

@@ -2,7 +2,13 @@ import { type Clock, sleepUntilNextTick } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { expectsPodTraffic, isFailedPath, type PathCheck, pathProblems } from "../../wherry_api/node/pod_network.ts";
+import {
+  expectsPodTraffic,
+  isFailedPath,
+  type PathCheck,
+  pathCommand,
+  pathProblems,
+} from "../../wherry_api/node/pod_network.ts";
 import type { PodNetwork } from "./pod_network_link.ts";
 
 export interface PathMonitorOptions {
@@ -22,6 +28,7 @@ const reportAfterMs = 60_000;
 export class PathMonitor {
   readonly #options: PathMonitorOptions;
   #problems: readonly string[] = [];
+  fixCommand: string | undefined;
 
   constructor(options: PathMonitorOptions) {
     this.#options = options;
@@ -46,6 +53,7 @@ export class PathMonitor {
         .filter((check) => isFailedPath(check) && names.includes(check.node))
         .map((check) => ({ ...check, sinceMs: sinceMsOf(check.node) }));
       const lasting = failures.filter(({ sinceMs }) => nowMs - sinceMs >= reportAfterMs);
+      this.fixCommand = lasting.length > 0 ? pathCommand(lasting) : undefined;
       this.#report(pathProblems(nodeName, lasting));
     }
   }

@@ -78,6 +78,8 @@ export interface NetworkRepairResult {
   readonly restored: readonly string[];
   /** Problems that an administrator must fix. Each message includes instructions. */
   readonly problems: readonly string[];
+  /** A command that fixes one of the problems. */
+  readonly fixCommand?: string | undefined;
   /** True if another process may have changed the firewall rules since the last call. */
   readonly rulesMayHaveChanged?: boolean;
 }

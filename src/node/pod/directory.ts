@@ -217,7 +217,7 @@ export class PodDirectory {
 
   #reportVolumeError(error: unknown): void {
     if (!(error instanceof VolumeError)) throw error;
-    this.#podContext.recordEvent("Warning", error.reason, error.message);
+    this.#podContext.recordEvent("Warning", error.reason, error.message, undefined, error.annotations);
   }
 
   /** Computes the mounts of one container instance, and creates the files and directories that they need. */

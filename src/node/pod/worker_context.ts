@@ -187,14 +187,20 @@ export class PodContext {
     return address?.split("/")[0] ?? pod.status.podIP;
   }
 
-  recordEvent(type: "Normal" | "Warning", reason: string, message: string, container?: string): void {
+  recordEvent(
+    type: "Normal" | "Warning",
+    reason: string,
+    message: string,
+    container?: string,
+    annotations?: Record<string, string>,
+  ): void {
     const { pod } = this;
     if (pod === undefined) return;
     const containersField = (["initContainers", "ephemeralContainers"] as const).find((field) =>
       pod.spec[field]?.some(({ name }) => name === container),
     );
     const path = container === undefined ? undefined : `spec.${containersField ?? "containers"}{${container}}`;
-    this.context.events.report(pod, type, reason, message, path);
+    this.context.events.report(pod, type, reason, message, path, annotations);
   }
 }
 

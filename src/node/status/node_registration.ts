@@ -11,7 +11,7 @@ import { type Lease, leaseKind } from "../../kinds/coordination/lease.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { defaultModeAnnotation } from "../../wherry_api/node/pod_network.ts";
+import { defaultModeAnnotation, networkFixAnnotation } from "../../wherry_api/node/pod_network.ts";
 import type { ContainerRuntime, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import type { HostInfo } from "../host.ts";
@@ -41,6 +41,7 @@ export interface RegistrationOptions {
   problems(): readonly string[];
   /** Network problems that do not make the node NotReady. */
   networkProblems(): readonly string[];
+  networkFix(): string | undefined;
   readonly settings: NodeSettings;
   /** Returns the number of devices for each device plugin resource. `capacity` is the Node's current capacity. */
   devices?(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts>;
@@ -229,6 +230,11 @@ export class NodeRegistration {
       });
       this.#flagsAppliedToNodeUid = created.metadata.uid;
       return { node: created, previousNode: undefined, didWrite: true };
+    }
+    const fix = this.#options.networkFix();
+    if (node.metadata.annotations?.[networkFixAnnotation] !== fix) {
+      const body = { metadata: { annotations: { [networkFixAnnotation]: fix ?? null } } };
+      await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
     }
     if (!force && !statusesDiffer(node.status, status)) return { node, previousNode: node, didWrite: false };
     const written = await client.patch(

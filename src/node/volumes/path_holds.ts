@@ -13,7 +13,9 @@ import {
   describePathHold,
   type PathHold,
   parsePathHolds,
+  pathHoldAnnotation,
   pathHoldsConfigMapRef,
+  ShownPathHold,
 } from "../../wherry_api/storage/path_hold.ts";
 import type { PodFiles } from "../host.ts";
 import { VolumeError } from "./volume_error.ts";
@@ -59,6 +61,8 @@ export async function throwIfPathsHeld(client: Client, files: Resolver, pod: Obs
   if (!pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
   for (const hold of await readPathHolds(client, pod.spec.nodeName ?? "")) {
     const volume = await volumeUsingPath(files, pod, hold.path);
-    if (volume !== undefined) throw new VolumeError(volume, describePathHold(hold));
+    if (volume === undefined) continue;
+    const annotations = { [pathHoldAnnotation]: JSON.stringify(ShownPathHold.parse(hold)) };
+    throw Object.assign(new VolumeError(volume, describePathHold(hold)), { annotations });
   }
 }

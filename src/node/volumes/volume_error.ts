@@ -3,6 +3,8 @@ export class VolumeError extends Error {
   override readonly name = "VolumeError";
   /** The reason of the event. */
   readonly reason: string = "FailedMount";
+  /** The annotations of the event. */
+  annotations: Record<string, string> | undefined;
   /** The description of the failure alone, without the `STEP for volume "NAME"` prefix of `message`. */
   readonly problem: string;
 

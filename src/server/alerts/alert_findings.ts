@@ -229,6 +229,7 @@ export async function readClusterCertificates(
     return [
       {
         name: `the certificate in the Secret ${namespace}/${name}`,
+        secret: `${namespace}/${name}`,
         notBeforeMs: info.notBefore,
         notAfterMs: info.notAfter,
         isRenewedAutomatically: isRenewedAutomatically(metadata),

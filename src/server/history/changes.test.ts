@@ -3,7 +3,7 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { startThreeServers } from "../../sim/fleet.ts";
 import { simulate } from "../../sim/simulation.ts";
-import { changeEventReason, historyPath } from "../../wherry_api/cluster/event_history.ts";
+import { changeEventReason, changeOf, historyPath } from "../../wherry_api/cluster/event_history.ts";
 
 test(
   "the history records which user changed which fields of a workload",
@@ -41,6 +41,7 @@ test(
         { message: "wherry-admin changed containers[app].image, containers[app].env", count: 1 },
         { message: "wherry-admin changed replicas", count: 3, involvedObject: { kind: "Deployment", ...web } },
       ]);
+      expect(changeOf({ ...changes[1], message: "" })).toEqual({ author: "wherry-admin", fields: ["replicas"] });
       // The changes appear only in Wherry's long-term event history, not as Kubernetes Events.
       expect((await complete(n1.client.list(eventKind))).items.map(({ reason }) => reason)).not.toContain(
         changeEventReason,

@@ -37,14 +37,15 @@ export function createChangeRecorder(store: Store, { clock, log }: Pick<Env, "cl
     const shownFields = fields
       .slice(0, maxFields)
       .map((field) => (field === ".replicas" ? replicas : field.replace(/^\.(.*template\.spec\.)?/, "")));
-    const more = fields.length > maxFields ? ` and ${fields.length - maxFields} more` : "";
+    if (fields.length > maxFields) shownFields[maxFields - 1] += ` and ${fields.length - maxFields} more`;
     const event: HistoryEvent = {
       namespace,
       kind: kind.kind,
       name,
       type: "Normal",
       reason: changeEventReason,
-      message: `${user} changed ${shownFields.join(", ")}${more}`,
+      message: `${user} changed ${shownFields.join(", ")}`,
+      change: { author: user, fields: shownFields },
       by: "apiserver",
       firstMs: clock.now(),
       lastMs: clock.now(),

@@ -100,6 +100,8 @@ export class SimPool implements Pool {
     return this.whyUnsupported;
   }
 
+  lacksPrograms = async (): Promise<boolean> => this.whyUnsupported !== undefined;
+
   setEvictionLimits(): void {}
 
   async ensureHeadroom(): Promise<PoolSpace> {

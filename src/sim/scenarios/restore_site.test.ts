@@ -350,6 +350,7 @@ test("a bind mount that has no backup blocks its pod, instead of being re-create
     expect((await run("why deployment/db")).stdout.replace(/\s+/g, " ")).toContain(
       `the host path ${bindMountPath} is held`,
     );
+    expect((await run("get events -o json")).stdout).toContain("wherry.io/path-hold");
   }));
 
 test("a fork in the backup does not make a complete restore look incomplete", () =>

@@ -2,6 +2,10 @@
  * The endpoint for the event history, which keeps copies of Events for several days after the API has deleted them. The
  * endpoint returns a list of Events, including synthetic Events for terminated containers.
  */
+import * as z from "zod/mini";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 
 /** Accepts GET with the parameters `namespace` (default: all) and `since` (RFC 3339). See also incidents.ts. */
 export const historyPath = "/wherry/v1/history";
@@ -24,8 +28,18 @@ export const processKilledReason = "ProcessOOMKilled";
 /** The reason of an Event about a node's disk, which was full from the Event's first time to its last. */
 export const diskFullReason = "DiskWasFull";
 
-/** An Event has no field for them, so the author and the fields are stored as "AUTHOR changed FIELD, FIELD". */
-export function parseChange(message = ""): { readonly author: string; readonly fields: string[] } | undefined {
+/** On an Event with `changeEventReason`: a `Change` as JSON. */
+export const changeAnnotation = "wherry.io/change";
+export const Change = z.object({ author: z.string(), fields: z.array(z.string()) });
+export type Change = z.infer<typeof Change>;
+
+export function changeOf({ metadata, reason, message = "" }: Observed<Event>): Change | undefined {
+  if (reason !== changeEventReason) return undefined;
+  return tryParseJsonAs(Change, metadata.annotations?.[changeAnnotation]) ?? legacyChangeOf(message);
+}
+
+/** Earlier releases stored only the message. */
+function legacyChangeOf(message: string): Change | undefined {
   const [, author, fields] = /^(.+?) changed (.+)$/s.exec(message) ?? [];
   return author && fields ? { author, fields: fields.split(", ") } : undefined;
 }

@@ -29,6 +29,8 @@ export interface AppSurvival {
   readonly promise?: FailoverPromise | undefined;
   /** What the cluster cannot check, as clauses that follow "if". */
   readonly conditions: readonly string[];
+  /** How many of those are about a domain, if any. Earlier releases omit it. */
+  readonly domainConditions?: number | undefined;
 }
 
 export interface SurvivalReport {
@@ -59,7 +61,8 @@ export function survivalSummary(apps: readonly Omit<AppSurvival, "promise">[]): 
   const subject = only && !second ? appTitle(only) : count;
   const conditions = [...new Set(survivors.flatMap(({ conditions }) => conditions))];
   const verdict = `${subject} ${survivors.length === 1 ? "survives" : "survive"} the loss of any one server`;
-  const areDomains = conditions.length > 1 && conditions.every((one) => one.endsWith(leadsToServer));
+  const areDomains =
+    conditions.length > 1 && survivors.every((app) => (app.domainConditions ?? 0) === app.conditions.length);
   if (areDomains) return `${verdict}, if each domain ${leadsToServer}`;
   return conditions.length === 0 ? verdict : `${verdict}, if ${shortList(conditions)}`;
 }

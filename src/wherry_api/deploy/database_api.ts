@@ -54,6 +54,10 @@ export type DatabaseFacts = z.infer<typeof DatabaseFacts>;
 export const mayUseOtherDatabase = ({ database, databases, hasTables }: DatabaseFacts): boolean =>
   !hasTables && databases.some((name) => name !== database && !/^(postgres$|wherry_import_)|_before_\d/.test(name));
 
+/** The databases to offer, if the owner has to choose one. */
+export const databaseChoices = (facts: DatabaseFacts): string[] | undefined =>
+  !facts.databases.includes(facts.database) || mayUseOtherDatabase(facts) ? facts.databases : undefined;
+
 /** The answer to `settle`: the views, triggers, routines and events that could not be created, and where they are. */
 export const Settled = z.object({ missing: z.array(z.string()), savedIn: z.optional(z.string()) });
 export type Settled = z.infer<typeof Settled>;

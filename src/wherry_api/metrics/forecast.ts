@@ -54,6 +54,8 @@ export interface Forecast {
   readonly certificates: readonly {
     readonly name: string;
     readonly notBeforeMs: number;
+    /** As "namespace/name". */
+    readonly secret?: string;
     readonly notAfterMs: number;
     /** The command to suggest to the user if the certificate is invalid or about to expire. */
     readonly command: string;

@@ -8,5 +8,6 @@ export interface NodeCheck {
   readonly backups?: "same" | "present" | "different" | "missing" | "unreadable" | undefined;
   /** Why the node cannot store replicated volumes. */
   readonly poolProblem?: string | undefined;
+  readonly lacksBtrfsProgs?: boolean | undefined;
   readonly watchdogProblem?: string | undefined;
 }

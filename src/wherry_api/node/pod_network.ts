@@ -8,6 +8,8 @@ import { isNodeReady } from "./node_ready.ts";
 export const modeAnnotation = "wherry.io/pod-network";
 /** "vxlan" if the node asks for VXLAN while `--pod-network` is "auto". Nodes that an earlier release added lack it. */
 export const defaultModeAnnotation = "wherry.io/pod-network-default";
+/** The command that fixes the problem in the node's NetworkProblem condition, if the node knows one. */
+export const networkFixAnnotation = "wherry.io/network-fix";
 
 /** The result of sending packets from this node's pod network to another node's. */
 export interface PathCheck {
@@ -34,6 +36,11 @@ export function pathProblems(from: string, paths: readonly PathCheck[]): string[
       `the pod network does not work from ${from} to ${group.map(({ node, via }) => `${node} (${via})`).join(", ")}${fault}`,
   );
 }
+
+export const pathCommand = (paths: readonly PathCheck[]): string =>
+  paths.some(({ kind, result }) => kind === "direct" && result === "lost")
+    ? useVxlanCommand
+    : `${checkNodesCommand}   # checks again`;
 
 export const isFailedPath = ({ result }: PathCheck): boolean => result !== "open" && result !== "unknown";
 

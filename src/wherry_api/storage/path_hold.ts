@@ -35,14 +35,6 @@ export function describePathHold({ path, reason, finish, cancel }: PathHold): st
   return `the host path ${path} is held because ${reason}. If no restore is running, finish it with: ${finish}${alternative}`;
 }
 
-const holdMessagePattern =
-  /(the host path (.+?) is held because .+?)\. If no restore is running, finish it with: (.+?)(?:\. To use the path as it is, run: (.+))?$/s;
-
-/**
- * Extracts a hold's details from an Event message that `describePathHold` produced. This is for users who are allowed
- * to read Events, but not the ConfigMap.
- */
-export function readPathHoldMessage(message: string) {
-  const [, summary, path, finish, cancel] = holdMessagePattern.exec(message) ?? [];
-  return summary && path && finish ? { summary, path, finish, cancel } : undefined;
-}
+/** On a FailedMount Event: the hold, for users who are allowed to read Events, but not the ConfigMap. */
+export const pathHoldAnnotation = "wherry.io/path-hold";
+export const ShownPathHold = z.pick(PathHold, { path: true, reason: true, finish: true, cancel: true });

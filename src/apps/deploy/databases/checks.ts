@@ -58,8 +58,7 @@ export async function checkUpgrades(
   // A fork is a copy already, and cannot be forked.
   const rehearses = upgrades.length > 0 && !skipsRehearsal && (await findFork(api, bundle.namespace)) === undefined;
   for (const { service, workload } of upgrades) {
-    const refusal = (cause: string) =>
-      new DeployError(`nothing was changed, because the upgrade of ${service} ${cause}`);
+    const refusal = (cause: string) => new DeployError({ because: `the upgrade of ${service} ${cause}` });
     const orSkip = `or upgrade untried with "${deployCommandOf(bundle)} --skip-rehearsal"`;
     if (rehearses && !(await isAdministrator(api)))
       throw refusal(`is rehearsed, and only administrators can rehearse. Ask one to deploy it, ${orSkip}`);

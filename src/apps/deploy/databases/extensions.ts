@@ -33,7 +33,9 @@ export async function requireExtensions(context: DeployContext, { observed, plan
     const lacked = extensions.filter(({ name }) => name === names[(code ?? 0) - 100]);
     if (lacked.length > 0)
       throw new DeployError(
-        `nothing was changed, because the new image of ${service} lacks ${extensionsText(lacked)}. ${lackedExtensionAdvice(lacked[0]?.name ?? "")}. Or drop the extension first, in wherry db shell`,
+        {
+          because: `the new image of ${service} lacks ${extensionsText(lacked)}. ${lackedExtensionAdvice(lacked[0]?.name ?? "")}. Or drop the extension first, in wherry db shell`,
+        },
         "UpgradeFailed",
       );
   }

@@ -5,7 +5,7 @@ import { startWorkload } from "../execute/run_steps.ts";
 import { refOf } from "../manifest.ts";
 import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
 import { dependenciesOf, podTemplateOf } from "../plan/usage.ts";
-import { baselineOf, keptBaseline, probeAdvice } from "../readiness/baseline.ts";
+import { baselineOf, keptBaseline, withFixedProbe } from "../readiness/baseline.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { readSite } from "../readiness/site.ts";
 import { type LiveWorkload, readWorkloads } from "../readiness/workloads.ts";
@@ -51,24 +51,21 @@ export async function prepareJudgement(
   if (judged.length === 0) return async () => {};
   const refs = judged.map(refOf);
   const site = await readSite(api, refs, judged.flatMap(liveOf), { isAsked: () => true });
-  const baseline = baselineOf(site, keptBaseline(await readReleases(api, id)));
+  const baseline = withFixedProbe(baselineOf(site, keptBaseline(await readReleases(api, id))));
 
   return async () => {
     const say = (text: string) => context.report({ type: "progress", text });
     await say(`checking ${namesOf(judged)} with the new version, without visitors`);
     for (const target of judged)
       await startWorkload(context, { type: "start", target, replacesPods: false }, new Map());
-    // The owner cannot change the probe in the middle of an upgrade.
-    const report: DeployContext["report"] = (event) =>
-      context.report("text" in event ? { ...event, text: event.text.replace(probeAdvice, "") } : event);
-    const { own } = await judgeCopy({ ...context, report }, { objects: refs, baseline, timeoutMs, servesForMs: 5000 });
+    const { own } = await judgeCopy(context, { objects: refs, baseline, timeoutMs, servesForMs: 5000 });
     const issue = own.find(({ isFailing }) => isFailing) ?? own[0];
     if (issue === undefined) return stopAll(context, judged);
     for (const line of await lastLogLines(context, issue.object, {})) await say(`  ${issue.object.name} | ${line}`);
     const stopped = ready.filter((one) => !servers.has(one));
     const hint = `. It was checked without ${namesOf(stopped)}. If it needs one of those, first deploy that with "expose"`;
     throw new Error(
-      `the app fails with the new version: ${failureText(issue, { type: "compose" }).replace(probeAdvice, "")}${stopped.length > 0 ? hint : ""}`,
+      `the app fails with the new version: ${failureText(issue, { type: "compose" })}${stopped.length > 0 ? hint : ""}`,
     );
   };
 }

@@ -75,7 +75,7 @@ export async function withPause<T>(
   const database = own.find(
     (one) => isKind(one, "Deployment") && containersOf(one.object).some(({ name }) => name === service),
   );
-  if (database === undefined) throw new DeployError(`nothing was changed, because ${id.name} does not run ${service}`);
+  if (database === undefined) throw new DeployError({ because: `${id.name} does not run ${service}` });
   const stopped = own.filter((one) => one !== database && mustStop(observed, one));
   const stops = [...(request.type === "upgrade" && isActive(database) ? [database] : []), ...stopped].map(titleOf);
   const write = (expected: Pause["state"] | undefined, state: Pause["state"], edit?: Edit) =>

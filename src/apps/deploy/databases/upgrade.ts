@@ -31,7 +31,7 @@ import { isPodReady } from "../workload_status.ts";
 import { flushLog } from "./flush.ts";
 import { prepareJudgement } from "./judgement.ts";
 import { type PausedApp, stopAll, withPause } from "./pause.ts";
-import { droppedSettingText, notEmptyText, upgradeJob } from "./upgrade_job.ts";
+import { droppedSettingMark, upgradeJob } from "./upgrade_job.ts";
 
 export interface UpgradeOptions {
   readonly readyTimeoutMs?: number | undefined;
@@ -90,8 +90,8 @@ export async function upgradeDatabase(
     await waitForCopy(context, created, readyTimeoutMs);
     const awaitStandby = hasFailoverMark(manifest.object) ? askForRound(context, created) : undefined;
     for (const line of await lastLogLines(context, refOf(job), {}, 100))
-      if (line.startsWith(droppedSettingText))
-        await context.report({ type: "note", code: "SettingDropped", text: line });
+      if (line.startsWith(droppedSettingMark))
+        await context.report(noteOf`SettingDropped: the new version no longer has the setting ${line.split("=")[1]}`);
     await judge();
     await awaitStandby?.();
     await requireServing(context, created);
@@ -112,8 +112,7 @@ export async function upgradeDatabase(
     context.signal?.throwIfAborted();
     if (isCommitting) throw new Error(`its upgrade was interrupted at its end: ${describeError(error)}. Deploy again`);
     const cause = describeError(error);
-    const advice = cause.includes(notEmptyText) ? `. Move that out of ${upgrade.storage}, or mount empty storage` : "";
-    throw new Error(`it was not upgraded, and keeps PostgreSQL ${from} with its data, because ${cause}${advice}`);
+    throw new Error(`it was not upgraded, and keeps PostgreSQL ${from} with its data, because ${cause}`);
   });
   const stopMs = clock.monotonicMs() - startMs;
   onUpgraded?.(stopMs);

@@ -21,8 +21,8 @@ import { volumePathOf } from "./container.ts";
 export const sharedPath = "/wherry-upgrade";
 const initScriptsPath = "/docker-entrypoint-initdb.d";
 export const oldContainerName = "previous-version";
-export const notEmptyText = "has data already";
-export const droppedSettingText = "the new version no longer has the setting";
+/** Starts a line of the script's log that names a setting which the new version lacks. */
+export const droppedSettingMark = "wherry-dropped-setting=";
 
 /** Serves the old data on a socket that only the pod can reach. The arguments are the server's command. */
 export const oldScript = String.raw`set -e
@@ -43,17 +43,18 @@ exec docker-entrypoint.sh "$@" -c listen_addresses= -c port=5998 -c unix_socket_
 const copyMark = "wherry.upgrade_copy=on";
 
 /**
- * The first argument is where the data must go, and the others are the server's command. The load has a port of its
- * own, because the entrypoint briefly runs another server while it initializes the directory.
+ * The arguments are where the data must go, the name of that storage, and the server's command. The load has a port of
+ * its own, because the entrypoint briefly runs another server while it initializes the directory.
  */
 export const newScript = String.raw`set -eo pipefail
 trap 'exit 1' INT TERM
 fail() { echo "error: $*" >&2; exit 1; }
 [[ $PGDATA == "$1" || $PGDATA == "$1/" ]] || fail "the image keeps its data in $PGDATA, and not in $1. Set PGDATA for the service"
-shift
+storage=$2
+shift 2
 set -- "$@" -c ${copyMark}
 ! grep -qsF ${copyMark} "$PGDATA/postmaster.opts" || find "$PGDATA" -mindepth 1 -delete
-[ -z "$(ls -A "$PGDATA" 2>/dev/null)" ] || fail "$PGDATA ${notEmptyText}"
+[ -z "$(ls -A "$PGDATA" 2>/dev/null)" ] || fail "$PGDATA has data already. Move that out of $storage, or mount empty storage"
 echo 'local all all trust' >${sharedPath}/new_hba
 docker-entrypoint.sh "$@" -c listen_addresses= -c port=5999 -c hba_file=${sharedPath}/new_hba \
   -c fsync=off -c full_page_writes=off -c archive_mode=off -c autovacuum=off -c log_min_messages=fatal &
@@ -95,7 +96,7 @@ copy() {
     WHERE name <> 'data_directory' AND strpos(sourcefile, current_setting('data_directory')) = 1 ORDER BY seqno" |
     while read -r file name value; do
       if [[ $name == *.* ]] || grep -qxF "$name" <<<"$known"; then echo "$name = $value" >>"$PGDATA/$file"
-      else echo "${droppedSettingText} $name" >&2; fi
+      else echo "${droppedSettingMark}$name" >&2; fi
     done
   cp -p ${sharedPath}/files/* "$PGDATA"
   # The server signals itself, because the service may lack CAP_KILL. That can end this connection.
@@ -158,7 +159,7 @@ export function upgradeJob(name: string, next: Manifest, live: AnyObject, upgrad
   const exact = exactImageOf(live, oldContainer.image);
   const containers = [
     {
-      ...running(newContainer, to, newScript, directory),
+      ...running(newContainer, to, newScript, directory, escapeVariableReferences(upgrade.storage)),
       ports: newContainer.ports?.map(({ hostPort, hostIP, ...port }) => port),
       readinessProbe: { exec: { command: ["bash", "-c", isServingScript] }, periodSeconds: 1, timeoutSeconds: 5 },
     },

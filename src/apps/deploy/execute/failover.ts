@@ -59,8 +59,7 @@ export async function requestConversion(
 export async function convertVolumes(context: DeployContext, namespace: string, plan: FailoverPlan): Promise<void> {
   const { api, clock, signal } = context;
   const { problems, id } = await requestConversion(context, namespace, plan, false);
-  if (id === undefined)
-    throw new DeployError(`nothing was changed, because ${problems.join("\n  ")}`, "ConversionFailed");
+  if (id === undefined) throw new DeployError({ because: problems.join("\n  ") }, "ConversionFailed");
   const goesOn = "the conversion of the volumes continues on the servers. To finish the deploy, run it again";
   const stopListening = context.onInterrupt?.(() => [goesOn]);
   const read = () =>

@@ -166,7 +166,9 @@ class Lock {
       await sleep(clock, pollMs, signal);
     }
     throw new DeployError(
-      `nothing was changed, because ${this.#id.name} is still being deployed after ${timeoutMs / 60_000} minutes. Try again when that deploy has finished`,
+      {
+        because: `${this.#id.name} is still being deployed after ${timeoutMs / 60_000} minutes. Try again when that deploy has finished`,
+      },
       "Conflict",
     );
   }

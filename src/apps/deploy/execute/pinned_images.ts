@@ -129,9 +129,9 @@ export async function pinnedImages(
       const previousImage = await findLastRunImage(inspect, { image, imagePullPolicy }, { node, id });
       if (previousImage === "tagUnchanged" || previousImage === "unknown") continue;
       if (previousImage === "missing")
-        throw new DeployError(
-          `nothing was changed, because ${name} ran an image that ${node} no longer has, and would get the current ${image}. To accept that, ${howToUpdate}`,
-        );
+        throw new DeployError({
+          because: `${name} ran an image that ${node} no longer has, and would get the current ${image}. To accept that, ${howToUpdate}`,
+        });
       images.set(name, previousImage.reference);
       const text = `${name} keeps its image, although ${image} ${isPulledAtStart({ image, imagePullPolicy }) ? "may be" : "is"} now another one. To update it, ${howToUpdate}`;
       await report({ type: "note", code: "KeptImage", text });

@@ -21,7 +21,7 @@ import {
 } from "../../../wherry_api/deploy/pulled_image.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { escapeVariableReferences } from "../../compose/environment.ts";
-import { type DeployContext, DeployError } from "../context.ts";
+import { type DeployContext, DeployError, type ErrorMessage } from "../context.ts";
 import { liveObject } from "../dry_run.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { withExactImages } from "../images/annotation.ts";
@@ -58,7 +58,7 @@ export class RegistryError extends DeployError {
   readonly image: string;
   readonly reason: "unavailable" | "rejected" | "notAsked";
 
-  constructor(message: string, { image, reason }: Pick<RegistryError, "image" | "reason">) {
+  constructor(message: ErrorMessage, { image, reason }: Pick<RegistryError, "image" | "reason">) {
     super(message, reason === "rejected" ? "WrongImage" : "RegistryAway");
     this.image = image;
     this.reason = reason;

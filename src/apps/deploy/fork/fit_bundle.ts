@@ -17,8 +17,7 @@ import { rewriteForFork } from "./rewrite.ts";
 export async function fitToFork(api: RestClient, bundle: Bundle): Promise<Bundle> {
   const fork = await findFork(api, bundle.namespace);
   if (fork === undefined) return bundle;
-  if (!fork.isComplete)
-    throw new DeployError(`nothing was changed, because the fork ${bundle.namespace} is still being created`);
+  if (!fork.isComplete) throw new DeployError({ because: `the fork ${bundle.namespace} is still being created` });
   // Another main domain would take the fork's own hostname offline.
   const { domain } = bundle;
   if (domain !== undefined && Object.keys(fork.domains ?? {}).length > 0 && !isServedInFork(fork, domain))
@@ -31,9 +30,9 @@ export const isServedInFork = ({ hosts = [], domains = {} }: ForkRecord, domain:
   hosts.includes(domain) || Object.hasOwn(domains, domain);
 
 export const unservedDomainError = (namespace: string, { hosts = [] }: ForkRecord, domain: string): DeployError =>
-  new DeployError(
-    `nothing was changed, because the fork ${namespace} serves ${hosts.length === 0 ? "no domain" : `only ${hosts.join(", ")}`}, and a deploy cannot add ${domain}. Leave the domain as it is, or fork again with --host ${domain}`,
-  );
+  new DeployError({
+    because: `the fork ${namespace} serves ${hosts.length === 0 ? "no domain" : `only ${hosts.join(", ")}`}, and a deploy cannot add ${domain}. Leave the domain as it is, or fork again with --host ${domain}`,
+  });
 
 export function bundleInFork(bundle: Bundle, fork: ForkRecord): Bundle {
   const { namespace, services, definition, fileNotes } = bundle;

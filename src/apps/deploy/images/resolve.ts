@@ -154,7 +154,7 @@ function requireRunnable({ services }: Bundle, use: TagUse, answers: readonly No
   const platform = services.find(({ name }) => name === use.container.name)?.platform;
   for (const answer of answers.filter((one) => isNewFor(use, one))) {
     const problem = architectureProblem(use, answer, platform);
-    if (problem !== undefined) throw new DeployError(`nothing was changed, because ${problem}`);
+    if (problem !== undefined) throw new DeployError({ because: problem });
   }
 }
 
@@ -211,7 +211,7 @@ async function askNodes(
     if (isDryRun) return [];
     const containers = [{ ...container, ...(imagePullPolicy && { imagePullPolicy }) }];
     const fail = (cause: string, reason: RegistryError["reason"]) =>
-      new RegistryError(`nothing was changed, because ${cause}`, { image, reason });
+      new RegistryError({ because: cause }, { image, reason });
     const results = await pullContainerImages(
       context,
       { ...manifest, exactImages: [] },

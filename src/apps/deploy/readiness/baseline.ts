@@ -169,6 +169,10 @@ const looksLikeSlowStart = ({ status = 0 }: DomainCheck): boolean => [0, 502, 50
 
 export const probeAdvice = ". If that is intended, check another path with --probe, or none with --no-probe";
 
+/** For a trial during which the owner cannot change the probe. It is never stored. */
+export const withFixedProbe = (baseline: Baseline) => ({ ...baseline, isProbeFixed: true });
+const adviceFor = (baseline: Baseline) => ("isProbeFixed" in baseline ? "" : probeAdvice);
+
 /** A check with the result "notChecked" passes. `all` are the checks of the whole app. */
 export function compareDomain(
   baseline: Baseline,
@@ -200,7 +204,7 @@ export function compareDomain(
   const verdict = before === undefined ? "new" : before === "down" || before === "error" ? "stillDown" : "worse";
   const isOfRoute = (result === "notServed" && !check.isLoop) || check.cause === "closed" || check.cause === "noPods";
   const needsAdvice = !isOfRoute && (verdict !== "new" || now === "notHttp");
-  const advice = needsAdvice ? probeAdvice : "";
+  const advice = needsAdvice ? adviceFor(baseline) : "";
   const isDefinitive =
     result === "notServed" ? !check.isBeingReleased : now === "notHttp" || !looksLikeSlowStart(check);
   return {
@@ -227,7 +231,7 @@ function compareBackend(baseline: Baseline, check: DomainCheck): DomainCompariso
     result === "unreachable"
       ? `it does not answer ${request}, and the old version did`
       : `it answers ${request} with ${check.isLoop ? "a redirect loop" : `status ${status}`}, and the old version did not`;
-  return { ...comparison, message: what + probeAdvice };
+  return { ...comparison, message: what + adviceFor(baseline) };
 }
 
 /** A route that is closed or taken says nothing about the pod. */

@@ -55,6 +55,6 @@ export async function requireNoDataRollback(
     remedy: `To finish it, run: ${appCommand("rollback", id, dataRollback.release, "--with-data")}`,
   } as const;
   if (!allow.includes(hazard.id) && !(await confirm?.([hazard])))
-    throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);
+    throw new HazardError({ because: hazardText(hazard) }, [hazard]);
   await updateMarks(api, id, { dataRollback: undefined });
 }

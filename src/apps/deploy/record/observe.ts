@@ -187,7 +187,7 @@ function requireListPermission(
   const unreadableListing = live.unreadable.find(({ kind }) => needed.some((one) => one.kind === kind.kind));
   if (unreadableListing !== undefined)
     throw new DeployError(
-      `nothing was changed, because you do not have the right to list ${unreadableListing.kind.plural} in the namespace ${namespace}`,
+      { because: `you do not have the right to list ${unreadableListing.kind.plural} in the namespace ${namespace}` },
       "Forbidden",
     );
 }

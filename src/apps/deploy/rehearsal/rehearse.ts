@@ -53,10 +53,12 @@ export class RehearsalError extends Error {
   override readonly name = "RehearsalError";
   /** Undefined if the new version was not tried. */
   readonly failure: { readonly message: string; readonly logLines: readonly string[] } | undefined;
+  readonly clause: string;
 
-  constructor(message: string, failure?: RehearsalError["failure"]) {
+  constructor(message: string, failure?: RehearsalError["failure"], clause = message) {
     super(message);
     this.failure = failure;
+    this.clause = clause;
   }
 }
 
@@ -127,7 +129,7 @@ export async function rehearse(
       const hint = context.unattended
         ? ""
         : `\nTo deploy without a rehearsal this once, use ${deployCommandOf(bundle)} --skip-rehearsal`;
-      throw new RehearsalError(`${unchanged}, because ${cause}${hint}`);
+      throw new RehearsalError(`${unchanged}, because ${cause}${hint}`, undefined, cause);
     },
   );
   if (fork === undefined) return undefined;
@@ -151,7 +153,7 @@ export async function rehearse(
       const isCleanup = newest?.isAutomatic && previous?.number === current?.number && current?.outcome !== "deployed";
       if (newest?.number !== current?.number && !isCleanup)
         throw new DeployError(
-          `${unchanged}, because ${id.name} was deployed during the rehearsal. Try again`,
+          { outcome: unchanged, because: `${id.name} was deployed during the rehearsal. Try again` },
           "Conflict",
         );
     },

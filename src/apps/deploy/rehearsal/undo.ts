@@ -44,7 +44,7 @@ export async function requireConsistentBackup(
         }),
   } as const;
   if (names.length + untried.length > 0 && !allow.includes(hazard.id) && !(await confirm?.([hazard])))
-    throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);
+    throw new HazardError({ because: hazardText(hazard) }, [hazard]);
 }
 
 /** Whether `release` can be restored, and the fork's backup has good data for it other than mounted code. */

@@ -73,9 +73,9 @@ export async function withReleaseImages(
 }
 
 const missingImageError = (container: string, node: string, image: string) =>
-  new DeployError(
-    `nothing was changed, because ${container} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
-  );
+  new DeployError({
+    because: `${container} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
+  });
 
 /**
  * Returns undefined if one of them is unknown. A release of an earlier version has only IDs, which its nodes look up.

@@ -1,6 +1,6 @@
 /** Judges an app that is restarted without a deploy, as by a restore, against how it served before. */
 import type { DeployContext } from "../context.ts";
-import { baselineOf, keptBaseline, probeAdvice } from "../readiness/baseline.ts";
+import { baselineOf, keptBaseline, withFixedProbe } from "../readiness/baseline.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { readSite } from "../readiness/site.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
@@ -31,13 +31,12 @@ export async function observeBeforeRestart(
   if (stopped.length === objects.length)
     return async () => ({ hasFailed: false, text: `${name} has no running service, and was not checked` });
   const releases = await readReleases(api, record.id);
-  const baseline = baselineOf(await readSite(api, objects, workloads), keptBaseline(releases));
+  const baseline = withFixedProbe(baselineOf(await readSite(api, objects, workloads), keptBaseline(releases)));
   return async () => {
     const context = { api, clock, report: () => undefined };
     const { own, others } = await judgeCopy(context, { objects, baseline, timeoutMs, servesForMs });
     const [issue] = [...own, ...others];
-    if (issue !== undefined)
-      return { hasFailed: true, text: `${name} DOES NOT SERVE: ${failureText(issue).replace(probeAdvice, "")}` };
+    if (issue !== undefined) return { hasFailed: true, text: `${name} DOES NOT SERVE: ${failureText(issue)}` };
     const state = stopped.length > 0 ? `runs again, apart from the stopped ${stopped.join(", ")}` : "serves again";
     // A release that was still on trial is rolled back if it fails on the restored data.
     const [newest] = await readReleases(api, record.id);

@@ -95,7 +95,7 @@ export async function rollBackTrial(
     if (error instanceof LockLostError) return { obstacle: "another command has interrupted the rollback" };
     if (isForbidden(error)) return { obstacle: describeRbacDenial(error) ?? "the deploying user lacks a right" };
     if (!(error instanceof DeployError)) throw error;
-    return { obstacle: error.message.replace(/^nothing was changed, because:?\s*/, "") };
+    return { obstacle: error.clause };
   }
 }
 

@@ -12,8 +12,7 @@ export type Outcome =
   | { readonly type: "failed"; readonly failure: Failure; readonly logLines: readonly string[] };
 
 const [maxTried, maxNotes, maxTextLength] = [50, 3, 600];
-const clauseOf = (text: string) =>
-  text.replace(/^nothing was (changed|deployed), because:?\s*/, "").slice(0, maxTextLength);
+const shorten = (text: string) => text.slice(0, maxTextLength);
 
 /** `offered` are the images that the registries have in place of the app's. Undefined if they were not asked. */
 export function entryAfter(
@@ -37,17 +36,17 @@ export function entryAfter(
     case "unchanged":
       return common;
     case "updated": {
-      const notes = [...new Set(outcome.notes)].slice(0, maxNotes).map(clauseOf);
+      const notes = [...new Set(outcome.notes)].slice(0, maxNotes).map(shorten);
       return { ...common, updatedAt: at, notes, tried: triedWith(outcome.images) };
     }
     case "failed": {
       const { failure } = outcome;
-      return { ...common, failure: { ...failure, text: clauseOf(failure.text) }, tried: triedWith(failure.images) };
+      return { ...common, failure: { ...failure, text: shorten(failure.text) }, tried: triedWith(failure.images) };
     }
     default: {
       const { type: kind, text, release } = outcome;
       const since = before.obstacle?.kind === kind ? before.obstacle.since : at;
-      return { ...common, obstacle: { kind, since, release, text: clauseOf(text) } };
+      return { ...common, obstacle: { kind, since, release, text: shorten(text) } };
     }
   }
 }

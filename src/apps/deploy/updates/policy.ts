@@ -55,7 +55,7 @@ export async function resolvePolicy(
 export const changePolicy = async (context: DeployContext, id: DeploymentId, change: PolicyChange): Promise<void> =>
   (await resolveFor(context, id, undefined, { ...change, skipRehearsal: true })).save();
 
-const refusal = (cause: string) => new DeployError(`nothing was changed, because ${cause}`);
+const refusal = (cause: string) => new DeployError({ because: cause });
 
 const onlyAdministratorsRehearse = (what: string, { name }: DeploymentId) =>
   `${what} of ${name} are rehearsed, and only administrators can rehearse. Ask one to deploy it, or deploy it untried with --skip-rehearsal`;

@@ -119,7 +119,9 @@ class Update {
       this.#context.signal?.throwIfAborted();
       if (error instanceof NothingNew) return { type: "unchanged" };
       if (error instanceof RehearsalError && error.failure) return this.#failed("unchanged", current, error.failure);
-      const [[newest], text] = [await this.#releases(), describeError(error)];
+      const [newest] = await this.#releases();
+      const text =
+        error instanceof DeployError || error instanceof RehearsalError ? error.clause : describeError(error);
       if (!this.#isOwn(newest))
         return { type: error instanceof RegistryError ? "registry" : "skipped", text, release: current?.number };
       if (!this.#isGivenUp) throw error;

@@ -6,7 +6,7 @@ import { lastSeenMs } from "../../../health/diagnosis/pod_view.ts";
 import { ownerTerms } from "../../../health/diagnosis/terms.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { changeEventReason, crashReason, parseChange } from "../../../wherry_api/cluster/event_history.ts";
+import { changeEventReason, changeOf, crashReason } from "../../../wherry_api/cluster/event_history.ts";
 import { type Incident, incidentIds } from "../../../wherry_api/cluster/incidents.ts";
 
 export interface Step {
@@ -63,7 +63,7 @@ export function eventSteps(
       return [
         { ...step, atMs: atMs + 1, text: `${workload} got a new container on the server ${message.split(" ").at(-1)}` },
       ];
-    return reason === changeEventReason ? [{ ...step, text: changeText(message, name) }] : [];
+    return reason === changeEventReason ? [{ ...step, text: changeText(event, name) }] : [];
   });
 }
 
@@ -74,10 +74,10 @@ const verbsByField: Readonly<Record<string, string>> = {
   replicas: "scaled",
 };
 
-function changeText(message: string, name: string): string {
-  const { author, fields = [] } = parseChange(message) ?? {};
+function changeText(event: Observed<Event>, name: string): string {
+  const { author, fields = [] } = changeOf(event) ?? {};
   const verb = verbsByField[fields.join().replace(/^[^,]*restartedAt$/, "restartedAt")];
-  return verb === undefined ? `${message} of ${name}` : `${author} ${verb} ${name}`;
+  return verb === undefined ? `${event.message} of ${name}` : `${author} ${verb} ${name}`;
 }
 
 /** Orders the steps by time. A step that is repeated keeps its first time. */

@@ -6,7 +6,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { changeEventReason, parseChange } from "../../../wherry_api/cluster/event_history.ts";
+import { changeOf } from "../../../wherry_api/cluster/event_history.ts";
 import { strings } from "../strings.ts";
 
 export interface ObjectChange {
@@ -42,9 +42,8 @@ export function appChanges(
 ): ObjectChange[] {
   const changesFromEvents = events.flatMap((event): ObjectChange[] => {
     const { kind, name } = event.involvedObject;
-    const { author, fields } = parseChange(event.message) ?? {};
-    if (event.reason !== changeEventReason || kind !== app.kind || name !== app.metadata.name || !author || !fields)
-      return [];
+    const { author, fields } = changeOf(event) ?? {};
+    if (kind !== app.kind || name !== app.metadata.name || !author || !fields) return [];
     const at = formatTime(lastSeenMs(event));
     return [{ object: `${kind} ${name}`, author, isUserKnown: true, at, fields }];
   });

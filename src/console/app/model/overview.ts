@@ -41,18 +41,17 @@ export interface OverviewFinding extends Finding {
   readonly appRoute?: readonly string[];
 }
 
-/** `doctor` and alerts speak of the cluster, which this page does not. */
-const serverPhrases: readonly (readonly [RegExp, string])[] = [
-  [/^the cluster is not backed up/, "Your apps are not backed up"],
-  [/ in the cluster$/, ""],
-  [/\bthe cluster's/g, "Wherry's"],
-  [/\b(the|this) cluster(?![\w./-])/g, "Wherry"],
-  [/\bin the Secret /g, ""],
-  [/\bthe objects\b/g, "the configuration"],
-];
-
-export const inServerWords = (text: string): string =>
-  serverPhrases.reduce((result, [phrase, words]) => result.replace(phrase, words), text);
+/** `doctor` and alerts speak of the cluster, which the owner of one server does not have. */
+const ownTexts: Partial<Record<Finding["id"], Pick<Finding, "finding" | "risk">>> = {
+  NoBackup: {
+    finding: "Your apps are not backed up",
+    risk: "a disk failure or a wrong command can destroy everything",
+  },
+  BackupsPaused: {
+    finding: "backups are paused, because Wherry was restored from a backup",
+    risk: "nothing is backed up until you confirm that it replaces the original. If you practise, turn the schedule off",
+  },
+};
 
 const bySeverity = (a: Finding, b: Finding) => severities.indexOf(a.severity) - severities.indexOf(b.severity);
 const isAppFinding = ({ id }: Finding) => /^(App(Down|Degraded)|JobFailed)$/.test(id);
@@ -78,7 +77,7 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
   ];
   return onceForEachApp(findings, snapshot)
     .filter(({ id }) => !(id === "NoBackup" && hasNothingToLose))
-    .map((one) => ({ ...one, finding: inServerWords(one.finding), risk: inServerWords(one.risk) }))
+    .map((one) => ({ ...one, ...ownTexts[one.id] }))
     .sort(bySeverity);
 }
 

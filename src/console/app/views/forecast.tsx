@@ -4,7 +4,6 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
 import { Card, Stat, TableHead, useShowMore } from "../components.tsx";
 import { daysUntil } from "../model/metrics/forecast.ts";
-import { inServerWords } from "../model/overview.ts";
 import { strings } from "../strings.ts";
 
 interface ForecastProps {
@@ -93,9 +92,9 @@ export function ForecastTables({ forecast: { nodes, silent: nodesWithoutData, ce
         <table>
           <TableHead names={[texts.certificate, texts.expiresIn, texts.expiryDate]} />
           <tbody>
-            {shownCertificates.map(({ name, notAfterMs }) => (
+            {shownCertificates.map(({ name, secret, notAfterMs }) => (
               <tr key={name}>
-                <td>{inServerWords(certificateLabel(name))}</td>
+                <td>{secret === undefined ? certificateLabel(name) : `the certificate ${secret}`}</td>
                 <td data-name={texts.expiresIn}>{strings.days(daysUntil(notAfterMs, nowMs))}</td>
                 <td data-name={texts.expiryDate}>{new Date(notAfterMs).toISOString().slice(0, 10)}</td>
               </tr>

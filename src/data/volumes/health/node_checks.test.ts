@@ -8,7 +8,8 @@ function nodeWith(disk: CheckSources["disk"]) {
   const handle = (_operation: unknown, handler: typeof check) => {
     check = handler;
   };
-  const [pool, podNetwork] = [{ unsupportedReason: async () => undefined }, { checkPaths: async () => [] }];
+  const pool = { unsupportedReason: async () => undefined, lacksPrograms: async () => false };
+  const podNetwork = { checkPaths: async () => [] };
   serveNodeChecks({ handle } as never, { clock, disk, pool, podNetwork });
   return { clock, check };
 }

@@ -31,6 +31,7 @@ export const checkNodeOperation: Operation<CheckRequest, Omit<NodeCheck, "node">
     ),
     backups: z.enum(["same", "present", "different", "missing", "unreadable"]).optional(),
     poolProblem: z.string().optional(),
+    lacksBtrfsProgs: z.boolean().optional(),
     watchdogProblem: z.string().optional(),
   }),
 };
@@ -41,7 +42,7 @@ export const checkNodeTimeoutMs = shareTimeoutMs + 3000;
 export interface CheckSources {
   readonly clock: Clock;
   readonly disk: Pick<Disk, "exists" | "list">;
-  readonly pool: Pick<Pool, "unsupportedReason">;
+  readonly pool: Pick<Pool, "unsupportedReason" | "lacksPrograms">;
   readonly podNetwork: { checkPaths(): Promise<readonly PathCheck[]> };
   /** Says why this host has no watchdog for fencing. It must not open the device. */
   readonly findWatchdogProblem?: () => Promise<string | undefined>;
@@ -55,7 +56,8 @@ export function serveNodeChecks(handlers: OperationHandlers, sources: CheckSourc
       sources.pool.unsupportedReason().catch(describeError),
       sources.findWatchdogProblem?.(),
     ]);
-    return { paths, backups, poolProblem, watchdogProblem };
+    const lacksBtrfsProgs = poolProblem === undefined ? undefined : await sources.pool.lacksPrograms();
+    return { paths, backups, poolProblem, lacksBtrfsProgs, watchdogProblem };
   });
 }
 

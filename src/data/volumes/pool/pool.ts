@@ -94,6 +94,8 @@ export interface Pool {
    * undefined if pools are supported.
    */
   unsupportedReason(): Promise<string | undefined>;
+  /** Whether btrfs-progs is missing. */
+  lacksPrograms(): Promise<boolean>;
 
   /**
    * Tells the pool the kubelet's eviction thresholds, so that the image file stops growing before it would trigger pod

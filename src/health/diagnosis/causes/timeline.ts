@@ -2,7 +2,7 @@ import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { firstDifference } from "../../../kinds/machinery/equality.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { changeEventReason, crashReason, parseChange } from "../../../wherry_api/cluster/event_history.ts";
+import { changeEventReason, changeOf, crashReason } from "../../../wherry_api/cluster/event_history.ts";
 import { evictionText } from "../app_health.ts";
 import { isAddedStartupProbe } from "../closed_ports.ts";
 import type { TimelineStep } from "../diagnosis.ts";
@@ -167,9 +167,10 @@ function eventSteps(observation: Observation): TimelineStep[] {
 }
 
 /** Undefined for the events of the objects behind a service, whose story its releases and its causes tell. */
-function eventTextForOwner({ involvedObject, reason, type, message = "" }: Observation["events"][number]) {
+function eventTextForOwner(event: Observation["events"][number]) {
+  const { involvedObject, reason, type, message = "" } = event;
   if (reason === changeEventReason) {
-    const { author, fields } = parseChange(message) ?? {};
+    const { author, fields } = changeOf(event) ?? {};
     return fields?.at(-1)?.endsWith("restartedAt") ? `${author} restarted it` : undefined;
   }
   if (involvedObject.kind !== "Pod" || reason === "FailedScheduling") return undefined;

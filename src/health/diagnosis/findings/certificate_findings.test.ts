@@ -30,7 +30,7 @@ test("warnings for a manually renewed certificate start 7 to 21 days before it e
 test("the `about` field keeps the wording 'the authority of the cluster' for the cluster CA, because alert settings match on it", () => {
   const certificate = { name: clusterCaName, notBeforeMs: 0, notAfterMs: dayMs, command: "" };
   expect(certificateFindings(certificate, 2 * dayMs)).toMatchObject([
-    { about: "the authority of the cluster", finding: "the cluster's CA certificate expired on 1970-01-02" },
+    { about: "the authority of the cluster", finding: "Wherry's CA certificate expired on 1970-01-02" },
   ]);
 });
 

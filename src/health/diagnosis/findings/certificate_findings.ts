@@ -5,6 +5,7 @@ import type { Finding } from "../finding.ts";
 export interface CertificateView {
   /** A name for messages, such as "the API's certificate" or "the certificate in the Secret shop/tls". */
   readonly name: string;
+  readonly secret?: string;
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
   readonly isRenewedAutomatically?: boolean;
@@ -32,7 +33,7 @@ export function isRenewedAutomatically(metadata: {
 export const clusterCaName = "the authority of the cluster";
 
 /** The text to show for a certificate's name. */
-export const certificateLabel = (name: string) => (name === clusterCaName ? "the cluster's CA certificate" : name);
+export const certificateLabel = (name: string) => (name === clusterCaName ? "Wherry's CA certificate" : name);
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;

@@ -9,7 +9,9 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { legacyNetworkFix } from "../../../wherry_api/node/legacy_text.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
+import { networkFixAnnotation } from "../../../wherry_api/node/pod_network.ts";
 import { quoted, wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import { outsideForks } from "../outside_forks.ts";
@@ -23,7 +25,6 @@ import type { BackupScheduleStatus } from "../storage/volume_protection.ts";
 import { stuckPodFindings } from "../stuck_pods.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
 import { imageCopyFindings } from "./image_copy_findings.ts";
-import { pathCommand } from "./node_check_findings.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {
@@ -169,7 +170,7 @@ function memberDiskFullFindings({ servers }: ClusterSnapshot): Finding[] {
 export const lastContactMs = (leases: ClusterSnapshot["leases"], node: string | undefined) =>
   timeMs(leases.find(({ metadata }) => metadata.name === node)?.spec.renewTime);
 
-function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Finding[] {
+function nodeFindings({ metadata: { name, annotations }, status, spec }: Observed<Node>): Finding[] {
   const condition = (type: string) => status.conditions?.find((one) => one.type === type);
   const ready = condition("Ready");
   const findings: Finding[] = [];
@@ -189,7 +190,7 @@ function nodeFindings({ metadata: { name }, status, spec }: Observed<Node>): Fin
       "PodsCutOff",
       `a network problem on ${name} blocks container traffic: ${network.message}`,
       "containers cannot reach each other, Services or external hosts",
-      /firewall-cmd .*$/m.exec(network.message ?? "")?.[0] ?? pathCommand(network.message ?? "") ?? "nft list ruleset",
+      annotations?.[networkFixAnnotation] ?? legacyNetworkFix(network.message) ?? "nft list ruleset",
     );
   if (condition("DiskPressure")?.status === "True")
     add(

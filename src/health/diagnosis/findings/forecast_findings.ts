@@ -45,7 +45,7 @@ export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
         about: name,
         severity: days < urgentDays ? "high" : "medium",
         finding: `${name}: the disk of ${disk.path} grows by ${dailyGrowth} a day and will be full in ${timeLeft}${basis}`,
-        risk: "on a completely full disk, apps and the cluster cannot store changes",
+        risk: "on a completely full disk, apps and Wherry cannot store changes",
         command: `du -xh --max-depth=2 ${quoted(disk.path)} | sort -h | tail   # on ${name}`,
         autoFixable: false,
       };

@@ -50,8 +50,7 @@ export function diskFindings(
   const mediumBelowBytes = Math.min(0.2 * sizeBytes, 20 * gibibyte);
   const spaceSeverity = severityOf(availableBytes, highBelowBytes, mediumBelowBytes);
   const inodeSeverity = inodes === 0 ? undefined : severityOf(freeInodes / inodes, 0.05, 0.1);
-  const risk =
-    "the trash is emptied and builds fail; on a completely full disk, apps and the cluster cannot store changes";
+  const risk = "the trash is emptied and builds fail; on a completely full disk, apps and Wherry cannot store changes";
   return [
     ...(spaceSeverity === undefined
       ? []

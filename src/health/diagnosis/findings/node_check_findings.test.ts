@@ -48,3 +48,9 @@ test("pod traffic to a public address is reported unless it is encrypted", () =>
   expect(over("wireguard", "172.32.0.1")).toEqual([]);
   for (const via of ["172.31.0.1", "192.168.0.1", "100.64.0.1"]) expect(over("vxlan", via)).toEqual([]);
 });
+
+test.each([
+  [{ poolProblem: "any words", lacksBtrfsProgs: true }, "apt-get install btrfs-progs"],
+  [{ poolProblem: "btrfs-progs is there, but no driver", lacksBtrfsProgs: false }, "wherry doctor --nodes"],
+  [{ poolProblem: "an earlier release says: install btrfs-progs" }, "apt-get install btrfs-progs"],
+])("the command for %j", (check, command) => expect(findingsOf(check)[0]?.command).toStartWith(command));

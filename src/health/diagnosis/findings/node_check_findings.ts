@@ -1,7 +1,9 @@
 /** Findings about whether the nodes of a cluster can work together, from each node's own checks. */
+
 import { isPrivateIpv4 } from "../../../lib/ipv4.ts";
+import { legacyLacksBtrfsProgs } from "../../../wherry_api/node/legacy_text.ts";
 import type { NodeCheck } from "../../../wherry_api/node/node_check.ts";
-import { checkNodesCommand, pathProblems, useVxlanCommand } from "../../../wherry_api/node/pod_network.ts";
+import { checkNodesCommand, pathCommand, pathProblems } from "../../../wherry_api/node/pod_network.ts";
 import { quoted } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 
@@ -22,12 +24,6 @@ export function nodeCheckFindings({ checks, servers, backupDirectory }: NodeChec
   ];
 }
 
-/** The command for a message of `pathProblems`. Undefined for any other message. */
-export function pathCommand(message: string): string | undefined {
-  if (message.includes(useVxlanCommand)) return useVxlanCommand;
-  return message.includes("the pod network does not work") ? `${checkNodesCommand}   # checks again` : undefined;
-}
-
 function pathFindings({ node, paths }: NodeCheck): Finding[] {
   const finding = pathProblems(node, paths).join("; ");
   if (finding === "") return [];
@@ -38,7 +34,7 @@ function pathFindings({ node, paths }: NodeCheck): Finding[] {
       severity: "high",
       finding,
       risk: "sites on another node do not answer here, and services cannot reach each other across nodes",
-      command: pathCommand(finding) ?? checkNodesCommand,
+      command: pathCommand(paths),
       autoFixable: false,
     },
   ];
@@ -71,18 +67,18 @@ function backupFindings(checks: readonly NodeCheck[], directory: string): Findin
 function prerequisiteFindings(checks: readonly NodeCheck[]): Finding[] {
   const groups = (field: "poolProblem" | "watchdogProblem") =>
     [...Map.groupBy(checks, (check) => check[field])].flatMap(([problem, group]) =>
-      problem === undefined ? [] : { problem, about: group.map(({ node }) => node).join(", ") },
+      problem === undefined ? [] : { problem, group, about: group.map(({ node }) => node).join(", ") },
     );
   const common = { severity: "low", autoFixable: false } as const;
   return [
     ...groups("poolProblem").map(
-      ({ problem, about }): Finding => ({
+      ({ problem, group, about }): Finding => ({
         ...common,
         id: "NoBtrfs",
         about,
         finding: `${about} cannot keep copies of volumes: ${problem}`,
         risk: "apps with volumes cannot fail over there",
-        command: problem.includes("btrfs-progs")
+        command: group.some((check) => check.lacksBtrfsProgs ?? legacyLacksBtrfsProgs(problem))
           ? `apt-get install btrfs-progs   # on ${about}`
           : `${checkNodesCommand}   # checks again`,
       }),

@@ -99,7 +99,7 @@ function problemsOf(source: SourceView, isRelevantObject: (object: SourceObject)
       id: "SourceDrifted",
       severity: "low",
       finding: `${driftedCount === 1 ? "1 object differs" : `${driftedCount} objects differ`} from the Git source ${name}`,
-      risk: "the next commit or sync reverts the changes that were made in the cluster",
+      risk: "the next commit or sync reverts the changes that were made outside Git",
       command: showCommand,
     });
   return problems;

@@ -97,6 +97,7 @@ export function lostWriteFindings(input: InputWithStorage): Finding[] {
       about: `${namespace}/${claim}`,
       severity: "medium",
       finding: `${shortList(nodes)} ${nodes.length === 1 ? "has" : "have"} returned with writes that the data of the volume ${namespace}/${claim} lacks`,
+      subjects: { data: `the data of the volume ${namespace}/${claim}` },
       risk: "users may have seen those writes confirmed. They are kept, and use space, until you delete them",
       command: `${fork}   # starts a copy with those of the last failover. Afterwards, run: ${deletion}`,
       autoFixable: false,

@@ -5,8 +5,10 @@
  */
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { readPathHoldMessage } from "../../../wherry_api/storage/path_hold.ts";
+import { legacyPathHold } from "../../../wherry_api/node/legacy_text.ts";
+import { pathHoldAnnotation, ShownPathHold } from "../../../wherry_api/storage/path_hold.ts";
 import type { Cause, Diagnosis } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import { eventsOf } from "../pod_view.ts";
@@ -38,7 +40,7 @@ function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volume
 }
 
 /**
- * Finds the host paths that are held. Only an administrator can read these holds directly, so they are parsed from the
+ * Finds the host paths that are held. Only an administrator can read these holds directly, so they are taken from the
  * FailedMount events of waiting pods.
  */
 function heldPaths({ pods, events = [] }: StorageState) {
@@ -49,8 +51,11 @@ function heldPaths({ pods, events = [] }: StorageState) {
     const event = eventsOf({ events }, "Pod", metadata.name, "FailedMount").find(
       ({ involvedObject }) => involvedObject.uid === metadata.uid,
     );
-    const hold = readPathHoldMessage(event?.message ?? "");
-    return hold === undefined ? [] : [{ ...hold, sinceMs: timeMs(metadata.creationTimestamp) ?? 0 }];
+    const stored = event?.metadata.annotations?.[pathHoldAnnotation];
+    const hold = tryParseJsonAs(ShownPathHold, stored) ?? legacyPathHold(event?.message);
+    if (hold === undefined) return [];
+    const summary = `the host path ${hold.path} is held because ${hold.reason}`;
+    return [{ ...hold, summary, sinceMs: timeMs(metadata.creationTimestamp) ?? 0 }];
   });
   return [...new Map(found.map((hold) => [hold.summary, hold])).values()];
 }

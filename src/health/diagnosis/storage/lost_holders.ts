@@ -68,6 +68,7 @@ export function lostHolderProblems({
         rank: repairs.indexOf(repair),
         about,
         hint,
+        subject: `the replicated volume ${about}`,
         endsByItself: repair === "automatic",
         pods: podsUsing(pods, { namespace, name }),
         riskSuffix: ` until ${holder} is back or the volume has another holder`,

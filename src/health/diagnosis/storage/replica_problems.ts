@@ -228,7 +228,7 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
       `the replicated volume ${about} has no standby${reasonSuffix(reason)}`,
       onlyCopyRisk,
       `${wherryCommand(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
-    );
+    ).map((one) => ({ ...one, subjects: { data: `the replicated volume ${about}` } }));
   const ageMs = estimateReplicationLagMs(record, input.nowMs);
   // A volume stays "Protected" until the standby's copy is older than the StorageClass's `maxLoss`. If `maxLoss` is
   // large, the state does not reveal that copying has stopped, so also check the copy's age.

@@ -45,6 +45,8 @@ export interface VolumeProblem {
   readonly cause: Cause & Pick<Finding, "id">;
   /** The affected PVC as "namespace/name", or the PersistentVolume's name if there is no PVC. */
   readonly about: string;
+  /** The words of the summary that name the volume (default: "the volume ABOUT"). */
+  readonly subject?: string | undefined;
   /** The pods that need the volume. */
   readonly pods: readonly Observed<Pod>[];
   /** Text that is appended to "PODS cannot run", such as " until n2 is back". */

@@ -88,7 +88,7 @@ function volumesOffFindings({ volumes }: ScheduleState, items: readonly ItemProt
       id: "VolumesNotBackedUp",
       severity: volumes === "off" ? "low" : "medium",
       finding: `the backup schedule ${cause}, and does not save volume data${hasBindMounts ? " or bind mounts" : ""}`,
-      risk: `a restore brings back the objects, but not the data of ${namesOf(items)}`,
+      risk: `a restore brings back the configuration, but not the data of ${namesOf(items)}`,
       command: hasBindMounts ? `${retryBackupCommand} --bind-mounts` : retryBackupCommand,
       autoFixable: false,
     },

@@ -33,18 +33,22 @@ export function volumeCauses(state: StorageState): Cause[] {
 /** Returns findings for unusable volumes. Unlike `volumeCauses`, this includes PVCs that no pod currently uses. */
 export function volumeFindings(state: StorageState): Finding[] {
   return [...unavailableNodeProblems(state), ...lostHolderProblems(state), ...missingDirectoryProblems(state)].map(
-    ({ cause, about, pods, riskSuffix, hint, endsByItself }) => ({
+    ({ cause, about, pods, riskSuffix, hint, endsByItself, subject }) => ({
       id: cause.id,
       about,
       severity: pods.length > 0 ? "high" : "medium",
       finding: cause.summary,
-      risk: `${pods.length > 0 ? pods.map(({ metadata }) => metadata.name).join(", ") : "containers that use it"} cannot run${riskSuffix}`,
+      risk: `${usersOf(pods)} cannot run${riskSuffix}`,
+      subjects: { data: subject, users: usersOf(pods) },
       command: `${cause.remedy.command}   # ${hint}`,
       autoFixable: false,
       ...(endsByItself && { endsByItself }),
     }),
   );
 }
+
+const usersOf = (pods: VolumeProblem["pods"]) =>
+  pods.map(({ metadata }) => metadata.name).join(", ") || "containers that use it";
 
 function unavailableNodeProblems({ nodes, pods, volumes = [] }: StorageState): VolumeProblem[] {
   // The node list is empty if the user may not list nodes. Report nothing then, because every node would appear to be
@@ -81,6 +85,7 @@ function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): V
     hold.operation === "restore" ? `the volume ${problem.about} is held because ${hold.reason}` : problem.cause.summary;
   return {
     ...problem,
+    ...(hold.operation === "restore" && { subject: undefined }),
     cause: { ...problem.cause, summary, remedy: { text, command: hold.finish } },
     riskSuffix: ` while the volume is held, because ${hold.reason}`,
     hint: "if it is no longer running",
@@ -99,12 +104,14 @@ function unreachableNodeProblem(
     if (!spec.nodeName) return `${name} cannot be scheduled on another node`;
     return deletionTimestamp === undefined ? `${name} cannot move to another node` : `${name} is stuck in Terminating`;
   });
+  const subject = `the data of the volume ${about}`;
   return {
     about,
+    subject,
     pods,
     cause: {
       id: "VolumeOnLostNode",
-      summary: `the data of the volume ${about} is on the server ${node}, which is unreachable`,
+      summary: `${subject} is on the server ${node}, which is unreachable`,
       evidence: [`the volume is ${path} on ${node}`, ...states].join("; "),
       remedy: {
         text:
@@ -127,12 +134,14 @@ function removedNodeProblem(
 ): VolumeProblem {
   const about = `${claim.namespace}/${claim.name}`;
   const deleteClaimCommand = wherryCommand(["delete", "pvc", claim.name], claim.namespace);
+  const subject = `the data of the volume ${about}`;
   return {
     about,
+    subject,
     pods,
     cause: {
       id: "VolumeOnRemovedNode",
-      summary: `the data of the volume ${about} is on the server ${node}, which is no longer in the cluster`,
+      summary: `${subject} is on the server ${node}, which is no longer in the cluster`,
       evidence: `the volume is ${path} on ${node}`,
       remedy: {
         text:

@@ -52,3 +52,12 @@ test.each<[boolean[], string]>([
   const apps = verdicts.map((survives, at) => ({ namespace: "a", name: `a${at}`, survives, gaps: [], conditions: [] }));
   expect(survivalSummary(apps)).toBe(summary);
 });
+
+test.each([
+  [2, "if each domain leads to a server that is up"],
+  [1, "if x and y"],
+  [undefined, "if x and y"],
+])("two conditions, of which %p are about domains", (domainConditions, ending) => {
+  const app = { namespace: "a", name: "a", survives: true, gaps: [], conditions: ["x", "y"], domainConditions };
+  expect(survivalSummary([app])).toEndWith(ending);
+});

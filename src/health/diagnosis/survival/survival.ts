@@ -52,7 +52,8 @@ export function judgeSurvival(input: SurvivalInput): SurvivalReport {
     const domains = judgeDomains(domainsOf(services), input);
     const own = [...serviceGaps(services, origin === "compose" ? command : undefined, input), ...domains.gaps];
     const conditions = [...domains.conditions, ...(membership ? [] : ["the external etcd keeps its quorum"])];
-    return { ...app, survives: gaps.length + own.length === 0, gaps: own, conditions };
+    const domainConditions = domains.conditions.length || undefined;
+    return { ...app, survives: gaps.length + own.length === 0, gaps: own, conditions, domainConditions };
   });
   return { gaps, apps };
 }

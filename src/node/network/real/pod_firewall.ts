@@ -17,6 +17,7 @@ import { podIpv6Cidr } from "../../../lib/node_ipv6.ts";
 import {
   type FirewallConfig,
   firewallComment,
+  fixCommandFor,
   forwardedMark,
   hasRulesForPods,
   legacyIptablesMessage,
@@ -49,6 +50,7 @@ export interface FirewallOpenResult {
   readonly opened: string[];
   /** Describes each firewall that could not be opened. */
   readonly problems: string[];
+  fixCommand?: string | undefined;
   /** True if any host firewall accepts every DNATed connection. */
   acceptsAllDnat: boolean;
 }
@@ -81,7 +83,10 @@ export async function openFirewallsForPods(network: Omit<FirewallConfig, "ipv6Po
     if (hasRulesForPods((await run("nft", ["list", "table", family, table])).stdout, config)) continue;
     if (table === firewalldTable && (await addToTrustedZone(config.clusterCidr)))
       opened.push("pod network in firewalld's trusted zone");
-    else problems.push(manualFixFor(chain, change.missing, config));
+    else {
+      problems.push(manualFixFor(chain, change.missing, config));
+      result.fixCommand ??= fixCommandFor(chain, config);
+    }
   }
   if (isFirewalldTableReadOnly && (await openFirewalldIpv6(config.ipv6Ports))) opened.push("IPv6 ports in firewalld");
   if (isFirewalldTableReadOnly && config.podsHaveIpv6) {

@@ -80,7 +80,7 @@ class LinuxPodNetwork implements PodNetwork {
   #rulesWatcher: Promise<RulesGeneration | RulesMonitor> | undefined;
   #restoreCount = 0;
   #firewallQueue: Promise<string[]> = Promise.resolve([]);
-  #firewallProblems: readonly string[] = [];
+  #firewall: Pick<NetworkRepairResult, "problems" | "fixCommand"> = { problems: [] };
   #bridgeProblems: readonly string[] = [];
   readonly #proxyAddress: string;
 
@@ -196,8 +196,8 @@ class LinuxPodNetwork implements PodNetwork {
       restored.push(...(await this.#routes.openFirewalls()));
       restored.push(...(await this.#openFirewallsForPods(config)));
     }
-    const problems = [...this.#bridgeProblems, ...this.#firewallProblems, ...this.#routes.problems];
-    return { restored, problems, rulesMayHaveChanged: shouldCheckRules };
+    const problems = [...this.#bridgeProblems, ...this.#firewall.problems, ...this.#routes.problems];
+    return { restored, problems, fixCommand: this.#firewall.fixCommand, rulesMayHaveChanged: shouldCheckRules };
   }
 
   /**
@@ -212,8 +212,8 @@ class LinuxPodNetwork implements PodNetwork {
         clusterCidr,
         podsHaveIpv6: this.#ipv6.isOn,
       };
-      const { opened, problems, acceptsAllDnat } = await openFirewallsForPods(firewallConfig);
-      this.#firewallProblems = problems;
+      const { opened, acceptsAllDnat, ...firewall } = await openFirewallsForPods(firewallConfig);
+      this.#firewall = firewall;
       const sourceFilterConfig = { clusterCidr, serviceCidr, nodes: this.#routes.directPeerIps, acceptsAllDnat };
       return (await updateSourceFilter(sourceFilterConfig)) ? [...opened, `nft table ${sourceTable}`] : opened;
     };

@@ -4,8 +4,7 @@ import net from "node:net";
 import tls from "node:tls";
 import { realClock } from "../../../env/real/clock.ts";
 import { freePort, until } from "../../../env/real/real.test_support.ts";
-import type { HttpState } from "../../../ingress/http_state.ts";
-import { keptPortProblem } from "../../../ingress/node_condition.ts";
+import { type HttpState, keptPortProblem } from "../../../ingress/http_state.ts";
 import { address, HttpFixture, requestHttp2 } from "./ingress_proxy.test_support.ts";
 import { createSelfSigned } from "./tls/self_signed.ts";
 

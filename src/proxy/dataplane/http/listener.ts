@@ -1,6 +1,5 @@
 import { describeError } from "../../../env/log.ts";
-import type { HttpListener } from "../../../ingress/http_state.ts";
-import { keptPortProblem } from "../../../ingress/node_condition.ts";
+import { type HttpListener, keptPortProblem } from "../../../ingress/http_state.ts";
 import { Http1ClientConnection } from "./edge/client_http1.ts";
 import { Http2ClientConnection } from "./edge/client_http2.ts";
 import { ClientLink, type HttpConnectionOwner, type LinkOwner } from "./edge/client_link.ts";

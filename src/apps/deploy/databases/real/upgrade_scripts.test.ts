@@ -78,7 +78,7 @@ async function prepare(sql: string) {
   const upgrade = async (directory = join(root, "new")) => {
     await next?.stop();
     rmSync(join(root, "shared/loaded"), { force: true });
-    next = start("new", newScript, directory);
+    next = start("new", newScript, directory, "the volume data");
     return next.ready(() => existsSync(join(root, "shared/loaded")));
   };
   const serve = async () => {
@@ -157,7 +157,7 @@ withPostgres(
     await query("new", "INSERT INTO orders VALUES (2)");
     expect([await upgrade(), await serve()]).toEqual(["ready", "ready"]);
     await query("new", "INSERT INTO orders VALUES (3)");
-    expect(await upgrade()).toContain("has data already");
+    expect(await upgrade()).toContain("has data already. Move that out of the volume data,");
     expect([await serve(), await query("new", "TABLE orders")]).toEqual(["ready", "1\n3"]);
   },
 );

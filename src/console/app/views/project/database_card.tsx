@@ -6,8 +6,8 @@ import {
   type DatabaseFacts,
   type DatabaseRequest,
   type DatabaseTarget,
+  databaseChoices,
   databaseRequest,
-  mayUseOtherDatabase,
   pieceBytes,
 } from "../../../../wherry_api/deploy/database_api.ts";
 import {
@@ -118,8 +118,7 @@ export function DatabaseCard({ target: service, mayTransfer, backups, isNeverSav
       setProgress("");
       setLines([]);
       const facts = await fetchJson<DatabaseFacts>(urlOf(databaseRequest("inspect", target)), { method, isRead: true });
-      const isUnclear = !facts.databases.includes(facts.database) || mayUseOtherDatabase(facts);
-      if (isUnclear) setDatabases(facts.databases);
+      setDatabases((shown) => databaseChoices(facts) ?? shown);
       await action(facts);
     });
   const choose = async (input: HTMLInputElement) => {

@@ -61,6 +61,10 @@ export class BtrfsPool implements Pool {
     return this.#fileSystem.unsupportedReason();
   }
 
+  async lacksPrograms(): Promise<boolean> {
+    return (await btrfs("--version").catch(() => undefined)) === undefined;
+  }
+
   setEvictionLimits(limits: EvictionLimits): void {
     this.#fileSystem.evictionLimits = limits;
   }
