@@ -102,7 +102,7 @@ function effectOn({ volume, claim, namespace = "", workloads }: Item, node: stri
     // A volume with automatic failover accepts writes only while its node renews a lease, which a removed node cannot.
     const nextStep =
       record.armed && !isUnprotected(volume)
-        ? "Its pods there freeze, and it fails over only if three votes remain. Otherwise, run"
+        ? "Unlike the others, its pods there freeze, and it fails over only if three votes remain. Otherwise, run"
         : `To use it, make sure that ${node} is off or uninstalled, and run`;
     return `was on ${node}. Its copy on ${best.node} is ${humanDuration(ageMs)} old${mixedNote}. ${nextStep}: ${command}`;
   };

@@ -205,7 +205,7 @@ scenario("compose run pins a container with a loopback port to this node", async
 scenario("the console warns about an empty volume only when the volume is new", async (shop, cluster) => {
   const db = (name: string, ...volumes: string[]) => composeFile(service(name, { volumes }));
   const countEmptyWarnings = async (...volumes: string[]) =>
-    (await shop.deploy(db("db", ...volumes))).split("empty").length - 1;
+    (await shop.deploy(db("db", ...volumes))).split("\n").filter((event) => event.includes("empty")).length;
   expect([await countEmptyWarnings("./data:/data"), await countEmptyWarnings("./data:/data")]).toEqual([1, 0]);
   expect(await countEmptyWarnings("./data:/data", "./logs:/logs")).toBe(1);
   const files = [{ path: "compose.yaml", text: db("pg", "./data:/data", "./logs:/logs")["compose.yaml"] }];

@@ -28,7 +28,7 @@ scenario("a service that is as large after its eviction is not evicted again", a
   diskStats.stats = { ...diskStats.stats, availableBytes: 2 ** 30 };
   await cluster.sleep(180_000);
   expect((await shop.mustRun("get pods -n shop -o yaml")).match(/reason: Evicted/g)).toHaveLength(1);
-  expect((await shop.run("status")).stdout).toContain("evicted because the disk of node");
+  expect((await shop.run("status")).stdout).toContain("evicted because the disk of server");
 });
 
 scenario("compose logs says that the log of a completed service was removed, and succeeds", async (shop, cluster) => {

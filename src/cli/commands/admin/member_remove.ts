@@ -39,7 +39,7 @@ export function define(cli: Cli) {
       if (warning !== undefined) await cli.warn(warning);
       if (target === undefined || target.role === "witness") return;
       await cli.print(
-        `Its pods${warning === undefined ? "" : ", unless they freeze,"} keep running until you run wherry uninstall on that host.\nTo replace them on other nodes now, run: wherry delete node ${target.name}`,
+        `Its pods keep running until you run wherry uninstall on that host.\nTo replace them on other nodes now, run: wherry delete node ${target.name}`,
       );
     });
 }
