@@ -39,13 +39,15 @@ export const nowMs = Date.parse("2026-11-23T12:00:00Z");
  * fire.
  */
 function instantClock(maxDelayMs = Number.POSITIVE_INFINITY): Clock {
-  let elapsedMs = 0;
+  let [elapsedMs, count] = [0, 0];
   return {
     now: () => nowMs + elapsedMs,
     monotonicMs: () => elapsedMs,
     schedule(delayMs, callback) {
       let isPending = delayMs <= maxDelayMs;
-      void Promise.resolve().then(() => {
+      // A loop of timers, such as a lock's renewal, must not starve work that waits for the event loop.
+      const turn = ++count % 1000 === 0 ? new Promise((resolve) => setImmediate(resolve)) : Promise.resolve();
+      void turn.then(() => {
         if (!isPending) return;
         elapsedMs += delayMs;
         callback();
