@@ -7,13 +7,17 @@ import { version } from "./server/version.ts";
 
 const [command, ...args] = process.argv.slice(2);
 
-/** What to print if Ctrl-C ends a command. */
-const interruptionNotes = new Set<() => readonly string[]>();
+/** What to print if Ctrl-C ends a command, and what to finish before that. */
+const interruptionNotes = new Map<() => readonly string[], (() => Promise<unknown>) | undefined>();
 
-function exitWithNotes(): void {
+async function exitWithNotes(): Promise<void> {
   // A command that handles Ctrl-C itself decides what happens next.
   if (process.listenerCount("SIGINT") > 1) return;
-  for (const note of [...interruptionNotes].flatMap((notes) => notes())) process.stderr.write(`\nnote: ${note}\n`);
+  // A second Ctrl-C ends the process at once.
+  process.off("SIGINT", exitWithNotes);
+  await Promise.all([...interruptionNotes.values()].map((finish) => finish?.()));
+  for (const note of [...interruptionNotes.keys()].flatMap((notes) => notes()))
+    process.stderr.write(`\nnote: ${note}\n`);
   // End by the signal, so that a calling script stops too.
   process.off("SIGINT", exitWithNotes).kill(process.pid, "SIGINT");
 }
@@ -193,9 +197,9 @@ async function runCli(): Promise<number> {
         for (const signal of signals) process.off(signal, callback);
       };
     },
-    onInterrupt: (notes) => {
+    onInterrupt: (notes, finish) => {
       if (interruptionNotes.size === 0) process.prependListener("SIGINT", exitWithNotes);
-      interruptionNotes.add(notes);
+      interruptionNotes.set(notes, finish);
       return () => {
         if (interruptionNotes.delete(notes) && interruptionNotes.size === 0) process.off("SIGINT", exitWithNotes);
       };

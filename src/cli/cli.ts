@@ -60,8 +60,8 @@ export interface CliEnv {
   dockerUserRules?(): Promise<readonly string[]>;
   /** Makes these signals call `callback` instead of ending the process. Returns a function that removes the handler. */
   onSignal?(signals: readonly ("SIGINT" | "SIGTERM" | "SIGHUP")[], callback: () => void): () => void;
-  /** Prints `notes` if Ctrl-C ends the process. Returns a function that cancels this. */
-  onInterrupt?(notes: () => readonly string[]): () => void;
+  /** If Ctrl-C ends the process, waits for `finish` and prints `notes`. Returns a function that cancels this. */
+  onInterrupt?(notes: () => readonly string[], finish?: () => Promise<unknown>): () => void;
   /** Rolls the node in `dataDir` back to the executable that it ran before its last upgrade. */
   rollBackLocally?(
     dataDir: string,

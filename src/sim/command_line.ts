@@ -144,12 +144,17 @@ export async function runInProcess(
   const lifetime = new ProcessLifetime();
   const abortOnExit = new AbortController();
   const output = { stdout: "", stderr: "" };
-  const interruptionNotes = new Set<() => readonly string[]>();
+  const interruptionNotes = new Map<() => readonly string[], (() => Promise<unknown>) | undefined>();
+  let isInterrupted = false;
+  const interrupt = async () => {
+    isInterrupted = true;
+    for (const finish of interruptionNotes.values()) if (finish) await finish();
+    for (const note of [...interruptionNotes.keys()].flatMap((notes) => notes())) output.stderr += `\nnote: ${note}\n`;
+    lifetime.end();
+  };
   const writer = (stream: keyof typeof output) => async (text: string | Uint8Array) => {
     output[stream] += typeof text === "string" ? text : Buffer.from(text).toString();
-    if (interruptAt === undefined || !output[stream].includes(interruptAt)) return;
-    for (const note of [...interruptionNotes].flatMap((notes) => notes())) output.stderr += `\nnote: ${note}\n`;
-    lifetime.end();
+    if (interruptAt !== undefined && !isInterrupted && output[stream].includes(interruptAt)) void interrupt();
   };
   const terminal: Terminal = {
     write: writer("stdout"),
@@ -192,8 +197,8 @@ export async function runInProcess(
     hostInspector: { inspect: async () => throwUnavailable(), run: throwUnavailable },
     commandRunner: { start: throwUnavailable },
     uninstall: { list: throwUnavailable, remove: throwUnavailable },
-    onInterrupt(notes) {
-      interruptionNotes.add(notes);
+    onInterrupt(notes, finish) {
+      interruptionNotes.set(notes, finish);
       return () => void interruptionNotes.delete(notes);
     },
     ...io,

@@ -138,11 +138,19 @@ async function failAfterConversion({ report }: DeployContext, error: unknown): P
   throw error;
 }
 
-/** Gets the number of the new release, before its first change. */
-type OnRelease = (release: number | undefined) => void;
+export interface ReleaseListener {
+  /** Gets the number of the new release, before its first change. */
+  start(release: number | undefined): void;
+  /** Called after its last change, when the lock is free. */
+  end(isComplete: boolean): void;
+}
 
 /** Applies the plan as a release. Throws DeployError, and changes nothing, if the check under the lock fails. */
-export async function applyPlan(given: DeployContext, plan: ApprovedPlan, onRelease?: OnRelease): Promise<ApplyResult> {
+export async function applyPlan(
+  given: DeployContext,
+  plan: ApprovedPlan,
+  listener?: ReleaseListener,
+): Promise<ApplyResult> {
   const { options, conversionEvents = [] } = plan;
   const recorder = options.release && new ReleaseRecorder(given, plan.inputs.bundle, options.release, options.only);
   recorder?.events.push(...conversionEvents);
@@ -159,10 +167,11 @@ export async function applyPlan(given: DeployContext, plan: ApprovedPlan, onRele
   const untouched = withErrorCollection(recording);
   try {
     const { checked, preview, record } = await withConfirmedPlan(context, plan, async (locked, confirmed) => {
-      const executed = await executePlan(locked, plan, confirmed, recorder, onRelease);
+      const executed = await executePlan(locked, plan, confirmed, recorder, listener);
       if (errors.length === 0) await recorder?.markApplied();
       return executed;
     });
+    listener?.end(errors.length === 0);
     const manifests = manifestsOf(checked);
     if (errors.length === 0) await reportFailures(context, untouched.context, checked, recorder?.trial);
     const hasConversionFailed =
@@ -219,7 +228,7 @@ async function executePlan(
   { inputs: { bundle }, options, preview: firstPreview }: ApprovedPlan,
   { checked, createdNamespaces }: Confirmed,
   recorder: ReleaseRecorder | undefined,
-  onRelease: OnRelease | undefined,
+  listener: ReleaseListener | undefined,
 ) {
   const preview = withCreatedNamespaces(checked.preview, firstPreview, createdNamespaces);
   const { namespace, project, projectName: name = project, generated = {} } = bundle;
@@ -228,7 +237,7 @@ async function executePlan(
     event.type === "object" && createdKeys.includes(keyOf(event.object)) ? undefined : context.report(event);
   const beforePodsGo = async (workload: Target) => recorder?.keepLogsOf(checked, workload);
   const execution = new Execution({ ...context, report }, checked, { ...options, beforePodsGo });
-  const startRelease = async () => (await recorder?.start(checked)) && onRelease?.(recorder?.trial?.release);
+  const startRelease = async () => (await recorder?.start(checked)) && listener?.start(recorder?.trial?.release);
 
   for (const note of preview.codedNotes ?? []) await context.report(note);
   if (name !== undefined) await storeValues(context.api, { namespace, name }, generated);

@@ -27,8 +27,8 @@ export interface DeployContext {
   readonly isInteractive?: boolean | undefined;
   /** Runs work that lasts as long as data is large. No time limit counts it, and only a stop takes the lock from it. */
   readonly runUninterrupted?: (<T>(work: () => Promise<T>) => Promise<T>) | undefined;
-  /** Shows `notes` if Ctrl-C ends the process, until the returned function is called. */
-  readonly onInterrupt?: ((notes: () => readonly string[]) => () => void) | undefined;
+  /** If Ctrl-C ends the process, waits for `finish` and shows `notes`, until the returned function is called. */
+  readonly onInterrupt?: ((notes: () => readonly string[], finish?: () => Promise<unknown>) => () => void) | undefined;
   /** Set for an automatic update, whose `api` may not fork. `admit` lets `api` deploy into a fork of `forkApi`. */
   readonly unattended?: { readonly forkApi: RestClient; admit(fork: string): Promise<void> } | undefined;
   /** Aborts the deploy. Objects that were already applied are not rolled back. */

@@ -1,5 +1,6 @@
 /** The one deploy sequence. `wherry deploy`, the Compose commands, the console and Git sources all run it. */
 
+import { sleep } from "../../env/clock.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { ComposeError } from "../compose/compose_error.ts";
 import {
@@ -10,6 +11,7 @@ import {
   approvePlan,
   confirmPlan,
   convertPlannedVolumes,
+  type ReleaseListener,
   requireApproved,
 } from "./apply.ts";
 import { ServiceBuildFailed } from "./builds/build_services.ts";
@@ -24,7 +26,7 @@ import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { type BundlePlan, checkBundle, type Preview } from "./preview.ts";
 import { readinessOf } from "./readiness/judge.ts";
-import { readWorkloads } from "./readiness/workloads.ts";
+import { readWorkloads, workloadKindOf } from "./readiness/workloads.ts";
 import { requireNoDataRollback } from "./record/marks.ts";
 import type { DeploymentId } from "./record/record.ts";
 import { RehearsalError, rehearse } from "./rehearsal/rehearse.ts";
@@ -33,6 +35,7 @@ import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
 import { maxTrialWorkloads } from "./releases/release.ts";
 import type { PolicyChange } from "./route/protocol.ts";
 import { type Conclusion, failedApplyText, type TrialRequest } from "./trial/conclusion.ts";
+import { changedObjects } from "./trial/open.ts";
 import { type Policy, resolvePolicy } from "./updates/policy.ts";
 
 export interface BuiltBundle {
@@ -81,9 +84,10 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
   });
   const converted = await convertPlannedVolumes(context, rehearsed.plan);
   await app.options.onPreviewed?.(converted.preview);
-  const trial = prepareTrial(context, app, converted.inputs.bundle);
+  const applied: ObjectEvent[] = [];
+  const trial = prepareTrial(context, app, converted, applied);
   try {
-    const { result, applied } = await apply(context, app, converted, trial.start);
+    const result = await apply(context, app, converted, trial, applied);
     await policy.save();
     const verdict = await trial.conclude(result);
     const conclusion = await withUnreplaced(context, deploymentIdOf(app.bundle), verdict, result, applied);
@@ -170,8 +174,13 @@ async function rehearseIfOn(
 }
 
 /** Applies the plan, and once more if the command has stalled for so long that its lock has expired. */
-async function apply(context: DeployContext, app: App, plan: ApprovedPlan, startTrial: (release?: number) => void) {
-  const applied: ObjectEvent[] = [];
+async function apply(
+  context: DeployContext,
+  app: App,
+  plan: ApprovedPlan,
+  trial: ReleaseListener,
+  applied: ObjectEvent[],
+) {
   const report: DeployContext["report"] = (event) => {
     if (event.type === "object") applied.push(event);
     // The trial's conclusion is the error then, and has the Job's last output too.
@@ -179,7 +188,7 @@ async function apply(context: DeployContext, app: App, plan: ApprovedPlan, start
     return context.report(isRepeated ? { type: "progress", text: event.text } : event);
   };
   const attempt = (signal = context.signal, current = plan): Promise<ApplyResult> =>
-    applyPlan({ ...context, report, signal }, current, startTrial).catch(async (error: unknown) => {
+    applyPlan({ ...context, report, signal }, current, trial).catch(async (error: unknown) => {
       if (!(error instanceof LockExpiredError)) throw error;
       await context.report({ type: "progress", text: `${error.message}. Repeating the deploy` });
       // The first attempt has passed these checks, and they would reject its own changes.
@@ -187,7 +196,7 @@ async function apply(context: DeployContext, app: App, plan: ApprovedPlan, start
       return attempt(signal, await approvePlan({ ...context, signal }, plan.bundle, options));
     });
   const applying = app.attach?.(attempt) ?? attempt();
-  return { result: await (app.watch?.(applying) ?? applying), applied };
+  return app.watch?.(applying) ?? applying;
 }
 
 const withUndo = (conclusion: Conclusion | undefined, undoCommand: string | undefined) =>
@@ -228,9 +237,28 @@ async function withUnreplaced(
   return { ...conclusion, unreplaced, starting, ...(isOnlyPrevious && { noRollbackReason: undefined }) };
 }
 
+/** How long Ctrl-C waits for the writes after the last workload's, without which the release is not complete. */
+const lastWritesMs = 5000;
+
 /** The trial starts before the release's first change, so that it is decided even if the caller is gone by then. */
-function prepareTrial(context: DeployContext, { trial, options }: App, bundle: Bundle) {
-  const detached = new AbortController();
+function prepareTrial(
+  context: DeployContext,
+  { trial, options }: App,
+  plan: ApprovedPlan,
+  applied: readonly ObjectEvent[],
+) {
+  const { bundle } = plan.inputs;
+  const [detached, ended] = [new AbortController(), Promise.withResolvers<void>()];
+  let isApplied = false;
+  const end = (isComplete: boolean) => {
+    isApplied = isComplete;
+    ended.resolve();
+  };
+  const finishWrites = async () => {
+    const workloads = changedObjects(plan).filter(workloadKindOf);
+    if (workloads.every((one) => applied.some(({ object }) => keyOf(object) === keyOf(one))))
+      await Promise.race([ended.promise, sleep(context.clock, lastWritesMs)]);
+  };
   let following: Promise<Conclusion> | undefined;
   const start = (release: number | undefined) => {
     if (trial === undefined) return;
@@ -241,9 +269,12 @@ function prepareTrial(context: DeployContext, { trial, options }: App, bundle: B
     following.catch(() => undefined);
     if (release === undefined) return;
     const command = appCommand("releases", { name: deploymentIdOf(bundle)?.name ?? "", namespace: bundle.namespace });
-    const forget = context.onInterrupt?.(() => [
-      `the server goes on judging release ${release}. To follow it, run: ${command}`,
-    ]);
+    const notes = () => [
+      isApplied
+        ? `the server goes on judging release ${release}. To follow it, run: ${command}`
+        : `release ${release} was interrupted before its last change. To finish it, deploy again`,
+    ];
+    const forget = context.onInterrupt?.(notes, finishWrites);
     detached.signal.addEventListener("abort", () => forget?.());
   };
   const conclude = async ({ isComplete, errors, release }: ApplyResult): Promise<Conclusion | undefined> => {
@@ -256,5 +287,5 @@ function prepareTrial(context: DeployContext, { trial, options }: App, bundle: B
     if (conclusion?.outcome !== "failed") return { outcome: "failed", code, message, logLines: [] };
     return conclusion.cause === "incomplete" ? { ...conclusion, code, message } : conclusion;
   };
-  return { start, conclude, detach: () => detached.abort() };
+  return { start, end, conclude, detach: () => detached.abort() };
 }

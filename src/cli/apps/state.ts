@@ -92,7 +92,8 @@ export function pauseText({ workloads }: AppState): string | undefined {
   return type && `paused for the ${type} of ${database?.name}. Visitors get a 503, until it starts again by itself`;
 }
 
-export const currentRelease = ({ releases }: AppState): Release | undefined => appliedReleases(releases)[0];
+export const currentRelease = ({ releases }: AppState): Release | undefined =>
+  appliedReleases(releases).map(withShownOutcome)[0];
 
 export function stateToJson(state: AppState) {
   const { id, health, urls, workloads, findings, continuousBackups } = state;
@@ -101,7 +102,7 @@ export function stateToJson(state: AppState) {
     ...{ name: id.name, namespace: id.namespace, health, urls, source: sourceNameOf(state) },
     release: release && {
       number: release.number,
-      outcome: withShownOutcome(release).outcome,
+      outcome: release.outcome,
       at: release.at,
       user: release.user,
     },

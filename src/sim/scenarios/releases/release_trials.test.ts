@@ -141,12 +141,24 @@ scenario("a good release whose client has gone is deployed, and is the next fall
   await cluster.writeProjectFiles(projectDir, level("1"));
   await shop.mustRun("deploy");
   await cluster.writeProjectFiles(projectDir, level("2"));
-  await cluster.wherry(projectDir, ["deploy"], 300);
+  cluster.interruptAt = "web Updated";
+  expect((await shop.run("deploy")).stderr).toContain("goes on judging release 2");
   expect(await shop.mustRun("releases shop -o json")).toContain('"isApplied": true');
   await cluster.sleep(15_000);
+  expect(await shop.mustRun("status shop")).toMatch(/Release: +2, deployed/);
   expect(await shop.releaseOutcomes()).toEqual(["2 deployed", "1 deployed"]);
   await cluster.writeProjectFiles(projectDir, level("3", { command: "sim exit 1" }));
+  cluster.interruptAt = undefined;
   expect((await shop.run("deploy")).stderr).toContain("settings of release 2");
+
+  const step = service("migrate", { restart: "no", command: "sim sleep 20000 exit 0" });
+  const web = service("web", {
+    depends_on: { migrate: { condition: "service_completed_successfully" } },
+    labels: ["a"],
+  });
+  await cluster.writeProjectFiles(projectDir, composeFile(step, web));
+  cluster.interruptAt = "migrate Created";
+  expect((await shop.run("deploy")).stderr).toContain("release 5 was interrupted before its last change");
 });
 
 scenario("a waiting deploy follows its trial across a restart of the server", async (shop, cluster) => {

@@ -41,6 +41,8 @@ export class SimCluster implements DeployCluster {
   clientPrograms: CommandRunner | undefined;
   /** If set, commands have a terminal, on which this is typed. */
   typedInput: string | undefined;
+  /** If set, a command gets Ctrl-C when it prints this. */
+  interruptAt: string | undefined;
   #clientsStalledUntilMs = 0;
   readonly #sim: Simulation;
   readonly #laptopFiles = new SimPodFiles();
@@ -109,6 +111,7 @@ export class SimCluster implements DeployCluster {
     return runWherry(this.#sim, this.node, argv, {
       directory: this.#directoryOf(checkout),
       killAfterMs,
+      interruptAt: this.interruptAt,
       ...(this.typedInput !== undefined && { input: this.typedInput, isTerminal: true }),
       environment,
       clockOffsetMs: this.clientClockOffsetMs,
