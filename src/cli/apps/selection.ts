@@ -7,8 +7,10 @@ import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { readAnyList } from "../../client/rest/object.ts";
 import { quoted, wherryCommand } from "../../health/diagnosis/command_text.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { listObjects, type TargetProject, workloadKinds } from "../compose/target.ts";
@@ -67,28 +69,50 @@ export class UnknownServiceError extends Error {
   }
 }
 
+const findService = (services: readonly AppService[], name: string) =>
+  services.find((one) => [name, /[a-z\d]/i.test(name) && objectName(name)].includes(one.name));
+
 export function serviceNamed({ id, services }: Omit<Selection, "service">, name: string): AppService {
-  const spellings = [name, /[a-z\d]/i.test(name) && objectName(name)];
-  const service = services.find((one) => spellings.includes(one.name));
+  const service = findService(services, name);
   if (service !== undefined) return service;
   const message = `${id.name} has no service "${name}". Its services are: ${namesOf(services) || "none"}`;
   throw new UnknownServiceError(printable(message), id.namespace);
 }
 
-async function selectIn(cli: Cli, app: App, service: string | undefined): Promise<Selection> {
+interface SelectOptions {
+  /** Whether the service may be one of which only volumes are left, as after the rollback of the release that added it. */
+  readonly mayBeGone?: boolean | undefined;
+}
+
+/** The record lacks an image's VOLUME that a node has created since the last deploy. */
+async function servicesWithVolumes(cli: Cli, { id, record }: App): Promise<AppService[]> {
+  if (id.type !== "compose") return [];
+  const claims = await listObjects(cli, id, [persistentVolumeClaimKind]);
+  return [
+    ...(record?.services ?? []).flatMap(({ name, workload, mounts }) => (mounts.length > 0 ? { name, workload } : [])),
+    ...claims.flatMap(({ object }) => imageVolumeOf(object)?.service ?? []).map((name) => ({ name, workload: name })),
+  ].map(({ name, workload }) => ({
+    ...{ name, namespace: id.namespace },
+    workload: { apiVersion: "apps/v1", kind: "Deployment", name: workload },
+  }));
+}
+
+async function selectIn(cli: Cli, app: App, name: string | undefined, options?: SelectOptions): Promise<Selection> {
   const whole = { ...app, services: await listServices(cli, app) };
-  return { ...whole, service: service === undefined ? undefined : serviceNamed(whole, service) };
+  if (name === undefined) return { ...whole, service: undefined };
+  const gone = options?.mayBeGone && !findService(whole.services, name) && (await servicesWithVolumes(cli, app));
+  return { ...whole, service: findService(gone || [], name) ?? serviceNamed(whole, name) };
 }
 
 /** Throws if there is no such app or service. */
-export async function select(cli: Cli, argument: string): Promise<Selection> {
+export async function select(cli: Cli, argument: string, options?: SelectOptions): Promise<Selection> {
   const { name, service } = splitArgument(argument);
   rejectEmptyNamespace(cli.flags);
-  return selectIn(cli, await findApp(cli, name), service);
+  return selectIn(cli, await findApp(cli, name), service, options);
 }
 
-export async function selectForChange(cli: Cli, argument: string): Promise<Selection> {
-  const selection = await select(cli, argument);
+export async function selectForChange(cli: Cli, argument: string, options?: SelectOptions): Promise<Selection> {
+  const selection = await select(cli, argument, options);
   await requireRoleDeploy(cli, selection.id);
   return selection;
 }

@@ -15,5 +15,7 @@ export function define(cli: Cli) {
       "after",
       "\nIf a Git source deploys the app, it is paused. With --volumes, it is removed.\n\nExamples:\n  wherry remove shop\n  wherry remove shop --volumes",
     )
-    .action(async (argument, flags) => removeApp(cli, await selectForChange(cli, argument), flags));
+    .action(async (argument, flags) =>
+      removeApp(cli, await selectForChange(cli, argument, { mayBeGone: flags.volumes }), flags),
+    );
 }

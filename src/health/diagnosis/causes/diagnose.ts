@@ -102,7 +102,10 @@ export function diagnose(fullObservation: Observation): Diagnosis {
 const unfinishedSetupCause: Cause = {
   id: "UnfinishedSetup",
   summary: unfinishedSetupText,
-  remedy: { text: "Correct its init scripts. A deploy then shows how to start afresh", command: "wherry deploy" },
+  remedy: {
+    text: "If an init script has failed, correct it. A deploy shows how to start afresh",
+    command: "wherry deploy",
+  },
 };
 
 function healthOf(observation: Observation): Health | undefined {

@@ -10,6 +10,7 @@ import { imageVolumeClaims, isSameBacking } from "../../record/services.ts";
 import { isKind } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import { podsOwnedBy } from "../exited.ts";
+import { referencesObject } from "../usage.ts";
 
 /** Returns each such database's hazard, with the claims and pods that carry its mark. */
 export function unfinishedSetups({ bundle, changes, liveOf, observed }: Comparison) {
@@ -35,10 +36,18 @@ export function unfinishedSetups({ bundle, changes, liveOf, observed }: Comparis
     const isServer = descriptionOf(next).isServer;
     if (!isServer || (claims.length === 0 && !(old && current && isSameBacking(old, current)))) return [];
     const app = { name: projectName, namespace: bundle.namespace };
+    const owner = observed.record?.owner;
+    const allow = owner?.type === "source" ? ["--allow", `owner:source:${owner.name}`] : [];
+    const remove = (name: string, ...flags: string[]) => serviceCommand("remove", app, name, ...flags, ...allow);
+    const { name, workload } = before ?? next;
+    // A volume stays for as long as another service mounts it.
+    const sharers = observed.objects
+      .filter((one) => isKind(one, "Deployment") && one.name !== workload)
+      .flatMap((one) => (claims.some(({ object }) => referencesObject(one.object, object)) ? remove(one.name) : []));
     const remedy =
       current?.type === "hostPath"
-        ? `To start afresh, run "${serviceCommand("remove", app, next.name)}", empty ${current.path}, and deploy again`
-        : `To start afresh, run "${serviceCommand("remove", app, next.name, "--volumes")}", which sends the data to the trash, and deploy again`;
+        ? `To start afresh, run "${remove(name)}", empty ${current.path}, and deploy again`
+        : `To start afresh, run "${[...sharers, remove(name, "--volumes")].join(" && ")}", which sends the data to the trash, and deploy again`;
     const message = `${next.name} exited while it set up its new database, so its data may be incomplete`;
     return { hazard: hazard("data", [next.name, "unfinished"], message, remedy), claims, pods };
   });
