@@ -56,15 +56,11 @@ test("a build that fails has the whole output of the failed step once, and none 
 ------
 Dockerfile:2
 ERROR: failed to solve: process "make" did not complete successfully: exit code: 2`;
-  expect(read(start + end).steps.failure()).toEqual([
-    "Building on n1 with 12050Mi of memory",
-    "Dockerfile:2",
-    ...output,
-  ]);
+  expect(read(start + end).steps.failure()).toEqual(["Dockerfile:2", ...output]);
 });
 
 test("a step that still runs shows its time and last line, and its output if the build is stopped", () => {
   const { steps } = read(start);
   expect(steps.progress(31_000)).toBe("  running for 30 s: [one 2/2] RUN make | WARNING: only the step's output");
-  expect(steps.failure().slice(1)).toEqual(output);
+  expect(steps.failure()).toEqual(output);
 });

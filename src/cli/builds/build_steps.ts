@@ -76,7 +76,8 @@ export class BuildSteps {
       .replace(/^------$.*?^------$/gms, "")
       .split("\n");
     return [
-      ...others.filter((line) => line !== "" && !line.startsWith("ERROR: ")),
+      // The error names the builder's limit if that is the cause.
+      ...others.filter((line) => line !== "" && !/^(ERROR: |Building on )/.test(line)),
       ...steps.flatMap(({ title, output }) => [`  ${title}`, ...output.map((line) => `    ${line}`)]),
     ];
   }
