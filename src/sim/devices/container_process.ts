@@ -27,7 +27,9 @@ export class SimProcess {
   constructor(clock: Clock, script: readonly string[], onOutput: (chunk: LogChunk) => void) {
     this.#clock = clock;
     this.#onOutput = onOutput;
-    this.#sockets = script[0] === "sim" && script.includes("listen") ? new Map() : undefined;
+    // With a flag as its first argument, a database's image still counts as a server.
+    const isScript = script[0] === "sim" || script[0] === "--sim";
+    this.#sockets = isScript && script.includes("listen") ? new Map() : undefined;
     this.exitCode = new Promise((resolve) => {
       this.#finish = (code) => {
         if (this.#hasExited) return;
@@ -37,7 +39,7 @@ export class SimProcess {
         this.#wakeAll();
       };
     });
-    void this.#run(script[0] === "sim" ? script.slice(1) : []);
+    void this.#run(isScript ? script.slice(1) : []);
   }
 
   /** The number of output chunks so far. */

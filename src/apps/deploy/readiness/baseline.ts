@@ -5,6 +5,7 @@ import {
   type PortCheck,
   portProblemText,
 } from "../../../wherry_api/networking/checks.ts";
+import type { RoutePort } from "../../compose/deployed_route.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { answers, type Baseline, type Release, type StoredTrial } from "../releases/release.ts";
 import type { PodPorts, Site } from "./site.ts";
@@ -90,6 +91,14 @@ export function withImprovements(before: Baseline, now = noBaseline): Baseline {
     backends: Object.fromEntries(names.map((name) => [name, improve(before.backends?.[name], now.backends?.[name])])),
     ports: before.ports,
     forbidsLogin: now.forbidsLogin,
+  };
+}
+
+export function withoutPorts(baseline: Baseline, left: readonly Pick<RoutePort, "workload" | "port">[]): Baseline {
+  const keys = left.map(({ workload: name, port = 0 }) => portKey({ kind: "Deployment", name }, port));
+  return {
+    ...baseline,
+    ports: Object.fromEntries(Object.entries(baseline.ports).filter(([key]) => !keys.includes(key))),
   };
 }
 

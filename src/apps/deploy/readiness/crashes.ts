@@ -5,9 +5,11 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { imagePortsOf } from "../../../wherry_api/deploy/image_ports.ts";
+import { describeLive } from "../../../wherry_api/deploy/service_description.ts";
 import type { PortCheck } from "../../../wherry_api/networking/checks.ts";
 import type { DeployContext } from "../context.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
+import { containersOf } from "../record/workloads.ts";
 import type { StoredTrial } from "../releases/release.ts";
 import { hasListened } from "./baseline.ts";
 import { readinessOf } from "./judge.ts";
@@ -21,6 +23,8 @@ export interface Crash {
 }
 
 const minSpanMs = 15_000;
+/** How long a service may take to exit after it has failed to reach its database. */
+const exitDelayMs = 5000;
 
 const counts = ({ startedAtMs, othersListenSinceMs: sinceMs }: Crash) =>
   sinceMs !== undefined && startedAtMs >= sinceMs;
@@ -36,6 +40,8 @@ export interface CrashVerdict {
   readonly failing?: ObjectRef | undefined;
   /** Those whose last run started before another service listened, as it does now. They deserve another run. */
   readonly excused: readonly ObjectRef[];
+  /** The databases that were seen to start, and until when they may be the reason for another service's crash. */
+  readonly databases?: readonly { readonly ref: ObjectRef; readonly untilMs: number }[];
 }
 
 type Context = Pick<DeployContext, "api" | "clock">;
@@ -47,14 +53,23 @@ export class CrashCount {
   readonly #crashes = new Map<string, Crash & { readonly podUid: string }>();
   /** By `runOf`. It is 0 for a pod without a port. */
   readonly #listensSinceMs = new Map<string, number>();
+  /** By `keyOf`. */
+  readonly #databases = new Map<string, { ref: ObjectRef; untilMs: number; isStarting: boolean }>();
 
   /** `workloads` are the app's, and `judged` those whose crashes count. `before` shows what listened already. */
   async observe(context: Context, workloads: readonly LiveWorkload[], judged: readonly ObjectRef[], before?: Before) {
     const own = workloads.filter(({ ref }) => judged.some((one) => keyOf(one) === keyOf(ref)));
+    const nowMs = context.clock.now();
     const awaited = workloads.filter(
-      (one) => own.some((other) => other !== one) && mayListen(one, context.clock.now()),
+      (one) => (own.some((other) => other !== one) || isDatabase(one)) && mayListen(one, nowMs),
     );
     await this.#findListeners(context, awaited, before);
+    for (const database of awaited.filter(isDatabase)) {
+      const { ref } = database;
+      const isStarting = this.#listeningTimesOf(database).includes(undefined) && !readinessOf(database, nowMs).failure;
+      if (isStarting || this.#databases.get(keyOf(ref))?.isStarting)
+        this.#databases.set(keyOf(ref), { ref, untilMs: nowMs + exitDelayMs, isStarting });
+    }
     for (const workload of own) {
       const times = awaited.filter((one) => one !== workload).flatMap((one) => this.#listeningTimesOf(one));
       const othersListenSinceMs = times.every((ms) => ms !== undefined) ? Math.max(0, ...times) : undefined;
@@ -88,6 +103,7 @@ export class CrashCount {
     return {
       failing: failsEarly(crashes, isOnlyVersion) ? last?.ref : undefined,
       excused: excused.map(({ ref }) => ref),
+      databases: [...this.#databases.values()],
     };
   }
 
@@ -115,6 +131,9 @@ export class CrashCount {
     }
   }
 }
+
+const isDatabase = ({ object, currentPods }: LiveWorkload) =>
+  containersOf(object).some((container) => describeLive(object, container, currentPods).isServer);
 
 const mayListen = (workload: LiveWorkload, nowMs: number) =>
   workload.ref.kind !== "Job" && !/^(idle|completed)$/.test(readinessOf(workload, nowMs).stage);

@@ -3,13 +3,16 @@ import { sleep } from "../../../env/clock.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { portProblemText } from "../../../wherry_api/networking/checks.ts";
+import { type PortCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
 import type { DeployContext } from "../context.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
+import { comparePorts, noBaseline } from "../readiness/baseline.ts";
 import { reachablePorts } from "../readiness/crashes.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { readSite } from "../readiness/site.ts";
 import { type LiveWorkload, readWorkloads } from "../readiness/workloads.ts";
+import type { Baseline } from "../releases/release.ts";
+import { readSettings } from "../settings/saved.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import { includesRef, limitText, waitText } from "./rules.ts";
 
@@ -17,6 +20,8 @@ export interface EarlyReportOptions {
   /** The workloads that the deploy changes. Their pods from before it have the version that it replaces. */
   readonly changed: readonly ObjectRef[];
   readonly timeoutMs: number;
+  /** Shows which ports listened before. */
+  readonly baseline?: Baseline | undefined;
   /** Values to mask in log lines. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
 }
@@ -97,13 +102,22 @@ export class EarlyReport {
         pods.some(({ isReady, expected }) => !isReady || expected.length > 0) ||
         domains.some(({ workload }) => workload === ref);
       const isOpen = checks.some(({ result }) => result === "open");
-      const wrong = isOpen || !isAwaited ? undefined : checks.find(({ listening }) => reachablePorts(listening).length);
+      const isLost = (check: PortCheck) =>
+        comparePorts(this.#options.baseline ?? noBaseline, { workload: ref, checks: [check] })?.isNew === false;
+      const closed = isOpen || !isAwaited ? checks.filter(isLost) : checks;
+      const wrong = closed.find(({ listening }) => reachablePorts(listening).length);
       if (isOpen || wrong) for (const { metadata } of currentPods) this.#settledPods.add(metadata.uid);
       if (wrong === undefined) continue;
       const [port, other] = new Set(reachablePorts(wrong.listening));
-      const advice = object.metadata?.labels?.[composeProjectLabel]
-        ? `. If that is right, deploy with --port ${other ? "PORT" : port}, or correct the port in the Compose file`
-        : "";
+      const name = object.metadata?.labels?.[composeProjectLabel];
+      const settings = name
+        ? await readSettings(context.api, { namespace: ref.namespace ?? "", name }).catch(() => undefined)
+        : undefined;
+      const fixes = [
+        ...(isOpen ? [] : [`deploy with --port ${other ? "PORT" : port}`]),
+        ...(settings?.isDockerfileApp ? [] : ["correct the port in the Compose file"]),
+      ];
+      const advice = name && fixes.length > 0 ? `. If that is right, ${fixes.join(", or ")}` : "";
       await this.#show(
         context,
         ref,

@@ -7,7 +7,7 @@ import { outdatedHostsAndPorts } from "../gate/outdated.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
 import { runningApp } from "../plan/sql_databases.ts";
 import type { Change } from "../preview.ts";
-import { baselineOf, isAnswer, keptBaseline, noBaseline } from "../readiness/baseline.ts";
+import { baselineOf, isAnswer, keptBaseline, noBaseline, withoutPorts } from "../readiness/baseline.ts";
 import { readSite } from "../readiness/site.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -123,5 +123,12 @@ export async function planTrial(
   const versions = { old: runningApp(observed, id.namespace, id.name), next: [] };
   const migration =
     trial.migration ?? (fallback && describeNewImageWithVolume(workloads, fallback, versions, observed.objects));
-  return { trial: { ...trial, migration, outdated }, workloads };
+  const expected = trial.baseline && withoutPorts(trial.baseline, portsLeftByRoutes(checked));
+  return { trial: { ...trial, baseline: expected, migration, outdated }, workloads };
 }
+
+/** If a domain moves to another port, as with `--port`, the service may move too, although it still declares this one. */
+const portsLeftByRoutes = ({ observed, plan }: CheckedPlan) =>
+  (observed.record?.routePorts ?? []).filter(
+    (old) => !plan.record?.routePorts?.some(({ workload, port }) => workload === old.workload && port === old.port),
+  );

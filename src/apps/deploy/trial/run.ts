@@ -63,7 +63,8 @@ export async function runTrial(
   const [current] = id ? await withRetries(context, () => readAppliedReleases(context, id)) : [];
   const trial = id && current && trialOfRelease(id.namespace, current);
   const changed = trial?.workloads ?? objects;
-  const early = new EarlyReport(startedAtMs, { changed, timeoutMs, variables: options.variables });
+  const { variables } = options;
+  const early = new EarlyReport(startedAtMs, { changed, timeoutMs, variables, baseline: trial?.baseline });
   const crashes = new CrashCount();
   // This runs during the apply too, which may wait for a dependency.
   const work = followRelease(context, request, { ...options, crashes, shown: early.shown });

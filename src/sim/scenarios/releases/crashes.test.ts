@@ -1,5 +1,6 @@
 /** Tests how soon a deploy explains a crash or a wrong port, and when crashes end it. */
 import { expect } from "bun:test";
+import { unfinishedSetupAnnotation } from "../../../wherry_api/deploy/database_setup.ts";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const crash = "sim print no-such-setting sleep 200 exit 1";
@@ -47,6 +48,56 @@ scenario("a wrong port and a refused error are shown with their time limits", as
   expect(wrongPort.stderr).toMatch(/but on port 9090.*--port 9090.*up to 5m/);
   expect((await deploy(shop, [web("sim listen 0.0.0.0:80 500")], flags)).stderr).toMatch(/500.*waits for up to 45s/);
 });
+
+scenario(
+  "--port moves a domain although the old port is still exposed, and a lost port shows at once",
+  async (shop) => {
+    const flags = " --host web=shop.example.com";
+    await deploy(shop, [web(`sim ${serves}`)], flags);
+    const moved = "sim listen 0.0.0.0:9090 200";
+    const lost = await deploy(shop, [web(moved, { expose: [80, 9090] })], flags, 4000);
+    expect(lost.stderr).toMatch(/not listen on port 80, but on port 9090.*in the Compose file.*up to 5m/);
+    expect(await deploy(shop, [web(moved)], `${flags} --port 9090`)).toMatchObject({ code: 0 });
+  },
+);
+
+scenario("crashes do not fail a release while its database has yet to listen", async (shop, cluster) => {
+  cluster.node.docker.addRegistryImage("postgres:17");
+  const services: Parameters<typeof composeFile> = [
+    web(`sim crash-until ${cluster.nowMs() + 70_000} ${serves}`),
+    db(`--sim sleep 70000 ${listens}`, { image: "postgres:17" }),
+  ];
+  expect(await deploy(shop, services, " --wait")).toMatchObject({ code: 0 });
+});
+
+for (const isOfSource of [false, true])
+  scenario(`the named command discards an unfinished setup (Git: ${isOfSource})`, async (shop, cluster) => {
+    cluster.node.docker.addRegistryImage("postgres:17");
+    const volumes = ["data:/var/lib/postgresql/data"];
+    const apply = async (command: string, version = "1") => {
+      const { "compose.yaml": text } = composeFile(
+        web(`sim ${serves}`),
+        db(`--sim ${command}`, { image: "postgres:17", volumes, hostname: `v${version}` }),
+      );
+      const files = { "compose.yaml": `${text}\nvolumes: {data: {}}` };
+      await (isOfSource ? cluster.push("shop", files) : cluster.writeProjectFiles(projectDir, files));
+      const { stdout, stderr } = await shop.run(isOfSource ? "source sync shop" : "deploy");
+      return stdout + stderr;
+    };
+    const claimUid = () => shop.mustRun("get pvc data -n shop -o jsonpath={.metadata.uid}");
+    if (isOfSource) await shop.mustRun(`source add ${await cluster.push("shop", composeFile(web(`sim ${serves}`)))}`);
+    else await deploy(shop, [web(`sim ${serves}`)]);
+    // The source's database stays, and the rollback removes the other one.
+    await apply(isOfSource ? listens : "exit 1");
+    expect((await shop.run("get deployment db -n shop")).code).toBe(isOfSource ? 0 : 1);
+    const uid = await claimUid();
+    await shop.mustRun(`annotate pvc data -n shop ${unfinishedSetupAnnotation}=${uid}`);
+
+    const [, command] = /afresh, run "wherry (.*?)"/.exec(await apply(listens, "2")) ?? [];
+    expect(await shop.mustRun(`${command} --yes`)).toContain("undelete pvc data");
+    await shop.mustRun(isOfSource ? "source sync shop" : "deploy");
+    expect(await claimUid()).not.toBe(uid);
+  });
 
 scenario("a Git source shows a crash before its verdict", async (shop, cluster) => {
   await shop.mustRun(`source add ${await cluster.push("shop", composeFile(web(`sim ${serves}`)))}`);
