@@ -80,7 +80,7 @@ export function serviceNamed({ id, services }: Omit<Selection, "service">, name:
 }
 
 interface SelectOptions {
-  /** Whether the service may be one of which only volumes are left, as after the rollback of the release that added it. */
+  /** Whether only the volumes of the service may be left, as after the rollback of the release that added it. */
   readonly mayBeGone?: boolean | undefined;
 }
 

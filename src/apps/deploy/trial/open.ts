@@ -127,7 +127,7 @@ export async function planTrial(
   return { trial: { ...trial, baseline: expected, migration, outdated }, workloads };
 }
 
-/** If a domain moves to another port, as with `--port`, the service may move too, although it still declares this one. */
+/** If a domain moves, as with `--port`, its service need not listen on the old port, even if it still exposes that. */
 const portsLeftByRoutes = ({ observed, plan }: CheckedPlan) =>
   (observed.record?.routePorts ?? []).filter(
     (old) => !plan.record?.routePorts?.some(({ workload, port }) => workload === old.workload && port === old.port),
