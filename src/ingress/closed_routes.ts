@@ -92,7 +92,7 @@ export async function findClosedRoutes(
     if (didLoadObjects.includes(true)) continue;
     const closedRoutes = findings
       .filter(({ reason }) => reason === closedRouteEventReason)
-      .map(({ ingress, message }) => {
+      .map(({ ingress, message, cause, advice }) => {
         const { namespace = "", name } = ingress.metadata;
         return {
           ...(routeKindOf(ingress) === "IngressRoute" && { kind: ingress.kind }),
@@ -100,6 +100,7 @@ export async function findClosedRoutes(
           name,
           services: servicesOf(ingress),
           message,
+          ...(advice && { cause, advice }),
         };
       });
     return [...new Map(closedRoutes.map((route) => [JSON.stringify(route), route])).values()];

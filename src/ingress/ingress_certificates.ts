@@ -43,15 +43,13 @@ export class HostCertificates {
       }
       const parsedCertificate = parseTlsSecret(secret);
       if ("problem" in parsedCertificate) {
-        report("TLSSecretUnusable", `${secretDescription} ${parsedCertificate.problem}`);
+        report("TLSSecretUnusable", `${secretDescription} ${parsedCertificate.problem}`, undefined, { hosts: [] });
         continue;
       }
       if (parsedCertificate.notAfterMs < this.#nowMs) {
         const expiryDate = new Date(parsedCertificate.notAfterMs).toISOString().slice(0, 10);
-        report(
-          "TLSCertificateEnded",
-          `the certificate in ${secretDescription} expired on ${expiryDate}, so browsers reject it: renew it`,
-        );
+        const message = `the certificate in ${secretDescription} expired on ${expiryDate}, so browsers reject it: renew it`;
+        report("TLSCertificateEnded", message, undefined, { hosts: [] });
       }
       const names = (hosts.length > 0 ? hosts : parsedCertificate.names).map((host) => host.toLowerCase());
       this.offers.push({
@@ -66,6 +64,8 @@ export class HostCertificates {
           report(
             "TLSHostMismatch",
             `the certificate in ${secretDescription} is for ${parsedCertificate.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
+            undefined,
+            { hosts: [host] },
           );
         this.#namespacesByHost.set(host, (this.#namespacesByHost.get(host) ?? new Set<string>()).add(namespace));
       }

@@ -27,7 +27,7 @@ import { ingressClaims } from "./owners/host_claims.ts";
 import { HostOwners } from "./owners/host_owners.ts";
 import { ingressesOverRouteLimit, ingressKeyOf, routeLimitMessage } from "./owners/namespace_limits.ts";
 import type { OfferedCertificate } from "./owners/owned_certificates.ts";
-import type { RefusedRule, Report } from "./report.ts";
+import type { Details, RefusedRule, Report } from "./report.ts";
 import { Canaries } from "./rules/canaries.ts";
 import { buildListenerHosts } from "./rules/listener_table.ts";
 import { type ParsedIngress, parseIngress } from "./rules/parsed_ingress.ts";
@@ -46,11 +46,13 @@ export interface IngressObjects extends ServiceObjects {
 }
 
 /** An event to raise on an Ingress. */
-export interface IngressFinding {
+export interface IngressFinding extends Details {
   readonly ingress: Observed<Ingress>;
   readonly type: "Normal" | "Warning";
   readonly reason: string;
   readonly message: string;
+  /** The message without `advice`, if there is any. */
+  readonly cause?: string;
   readonly refused?: RefusedRule | undefined;
 }
 
@@ -89,8 +91,10 @@ export function ingressRoutes(
   const findings = new Map<string, IngressFinding>();
   const reporterFor = (ingress: Observed<Ingress>, type: IngressFinding["type"] = "Warning"): Report => {
     const key = ingressKeyOf(ingress);
-    return (reason, message, refused) =>
-      findings.set(`${key} ${reason} ${message}`, { ingress, type, reason, message, refused });
+    return (reason, cause, refused, details) => {
+      const text = details?.advice ? { message: `${cause}. ${details.advice}`, cause } : { message: cause };
+      findings.set(`${key} ${reason} ${text.message}`, { ingress, type, reason, ...text, refused, ...details });
+    };
   };
   const certificates = new HostCertificates(nowMs, owners);
   const consoleIngresses = served.filter((ingress) => consoleHosts(ingress).length > 0);

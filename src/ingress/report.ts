@@ -1,7 +1,14 @@
 import { routeKindOf } from "../wherry_api/networking/ingress_route.ts";
 
 /** Reports an event about a setting that cannot be applied. */
-export type Report = (reason: string, message: string, refused?: RefusedRule) => void;
+export type Report = (reason: string, message: string, refused?: RefusedRule, details?: Details) => void;
+
+export interface Details {
+  /** What to do. It ends the event's message. */
+  readonly advice?: string | undefined;
+  /** Set for a certificate's event. See `eventHostsAnnotation`. */
+  readonly hosts?: readonly string[] | undefined;
+}
 
 /** The rules that an event rejects: those of a host ("" for rules without one), or only those of one path. */
 export interface RefusedRule {

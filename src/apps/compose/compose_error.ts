@@ -1,6 +1,13 @@
 /** A Compose file cannot be used. The message gives the location and the cause. */
 export class ComposeError extends Error {
   override readonly name = "ComposeError";
+  /** The key that is wrong, such as "services.web.ports". */
+  field: string | undefined;
+
+  /** The message is `field`, followed by `rest`. */
+  static at(field: string, rest: string): ComposeError {
+    return Object.assign(new ComposeError(field + rest), { field });
+  }
 }
 
 /** A file that the project requires does not exist. */

@@ -138,7 +138,7 @@ export function imageOf(
   { image, build }: ServiceSpec,
 ): string {
   if (image !== undefined) return image;
-  if (build === undefined) throw new ComposeError(`services.${service} has neither image nor build`);
+  if (build === undefined) throw ComposeError.at(`services.${service}`, " has neither image nor build");
   return `${project.name}-${service}`.toLowerCase();
 }
 
@@ -186,7 +186,7 @@ function healthCommand(
   const where = `services.${service}.healthcheck.test`;
   if (kind === "NONE") return undefined;
   if (kind !== "CMD" && kind !== "CMD-SHELL")
-    throw new ComposeError(`${where} starts with "${kind}": expected CMD, CMD-SHELL or NONE`);
+    throw ComposeError.at(where, ` starts with "${kind}": expected CMD, CMD-SHELL or NONE`);
   const line = args.join(" ");
   const containsCredential = hasCredential(context, line);
   if (kind === "CMD-SHELL")

@@ -17,7 +17,7 @@ export function hostSettingsOf(service: string, spec: ServiceSpec): ContainerSet
   const ulimits = Object.entries(spec.ulimits ?? {}).map(([name, limit]) => {
     const { soft, hard } = typeof limit === "number" ? { soft: limit, hard: limit } : limit;
     if (hard >= 0 && (soft < 0 || soft > hard))
-      throw new ComposeError(`services.${service}.ulimits.${name}: the soft limit is above the hard limit ${hard}`);
+      throw ComposeError.at(`services.${service}.ulimits.${name}`, `: the soft limit is above the hard limit ${hard}`);
     return { name, soft, hard };
   });
   const { gpus = [], devices = [], device_cgroup_rules: deviceCgroupRules = [] } = spec;

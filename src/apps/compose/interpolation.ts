@@ -66,7 +66,7 @@ export function interpolate(text: string, context: InterpolationContext, where: 
       offset = dollarIndex + 1 + bareName.length;
     } else if (rest.startsWith("{")) {
       const end = closingBraceIndex(text, dollarIndex + 2);
-      if (end < 0) throw new ComposeError(`${where}: "${text}" has an unclosed "\${"`);
+      if (end < 0) throw ComposeError.at(where, `: "${text}" has an unclosed "\${"`);
       out += expandBraced(text.slice(dollarIndex + 2, end), context, where);
       offset = end + 1;
     } else {
@@ -106,8 +106,9 @@ function expandBraced(expression: string, context: InterpolationContext, where: 
   const [, colon, operator, operand = ""] =
     /^(:?)([-?+])([\s\S]*)$/.exec(expression.slice(variable?.length)) ?? ([undefined, "", "", ""] as const);
   if (variable === undefined || (expression.length > variable.length && operator === ""))
-    throw new ComposeError(
-      `${where}: "\${${expression}}" is not a valid variable: expected \${NAME}, \${NAME:-default} or \${NAME:?message}`,
+    throw ComposeError.at(
+      where,
+      `: "\${${expression}}" is not a valid variable: expected \${NAME}, \${NAME:-default} or \${NAME:?message}`,
     );
   const value = lookUp(context.values, variable);
   const isSet = value !== undefined && !(colon === ":" && value === "");
@@ -124,7 +125,7 @@ function expandBraced(expression: string, context: InterpolationContext, where: 
       return isSet ? interpolate(operand, context, where) : "";
     case "?":
       if (isSet) return variableValue(variable, context);
-      throw new ComposeError(`${where}: the variable ${variable} is not set${operand === "" ? "" : `: ${operand}`}`);
+      throw ComposeError.at(where, `: the variable ${variable} is not set${operand === "" ? "" : `: ${operand}`}`);
     default:
       return variableValue(variable, context);
   }

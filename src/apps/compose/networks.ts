@@ -48,7 +48,7 @@ function networksOf({ project, reject }: ConversionContext, service: string, spe
   return (keys.length === 0 ? ["default"] : keys).map((key) => {
     const definition = project.networks[key] ?? (key === "default" ? {} : undefined);
     if (definition === undefined)
-      throw new ComposeError(`services.${service}.networks: ${key} is not declared in the top-level networks`);
+      throw ComposeError.at(`services.${service}.networks`, `: ${key} is not declared in the top-level networks`);
     const { external, internal, driver_opts: options } = definition;
     const name = isRecord(external) ? (external.name ?? definition.name) : definition.name;
     for (const [option, value] of Object.entries(isRecord(options) ? options : {}))

@@ -15,9 +15,9 @@ export function mainServiceOf(specs: Specs, service: string, visitedServices: re
   const networkService = /^service:(.*)$/.exec(specs.get(service)?.network_mode ?? "")?.[1];
   if (networkService === undefined) return service;
   const fieldPath = `services.${service}.network_mode`;
-  if (!specs.has(networkService)) throw new ComposeError(`${fieldPath}: there is no service ${networkService}`);
+  if (!specs.has(networkService)) throw ComposeError.at(fieldPath, `: there is no service ${networkService}`);
   if (visitedServices.includes(service))
-    throw new ComposeError(`${fieldPath} forms a cycle: ${[...visitedServices, service].join(", ")}`);
+    throw ComposeError.at(fieldPath, ` forms a cycle: ${[...visitedServices, service].join(", ")}`);
   return mainServiceOf(specs, networkService, [...visitedServices, service]);
 }
 

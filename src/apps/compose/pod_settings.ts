@@ -50,7 +50,7 @@ export function podSettings(
   const fixedHosts = extraHosts.flatMap(([name, ip]) => {
     if (nodeHosts.includes(name)) return [];
     if (ip !== null && /^[\d.]+$|^[\da-f.]*:[\da-f.:]+$/i.test(ip)) return [[name, ip] as const];
-    throw new ComposeError(`services.${service}.extra_hosts: ${name} is "${ip}", which is not an IP address`);
+    throw ComposeError.at(`services.${service}.extra_hosts`, `: ${name} is "${ip}", which is not an IP address`);
   });
   // Kubernetes rejects upper-case letters and underscores in hostAliases. Pass such names in the `otherHosts` field of
   // the pod's `ComposeSettings` annotation instead. The node adds them to /etc/hosts.
@@ -118,7 +118,7 @@ function checkLinuxNamespaces(
       `${where}.network_mode: ${mode} is not supported, and the service would get its own network. Use service:NAME`,
     );
   if (sharesMainServicePod && (spec.ports ?? []).length > 0)
-    throw new ComposeError(`${where}.ports cannot be used with network_mode: ${mode}. Publish them in that service`);
+    throw ComposeError.at(`${where}.ports`, ` cannot be used with network_mode: ${mode}. Publish them in that service`);
   if (sharesMainServicePod)
     note`SharedNetwork: ${where} runs beside the service whose network it uses, and is replaced and scaled with it`;
   if (sharesMainServicePod && mainSpec.network_mode === "none")

@@ -212,10 +212,10 @@ function withoutUndefined(values: Readonly<Record<string, string | undefined>>):
 
 function section(combined: YamlMapping, sectionName: string): Readonly<Record<string, YamlMapping>> {
   const entries = combined[sectionName] ?? {};
-  if (!isRecord(entries)) throw new ComposeError(`${sectionName} must be a map of names`);
+  if (!isRecord(entries)) throw ComposeError.at(sectionName, " must be a map of names");
   return Object.fromEntries(
     Object.entries(entries).map(([name, entry]) => {
-      if (entry !== null && !isRecord(entry)) throw new ComposeError(`${sectionName}.${name} must be a map`);
+      if (entry !== null && !isRecord(entry)) throw ComposeError.at(`${sectionName}.${name}`, " must be a map");
       return [name, entry ?? {}];
     }),
   );
@@ -236,10 +236,11 @@ function activeServices(
     for (const [other, dependency] of Object.entries(dependencies)) {
       if (enabled[other] !== undefined || (isRecord(dependency) && dependency.required === false)) continue;
       const requiredProfiles = services[other]?.profiles;
-      throw new ComposeError(
-        requiredProfiles === undefined
-          ? `services.${name}.depends_on: there is no service ${other}`
-          : `services.${name} depends on ${other}, which is enabled only with --profile ${[requiredProfiles].flat().join(" or ")}`,
+      if (requiredProfiles === undefined)
+        throw ComposeError.at(`services.${name}.depends_on`, `: there is no service ${other}`);
+      throw ComposeError.at(
+        `services.${name}`,
+        ` depends on ${other}, which is enabled only with --profile ${[requiredProfiles].flat().join(" or ")}`,
       );
     }
   }
@@ -443,9 +444,9 @@ class Reader {
       const source = await this.#readSource(resolvePath(directory, baseFile, this.#home), `referenced by ${where}`);
       baseDirectory = directoryOf(source.path);
       tree = this.#interpolateFile((await parse(source.path, source.text)).value) as YamlMapping;
-    } else if (baseServiceName === name) throw new ComposeError(`${where}: it extends itself`);
+    } else if (baseServiceName === name) throw ComposeError.at(where, ": it extends itself");
     const baseService = isRecord(tree.services) ? tree.services[String(baseServiceName)] : undefined;
-    if (!isRecord(baseService)) throw new ComposeError(`${where}: there is no service ${String(baseServiceName)}`);
+    if (!isRecord(baseService)) throw ComposeError.at(where, `: there is no service ${String(baseServiceName)}`);
     uses.addAll(this.#variablesByDefinition.get(baseService));
     const resolve = (path: string) => this.#resolve(baseDirectory, path);
     const baseLongForm = toLongSyntax(baseService, `services.${String(baseServiceName)}`, resolve);

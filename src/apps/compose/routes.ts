@@ -119,15 +119,16 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   for (const { host, port, tls } of domains) {
     const bypass = parsedRoutes.some((route) => route.unsupportedReason) ? undefined : bypassReason(host, parsedRoutes);
     if (bypass !== undefined)
-      throw new ComposeError(`services.${service}: the domain ${host} cannot be served, because ${bypass}`);
+      throw ComposeError.at(`services.${service}`, `: the domain ${host} cannot be served, because ${bypass}`);
     const isPortNamed = port !== undefined && port === namedDomainPort(context, service, spec);
     parsedRoutes.push({ hosts: [host], path: "/", port, isPortNamed, tls, unsupportedReason: undefined });
   }
   const [proxyService] =
     [...specs].find(([, { ports }]) => ports?.some(({ published }) => published === 80 || published === 443)) ?? [];
   if (domain !== undefined && proxyService !== undefined)
-    throw new ComposeError(
-      `services.${proxyService}.ports: the domain ${domain.host} needs the ports 80 and 443. Publish another port, or list the container's port under expose instead`,
+    throw ComposeError.at(
+      `services.${proxyService}.ports`,
+      `: the domain ${domain.host} needs the ports 80 and 443. Publish another port, or list the container's port under expose instead`,
     );
   // A route without a port can fall back to a port that the image exposes, but only for the main service of a pod.
   // (Compose services that share a network namespace run in one pod.) The node does not report the exposed ports of the
@@ -158,8 +159,9 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   if (unsupportedRoutes.length === 0)
     return domain === undefined && isServedByHand(context, service, routes) ? [] : routes;
   if (domain !== undefined)
-    throw new ComposeError(
-      `services.${service}: the domain ${domain.host} cannot be served, because ${unsupportedRoutes[0]?.unsupportedReason}`,
+    throw ComposeError.at(
+      `services.${service}`,
+      `: the domain ${domain.host} cannot be served, because ${unsupportedRoutes[0]?.unsupportedReason}`,
     );
   const reason = [...new Set(unsupportedRoutes.map(({ unsupportedReason }) => unsupportedReason))].join("; ");
   // A project with its own proxy gets no domain from Wherry, whatever its labels say.

@@ -38,7 +38,7 @@ export function withSchedules(project: Project, schedules: Readonly<Record<strin
 function linesOf(service: string, definition: unknown): Readonly<Record<string, unknown>> {
   const lines = fieldOf(definition, schedulesKey) ?? {};
   if (isRecord(lines)) return lines;
-  throw new ComposeError(`services.${service}.${schedulesKey} must be a map, such as cleanup: "@daily ./cleanup"`);
+  throw ComposeError.at(`services.${service}.${schedulesKey}`, ` must be a map, such as cleanup: "@daily ./cleanup"`);
 }
 
 /** Returns the CronJobs of all services, and their NetworkPolicies. `workloads` are the services' own objects. */
@@ -51,21 +51,23 @@ export function scheduleObjectsOf(context: ConversionContext, workloads: readonl
     const workloadName = context.objectNames.get(service) ?? service;
     const workload = workloads.find(({ metadata }) => metadata.name === workloadName);
     if (workload === undefined)
-      throw new ComposeError(
-        `${where}: the command could not use the network of ${mainServiceOf(context.specs, service)}, because it runs in a container of its own. Schedule it for another service`,
+      throw ComposeError.at(
+        where,
+        `: the command could not use the network of ${mainServiceOf(context.specs, service)}, because it runs in a container of its own. Schedule it for another service`,
       );
     const selector = { [scheduledForLabel]: workloadName };
     const labels = { ...context.labels, ...selector };
     const cronJobs = lines.map(([key, line]): ComposedObject => {
       const parsed = parseScheduledCommand(key, String(line ?? ""));
-      if (typeof parsed === "string") throw new ComposeError(`${where}.${key} ${parsed}`);
+      if (typeof parsed === "string") throw ComposeError.at(`${where}.${key}`, ` ${parsed}`);
       if (context.project.substitutedTexts?.has(String(line)) && hasCredential(context, String(line)))
-        throw new ComposeError(
-          `${where}.${key} would show a password to everyone who can view the app. Write $$NAME, so that the command reads the service's variable`,
+        throw ComposeError.at(
+          `${where}.${key}`,
+          ` would show a password to everyone who can view the app. Write $$NAME, so that the command reads the service's variable`,
         );
       const name = `${workloadName}-${key}`;
       if (name.length > maxCronJobNameLength || names.has(name))
-        throw new ComposeError(`${where}.${key}: the name ${name} is too long or already used. Choose another`);
+        throw ComposeError.at(`${where}.${key}`, `: the name ${name} is too long or already used. Choose another`);
       names.add(name);
       const template = podTemplateOf(context, service, spec, workload, parsed.command);
       return {

@@ -220,7 +220,7 @@ export function readService(name: string, service: YamlMapping, note: NoteTag): 
     if (key in fields || key.startsWith("x-") || service[key] === null) continue;
     const reason = adviceByUnsupportedKey[key];
     if (reason === undefined)
-      throw new ComposeError(`services.${name}.${key}: the Compose specification has no such key`);
+      throw ComposeError.at(`services.${name}.${key}`, ": the Compose specification has no such key");
     note`IgnoredKey: services.${name}.${key} is not supported and is ignored: ${reason}`;
   }
   const parsed = ServiceSpec.safeParse(service, { reportInput: true });
@@ -234,9 +234,9 @@ export function readService(name: string, service: YamlMapping, note: NoteTag): 
   const [issue] = parsed.error.issues;
   const fieldPath = `services.${name}.${issue?.path.join(".")}`;
   if (issue?.input === null || issue?.input === "")
-    throw new ComposeError(`${fieldPath} is empty: give it a value, or remove the key`);
-  if (issue?.input === undefined) throw new ComposeError(`${fieldPath} is missing`);
-  throw new ComposeError(`${fieldPath} cannot be ${JSON.stringify(issue.input)}: ${issue.message}`);
+    throw ComposeError.at(fieldPath, " is empty: give it a value, or remove the key");
+  if (issue?.input === undefined) throw ComposeError.at(fieldPath, " is missing");
+  throw ComposeError.at(fieldPath, ` cannot be ${JSON.stringify(issue.input)}: ${issue.message}`);
 }
 
 /** Whether another service waits for `service` to complete, as an app waits for its database migration. */

@@ -87,7 +87,7 @@ export function withDefaultContexts(project: YamlMapping, directory: string): Ya
 
 function requireList(value: unknown, where: string): readonly unknown[] {
   if (Array.isArray(value)) return value;
-  throw new ComposeError(`${where} must be a list`);
+  throw ComposeError.at(where, " must be a list");
 }
 
 /** Returns a parser that converts ["A=b", "C"] to { A: "b", C: null }. */
@@ -110,7 +110,7 @@ function parseExtraHosts(value: unknown, where: string): YamlMapping {
   return Object.fromEntries(
     requireList(value, where).map((one) => {
       const [, name, address] = /^([^:=]+)[:=]\[?([^\]]+)\]?$/.exec(String(one)) ?? [];
-      if (name === undefined) throw new ComposeError(`${where}: "${String(one)}" is not of the form NAME:ADDRESS`);
+      if (name === undefined) throw ComposeError.at(where, `: "${String(one)}" is not of the form NAME:ADDRESS`);
       return [name, address];
     }),
   );
@@ -142,12 +142,13 @@ function parsePortMapping(value: unknown, where: string): YamlMapping[] {
   const text = String(value);
   const [, ip, published, target = "", protocol] =
     /^(?:(?:(\[[^\]]+\]|[\d.]*|[\da-f]*:[\da-f:]+):)?([\d-]*):)?([\d-]+)(?:\/(\w+))?$/.exec(text) ?? [];
-  if (target === "") throw new ComposeError(`${where}: "${text}" is not a port mapping such as "8080:80"`);
+  if (target === "") throw ComposeError.at(where, `: "${text}" is not a port mapping such as "8080:80"`);
   const targets = parsePortRange(target, where);
   const publishedPorts = published ? parsePortRange(published, where) : [];
   if (publishedPorts.length > 0 && publishedPorts.length !== targets.length && targets.length !== 1)
-    throw new ComposeError(
-      `${where}: "${text}" maps ${publishedPorts.length} published ports to ${targets.length} container ports`,
+    throw ComposeError.at(
+      where,
+      `: "${text}" maps ${publishedPorts.length} published ports to ${targets.length} container ports`,
     );
   return targets.map((containerPort, at) => ({
     target: containerPort,
@@ -159,8 +160,7 @@ function parsePortMapping(value: unknown, where: string): YamlMapping[] {
 
 export function parsePortRange(text: string, where: string): number[] {
   const [first = Number.NaN, last = first] = text.split("-").map(Number);
-  if (!(first >= 1 && last >= first && last <= 65535))
-    throw new ComposeError(`${where}: "${text}" is not a valid port`);
+  if (!(first >= 1 && last >= first && last <= 65535)) throw ComposeError.at(where, `: "${text}" is not a valid port`);
   return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 }
 
@@ -172,7 +172,7 @@ function parseVolume(value: unknown, where: string, resolve: (path: string) => s
   }
   const text = String(value);
   const parts = text.split(":");
-  if (parts.length > 3) throw new ComposeError(`${where}: "${text}" is not of the form SOURCE:TARGET:MODE`);
+  if (parts.length > 3) throw ComposeError.at(where, `: "${text}" is not of the form SOURCE:TARGET:MODE`);
   const [first = "", second, mode = ""] = parts;
   if (second === undefined) return { type: "volume", target: first };
   const readOnly = mode.split(",").includes("ro") ? { read_only: true } : {};

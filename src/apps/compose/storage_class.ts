@@ -7,12 +7,14 @@ export function storageClassOf(volume: string, options: Readonly<Record<string, 
   const where = `volumes.${volume}.driver_opts`;
   const { class: name, failover = false } = options;
   if (name !== undefined && (typeof name !== "string" || !/^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/.test(name)))
-    throw new ComposeError(
-      `${where}.class is ${JSON.stringify(name)}: it must name a StorageClass, such as replicated`,
+    throw ComposeError.at(
+      `${where}.class`,
+      ` is ${JSON.stringify(name)}: it must name a StorageClass, such as replicated`,
     );
   if (String(failover) === "false") return name;
   if (String(failover) !== "true")
-    throw new ComposeError(`${where}.failover is ${JSON.stringify(failover)}: it must be "true" or "false"`);
-  if (name !== replicatedClassName) throw new ComposeError(`${where}.failover needs "class: ${replicatedClassName}"`);
+    throw ComposeError.at(`${where}.failover`, ` is ${JSON.stringify(failover)}: it must be "true" or "false"`);
+  if (name !== replicatedClassName)
+    throw ComposeError.at(`${where}.failover`, ` needs "class: ${replicatedClassName}"`);
   return failoverClassName;
 }

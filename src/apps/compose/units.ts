@@ -11,7 +11,7 @@ export function durationSeconds(text: string | number | undefined, fieldPath: st
   const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(us|ms|s|m|h)/g)];
   if (parts.map(([part]) => part).join("") !== String(text) || parts.length === 0) {
     if (/^0+$/.test(String(text))) return undefined;
-    throw new ComposeError(`${fieldPath}: "${text}" is not a duration such as 30s or 1m30s`);
+    throw ComposeError.at(fieldPath, `: "${text}" is not a duration such as 30s or 1m30s`);
   }
   const sum = parts.reduce((all, [, amount, unit = ""]) => all + Number(amount) * (unitSeconds[unit] ?? 0), 0);
   return Math.max(1, Math.round(sum));
@@ -30,14 +30,14 @@ export function sizeQuantity(text: string | number, fieldPath: string): string {
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(String(text).trim()) ?? [];
   const suffix = sizeSuffixes.find(([pattern]) => pattern.test(unit.toLowerCase()))?.[1];
   if (amount === undefined || suffix === undefined)
-    throw new ComposeError(`${fieldPath}: "${text}" is not a size such as 512m or 1gb`);
+    throw ComposeError.at(fieldPath, `: "${text}" is not a size such as 512m or 1gb`);
   return `${amount}${suffix}`;
 }
 
 /** Converts "0.5" CPUs to 500m. */
 export function cpuQuantity(text: string | number, fieldPath: string): string {
   const amount = Number(text);
-  if (!(amount > 0)) throw new ComposeError(`${fieldPath}: "${text}" is not a number of CPUs such as 0.5`);
+  if (!(amount > 0)) throw ComposeError.at(fieldPath, `: "${text}" is not a number of CPUs such as 0.5`);
   return Number.isInteger(amount) ? String(amount) : `${Math.round(amount * 1000)}m`;
 }
 

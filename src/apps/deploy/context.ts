@@ -31,9 +31,15 @@ export interface DeployContext {
   readonly onInterrupt?: ((notes: () => readonly string[], finish?: () => Promise<unknown>) => () => void) | undefined;
   /** Set for an automatic update, whose `api` may not fork. `admit` lets `api` deploy into a fork of `forkApi`. */
   readonly unattended?: { readonly forkApi: RestClient; admit(fork: string): Promise<void> } | undefined;
+  /** True in a rehearsal's fork, which is deleted before anybody could look at it. */
+  readonly isTemporary?: boolean;
   /** Aborts the deploy. Objects that were already applied are not rolled back. */
   readonly signal?: AbortSignal | undefined;
 }
+
+/** The last sentence of an error. */
+export const detailsHint = ({ isTemporary }: DeployContext, command: string): string =>
+  isTemporary ? "" : `. For details, run: ${command}`;
 
 export interface ErrorEvent {
   readonly type: "error";

@@ -173,7 +173,7 @@ class DryRun {
       namespace,
       project,
       changes,
-      services: bundle && serviceOutcomes(observed, plan, bundle, checkedSteps),
+      services: bundle && serviceOutcomes(observed, plan, bundle, checkedSteps, this.#options.restoresData),
       notes: textsOf(notes),
       codedNotes: notes,
       problems: [...problems.keys()],

@@ -76,6 +76,8 @@ export interface PreviewOptions extends PlanOptions {
    * two digests differ.
    */
   readonly digest?: string | undefined;
+  /** True if a restore goes with the plan, and says itself what happens to the data. */
+  readonly restoresData?: boolean;
   /** Whether a workload's pods must be re-created even if it is unchanged, for example after its image was rebuilt. */
   readonly mustRecreate?: ((manifest: Manifest) => boolean | Promise<boolean>) | undefined;
   /** Shortens the time that the containers of deleted workloads get to exit. */

@@ -1,6 +1,9 @@
 import type { EventRecorder, EventSubject } from "../../client/events.ts";
+import { eventHostsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { ControlContext } from "../context.ts";
 import type { CertificateSpec } from "./certificate_plan.ts";
+
+type EventType = "Normal" | "Warning";
 
 /** Events expire after an hour, so an ongoing state is reported again at this interval. */
 export const eventRepeatMs = 1_800_000;
@@ -20,16 +23,16 @@ export class CertificateEvents {
    * Reports an ongoing state. Safe to call on every reconcile, because an Ingress gets the same message at most once
    * per `eventRepeatMs`.
    */
-  reportState(spec: CertificateSpec, type: "Normal" | "Warning", reason: string, message: string): void {
+  reportState(spec: CertificateSpec, type: EventType, reason: string, message: string, hosts?: string[]): void {
     const nowMs = this.#context.clock.monotonicMs();
     for (const [key, atMs] of this.#reportedAtMs) if (nowMs - atMs >= eventRepeatMs) this.#reportedAtMs.delete(key);
     const ingresses = spec.ingresses.filter(({ metadata }) => !this.#reportedAtMs.has(`${metadata.uid} ${message}`));
     for (const { metadata } of ingresses) this.#reportedAtMs.set(`${metadata.uid} ${message}`, nowMs);
-    if (ingresses.length > 0) this.#report({ ...spec, ingresses }, type, reason, message);
+    if (ingresses.length > 0) this.#report({ ...spec, ingresses }, type, reason, message, hosts);
   }
 
-  reportIssued(spec: CertificateSpec, message: string): void {
-    this.#report(spec, "Normal", "CertificateMade", message);
+  reportIssued(spec: CertificateSpec, message: string, hosts?: string[]): void {
+    this.#report(spec, "Normal", "CertificateMade", message, hosts);
   }
 
   /** Reports lego's output on the zones' Secret, whose events the users of other namespaces cannot read. */
@@ -37,8 +40,9 @@ export class CertificateEvents {
     this.#recorder.report(zonesSecret, "Warning", "DNSChallengeFailed", message);
   }
 
-  #report(spec: CertificateSpec, type: "Normal" | "Warning", reason: string, message: string): void {
-    for (const ingress of spec.ingresses) this.#recorder.report(ingress, type, reason, message);
+  #report(spec: CertificateSpec, type: EventType, reason: string, message: string, hosts: string[] = []): void {
+    const annotations = { [eventHostsAnnotation]: hosts.join() };
+    for (const ingress of spec.ingresses) this.#recorder.report(ingress, type, reason, message, undefined, annotations);
     const fields = { secret: `${spec.namespace}/${spec.secretName}`, reason, message };
     if (type === "Warning") this.#context.log.warn("certificate not issued", fields);
     else this.#context.log.info("certificate", fields);

@@ -8,6 +8,7 @@ import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
 import { rejectionReasons, rulesAcceptedReason } from "../../wherry_api/networking/host_record.ts";
 import { routeKindOf } from "../../wherry_api/networking/ingress_route.ts";
+import { eventHostsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { ControlContext } from "../context.ts";
 import type { ErrorCollector } from "../error_collector.ts";
 import { jsonEqual } from "../json_equal.ts";
@@ -82,7 +83,8 @@ export class IngressStatusWriter {
     });
     const problems = [...findings, ...portFindings, ...classFindings, ...served.flatMap(invalidAnnotationFindings)];
     const { toReport, requeueAfterMs } = this.#debouncer.update(problems, this.#context.clock.monotonicMs());
-    for (const { ingress, type, reason, message } of toReport) this.#events.report(ingress, type, reason, message);
+    for (const { ingress, type, reason, message, hosts } of toReport)
+      this.#events.report(ingress, type, reason, message, undefined, hosts && { [eventHostsAnnotation]: hosts.join() });
     const isRejection = ({ reason }: IngressFinding) => rejectionReasons.includes(reason);
     for (const { ingress } of toReport.filter(isRejection)) this.#reportedRejections.add(ingress.metadata.uid);
     const stillRejected = new Set(findings.filter(isRejection).map(({ ingress }) => ingress.metadata.uid));

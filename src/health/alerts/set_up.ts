@@ -46,17 +46,20 @@ const patchSecret = (api: RestClient, body: object) =>
     body,
   });
 
-function check(text: string, subject: string): AlertSettings {
+function check(text: string, subject: string, field = ""): AlertSettings {
   try {
     return parseAlertSettings(dataOf(text));
   } catch (error) {
-    throw error instanceof InvalidSettingsError ? new InvalidSettingsError(`${subject}: ${error.message}`) : error;
+    if (!(error instanceof InvalidSettingsError)) throw error;
+    const causes = error.causes.map((cause) => ({ ...cause, field: field || cause.field }));
+    throw new InvalidSettingsError(`${subject}: ${error.message}`, causes);
   }
 }
 
 /** Checks each change alone, so that an error names its flag. No error quotes a URL, because that is a secret. */
 export function checkAlertChanges(changes: AlertChanges): void {
-  for (const [flag, value] of Object.entries(changes)) check(editAlertSettings("", { [flag]: value }), `--${flag}`);
+  for (const [flag, value] of Object.entries(changes))
+    check(editAlertSettings("", { [flag]: value }), `--${flag}`, flag);
 }
 
 /** Applies the changes to `file`, or else to the saved settings. Throws InvalidSettingsError. */

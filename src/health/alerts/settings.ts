@@ -154,6 +154,12 @@ export type AlertSettings = z.infer<typeof AlertSettings>;
 /** An error in alerts.yaml. The message names the invalid key but never its value, which may be secret. */
 export class InvalidSettingsError extends Error {
   override readonly name = "InvalidSettingsError";
+  readonly causes: readonly { readonly field: string; readonly message: string }[];
+
+  constructor(message: string, causes: InvalidSettingsError["causes"] = []) {
+    super(message);
+    this.causes = causes;
+  }
 }
 
 /** Parses the settings from the Secret's base64 data. Throws InvalidSettingsError. */
@@ -175,11 +181,11 @@ export function parseAlertSettings(data: Readonly<Record<string, string>> | unde
   }
   const parsed = AlertSettings.safeParse(value ?? {});
   if (parsed.success) return parsed.data;
-  const texts = parsed.error.issues.map((issue) => {
+  const causes = parsed.error.issues.map((issue) => {
     const keyPath = issue.path.map((part) => (typeof part === "number" ? `[${part}]` : `.${String(part)}`)).join("");
-    return `${keyPath.replace(/^\./, "") || settingsKey}: ${describeIssue(issue)}`;
+    return { field: keyPath.replace(/^\./, "") || settingsKey, message: describeIssue(issue) };
   });
-  throw new InvalidSettingsError(texts.join("; "));
+  throw new InvalidSettingsError(causes.map(({ field, message }) => `${field}: ${message}`).join("; "), causes);
 }
 
 /**

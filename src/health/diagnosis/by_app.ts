@@ -68,10 +68,10 @@ function merged(title: string, lead: Finding, others: readonly Finding[]): Parti
     return also.length === 0 ? common : { ...common, finding: `${lead.finding}. Also failing: ${also.join(", ")}` };
   }
   const claims = [lead, ...others].filter(({ id }) => id === lead.id).map(nameOf);
-  const { data = `the volume ${lead.about}`, users } = lead.subjects ?? {};
+  const { data, users } = lead.subjects ?? {};
   return {
     ...common,
-    finding: lead.finding.replace(data, `the data of ${title} (${shortList(claims.toSorted())})`),
+    ...(data && { finding: lead.finding.replace(data, `the data of ${title} (${shortList(claims.toSorted())})`) }),
     risk: users === undefined ? lead.risk : lead.risk.replace(users, title),
   };
 }

@@ -32,12 +32,11 @@ export function closedRouteCauses(routes: readonly ClosedRoute[]): Cause[] {
   const byIngress = Map.groupBy(routes, ({ kind, namespace, name }) => `${kind} ${namespace}/${name}`);
   return [...byIngress.values()].flatMap(([route, ...more]): Cause[] => {
     if (route === undefined) return [];
-    const [reason = "", ...advice] = route.message.split(/(?<=\.) (?=[A-Z])/);
-    const evidence = [advice.join(" "), ...more.map(({ message }) => message)].filter(Boolean).join("; ");
+    const evidence = [route.advice, ...more.map(({ message }) => message)].filter(Boolean).join("; ");
     return [
       {
         id: "RouteClosed",
-        summary: `its ${route.kind ?? "Ingress"} ${route.name} is closed: ${reason.replace(/\.$/, "")}`,
+        summary: `its ${route.kind ?? "Ingress"} ${route.name} is closed: ${route.cause ?? route.message}`,
         ...(evidence === "" ? {} : { evidence }),
         remedy: {
           text: route.kind ? "Change the route or its middlewares" : "Change the annotations",

@@ -41,7 +41,7 @@ export interface Finding {
   readonly sinceMs?: number | undefined;
   /** Set only for the history: when the outage of a failover ended. */
   readonly untilMs?: number | undefined;
-  /** What `by_app.ts` replaces with the app: `data` in `finding` (default: "the volume ABOUT"), `users` in `risk`. */
+  /** What `by_app.ts` replaces with the app: `data` in `finding`, `users` in `risk`. */
   readonly subjects?: { readonly data?: string | undefined; readonly users?: string };
   /** The app that `by_app.ts` has found for `about`. */
   readonly app?: string;

@@ -83,7 +83,9 @@ function reportRequirementProblem(
   if (hostFilter === closedRouteFilter)
     report(
       closedRouteEventReason,
-      `${name} returns 503 because ${otherIngress} requires client certificates for the whole host, which cannot be enforced. Fix that Ingress`,
+      `${name} returns 503 because ${otherIngress} requires client certificates for the whole host, which cannot be enforced`,
+      undefined,
+      { advice: "Fix that Ingress" },
     );
   else if (routeFilter !== undefined && !isDeepStrictEqual(routeFilter, hostFilter))
     report(

@@ -54,8 +54,9 @@ export function createHostCloser(
         reporterFor(ingress)(
           closedRouteEventReason,
           `${host || "the default host"} returns 503 because ${describeIngress(restrictingIngress, otherNamespace)} ` +
-            `restricts the whole host with ${annotationKeys.join(", ")}, which cannot be enforced. ` +
-            `Fix that Ingress, or annotate it with ${waiverAnnotation}=${annotationKeys.join(",")}`,
+            `restricts the whole host with ${annotationKeys.join(", ")}, which cannot be enforced`,
+          undefined,
+          { advice: `Fix that Ingress, or annotate it with ${waiverAnnotation}=${annotationKeys.join(",")}` },
         );
       }
     }

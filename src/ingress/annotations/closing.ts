@@ -37,10 +37,12 @@ export function reportUnappliedAnnotations(
   const keys = [...new Set([...waived, ...unenforcedAccessRules].map((entry) => entry.split(" ")[0]))];
   const subject =
     serviceName === undefined ? `this ${routeKindOf(ingress)} returns` : `requests for Service "${serviceName}" return`;
+  const advice = `Fix or replace the annotation. To serve without it, annotate the ${routeKindOf(ingress)} with ${waiverAnnotation}=${keys.join(",")}`;
   report(
     closedRouteEventReason,
-    `${subject} 503 because access control${where} cannot be enforced: ${unenforcedAccessRules.join(", ")}. ` +
-      `Fix or replace the annotation. To serve without it, annotate the ${routeKindOf(ingress)} with ${waiverAnnotation}=${keys.join(",")}`,
+    `${subject} 503 because access control${where} cannot be enforced: ${unenforcedAccessRules.join(", ")}`,
+    undefined,
+    { advice },
   );
   return true;
 }

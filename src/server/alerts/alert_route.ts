@@ -28,7 +28,8 @@ export async function serveAlerts(clock: Clock, request: Request, api: RestClien
     checkAlertChanges(changes);
     await saveAlertSettings(api, changes);
   } catch (error) {
-    throw error instanceof InvalidSettingsError ? new StatusError(422, "Invalid", error.message) : error;
+    if (!(error instanceof InvalidSettingsError)) throw error;
+    throw new StatusError(422, "Invalid", error.message, { causes: [...error.causes] });
   }
   const results = await testAlerts(api, clock, testTimeoutMs);
   if (results !== undefined) return jsonResponse(200, results);

@@ -195,6 +195,8 @@ export class NetworkInUse extends Error {
 
 /** An abstract socket, which is scoped to the network namespace and disappears when its process exits. */
 const networkLockSocket = "\0wherry-node";
+/** The protocol of that socket, which other releases speak too. */
+const holderLine = (pid: number | string, dataDir: string) => `process ${pid} with the data directory ${dataDir}`;
 
 /**
  * Locks this network namespace for one node, because two nodes would overwrite each other's bridge and rules. Returns a
@@ -203,7 +205,7 @@ const networkLockSocket = "\0wherry-node";
 export async function lockNetwork(dataDir: string, name = networkLockSocket): Promise<() => Promise<void>> {
   const server = createServer((socket) => {
     socket.on("error", () => socket.destroy());
-    socket.end(`process ${process.pid} with the data directory ${dataDir}`);
+    socket.end(holderLine(process.pid, dataDir));
   });
   const isTaken = await new Promise<boolean>((resolve, reject) => {
     server.once("error", (error) => ("code" in error && error.code === "EADDRINUSE" ? resolve(true) : reject(error)));
@@ -230,7 +232,7 @@ export async function runningNodeDataDir(name = networkLockSocket): Promise<stri
   // Use a long timeout, because a busy node may be slow to respond. After a timeout, the CLI would wrongly act as if
   // this host had no node.
   const message = await readHolderMessage(name, 20_000);
-  const [, pid, dataDir] = /^process (\d+) with the data directory (.+)$/s.exec(message) ?? [];
+  const [, pid, dataDir] = new RegExp(`^${holderLine("(\\d+)", "(.+)")}$`, "s").exec(message) ?? [];
   if (pid === undefined || dataDir === undefined) return undefined;
   try {
     // Check the owner of the data directory as well as the owner of the process. Another user could pass the socket to

@@ -7,8 +7,9 @@ export const survivalPath = "/wherry/v1/survival";
 export interface SurvivalGap {
   readonly part: "quorum" | "network" | "data" | "service" | "image" | "domain";
   readonly problem: string;
-  /** A command, if it starts with "wherry ". */
   readonly remedy: string;
+  /** True if `remedy` is a sentence, and not a command. */
+  readonly isAdvice?: boolean | undefined;
 }
 
 export const promiseTexts = {

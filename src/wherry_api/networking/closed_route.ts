@@ -12,4 +12,7 @@ export interface ClosedRoute {
   readonly services: readonly string[];
   /** The message of the Ingress's Event, which gives the cause and the fix. */
   readonly message: string;
+  /** Its two parts, if it has advice. Earlier releases omit them. */
+  readonly cause?: string | undefined;
+  readonly advice?: string | undefined;
 }

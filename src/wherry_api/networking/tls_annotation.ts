@@ -6,5 +6,7 @@ export const tlsModes = ["auto", "internal"] as const;
 export type TlsMode = (typeof tlsModes)[number];
 /** The publicly readable ConfigMap that holds the internal CA's certificate, as ca.crt. */
 export const internalCaConfigMap = { namespace: "kube-public", name: "wherry-internal-authority" };
+/** On a certificate's Event: the hosts that it is about, separated by commas. Empty if it is about all of them. */
+export const eventHostsAnnotation = "wherry.io/certificate-hosts";
 /** An Ingress annotation. Changing its value retries a failed certificate order without waiting for the back-off. */
 export const tlsRetryAnnotation = "wherry.io/tls-retry";

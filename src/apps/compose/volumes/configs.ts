@@ -18,7 +18,8 @@ export async function mountConfigOrSecret(
 ): Promise<void> {
   const fieldPath = `${section}.${source}`;
   const definition = context.project[section][source];
-  if (definition === undefined) throw new ComposeError(`services.${service}.${section}: ${fieldPath} is not declared`);
+  if (definition === undefined)
+    throw ComposeError.at(`services.${service}.${section}`, `: ${fieldPath} is not declared`);
   const isSecret = section === "secrets";
   const path = target === undefined ? (isSecret ? `/run/secrets/${source}` : `/${source}`) : target;
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
@@ -50,7 +51,7 @@ export async function mountConfigOrSecret(
   if (typeof file === "string")
     collector.recordMount({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
   if (localContent?.files === "tooLarge")
-    throw new ComposeError(`${fieldPath}: ${String(file)} is too large to copy to the cluster`);
+    throw ComposeError.at(fieldPath, `: ${String(file)} is too large to copy to the cluster`);
   const content = sourceFile?.bytes ?? inlineContent(context, definition, fieldPath);
   warnIfUsesDockerDns(context, fieldPath, content);
   const fileMode = sourceFile?.mode ?? mode ?? 0o444;
@@ -76,8 +77,8 @@ function inlineContent(
   fieldPath: string,
 ): Uint8Array {
   if (typeof content === "string") return Buffer.from(content);
-  if (typeof environment !== "string") throw new ComposeError(`${fieldPath}: file ${String(file)} does not exist`);
+  if (typeof environment !== "string") throw ComposeError.at(fieldPath, `: file ${String(file)} does not exist`);
   const value = project.environment[environment];
-  if (value === undefined) throw new ComposeError(`${fieldPath}: the variable ${environment} is not set`);
+  if (value === undefined) throw ComposeError.at(fieldPath, `: the variable ${environment} is not set`);
   return Buffer.from(value);
 }

@@ -81,9 +81,9 @@ function volumesOf(
       );
       return [];
     }
-    if (!context.specs.has(other)) throw new ComposeError(`${fieldPath}: there is no service ${other}`);
+    if (!context.specs.has(other)) throw ComposeError.at(fieldPath, `: there is no service ${other}`);
     if (visitedServices.includes(other))
-      throw new ComposeError(`${fieldPath} forms a cycle: ${[...visitedServices, other].join(", ")}`);
+      throw ComposeError.at(fieldPath, ` forms a cycle: ${[...visitedServices, other].join(", ")}`);
     const shared = volumesOf(context, other, [...visitedServices, service]);
     if (shared.length === 0)
       context.reject(

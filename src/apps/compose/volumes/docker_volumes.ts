@@ -52,8 +52,9 @@ export async function mountVolume(
   }
   const definition = context.project.volumes[source];
   if (definition === undefined)
-    throw new ComposeError(
-      `services.${serviceNames.service}.volumes: the volume ${source} is not declared in the top-level volumes`,
+    throw ComposeError.at(
+      `services.${serviceNames.service}.volumes`,
+      `: the volume ${source} is not declared in the top-level volumes`,
     );
   const options = isRecord(definition.driver_opts) ? definition.driver_opts : {};
   const dockerName = explicitNameOrKey(

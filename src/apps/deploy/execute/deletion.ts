@@ -9,7 +9,7 @@ import { sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import type { DeployContext } from "../context.ts";
+import { type DeployContext, detailsHint } from "../context.ts";
 import { flushLog } from "../databases/flush.ts";
 import type { Target } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
@@ -50,8 +50,8 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
   }
   throw new Error(
     hasPods
-      ? `its containers have not stopped, perhaps because their server is down. For details, run: wherry get pods -o wide -n ${namespace}`
-      : `it is still being deleted. For details, run: wherry describe ${kind.singular} ${name} -n ${namespace}`,
+      ? `its containers have not stopped, perhaps because their server is down${detailsHint(context, `wherry get pods -o wide -n ${namespace}`)}`
+      : `it is still being deleted${detailsHint(context, `wherry describe ${kind.singular} ${name} -n ${namespace}`)}`,
   );
 }
 

@@ -11,7 +11,7 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { withoutSetupMark } from "../../../wherry_api/deploy/database_setup.ts";
-import type { DeployContext } from "../context.ts";
+import { type DeployContext, detailsHint } from "../context.ts";
 import { flushBeforeOtherData } from "../databases/flush.ts";
 import { interruptedUpgradeNote, type UpgradeOptions, upgradeDatabase } from "../databases/upgrade.ts";
 import { waitUntilEstablished } from "../definitions.ts";
@@ -217,8 +217,8 @@ export class Execution {
     if (!this.#reportedCauses.has(failedService)) {
       this.#reportedCauses.add(failedService);
       const code = isFailedJob ? "JobFailed" : "DependencyFailed";
-      const hint = `For details, run: ${whyCommand(failedService, namespace, object)}`;
-      await this.#context.report({ type: "error", code, text: `${text}. ${hint}` });
+      const hint = detailsHint(this.#context, whyCommand(failedService, namespace, object));
+      await this.#context.report({ type: "error", code, text: `${text}${hint}` });
     } else if (kind.kind !== "CronJob") await this.#context.report({ type: "progress", text });
   }
 

@@ -9,7 +9,7 @@ import {
   stoppedByDeploy,
   stoppedForAnnotation,
 } from "../../../wherry_api/deploy/compose_label.ts";
-import type { DeployContext } from "../context.ts";
+import { type DeployContext, detailsHint } from "../context.ts";
 import { type CheckedPlan, type Decision, liveObject } from "../dry_run.ts";
 import type { Manifest } from "../manifest.ts";
 import { hasExited, podsOwnedBy } from "../plan/exited.ts";
@@ -85,7 +85,7 @@ export class OldWriters {
     for (const pod of writers.flatMap((old) => (unreplaced.includes(old) ? [] : podsOwnedBy(observed, old.object))))
       if (!(await waitForObject(this.#context, pod, stopTimeoutMs(pod.object), (now) => !now || isFinished(now))))
         throw new Error(
-          `it was not applied, because the container ${pod.name} has not stopped and still uses its data. Its server may be down. For details, run: wherry get pods -o wide -n ${pod.namespace}`,
+          `it was not applied, because the container ${pod.name} has not stopped and still uses its data. Its server may be down${detailsHint(this.#context, `wherry get pods -o wide -n ${pod.namespace}`)}`,
         );
   }
 

@@ -11,7 +11,7 @@ import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { hostReleaseDelayMinutes } from "../../../wherry_api/networking/host_record.ts";
-import type { DeployContext } from "../context.ts";
+import { type DeployContext, detailsHint } from "../context.ts";
 import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
@@ -162,10 +162,10 @@ export async function reportOutcomes(context: DeployContext, manifests: readonly
   );
   for (const [at, { name, namespace, object }] of watched.entries()) {
     const outcome = outcomes[at] ?? "ok";
-    const hint = `For details, run: ${whyCommand(name.replace(/-published$/, ""), namespace, object)}`;
-    if (outcome === "pending") await context.report(noteOf`NotStartedYet: ${name} has not started yet. ${hint}`);
+    const hint = detailsHint(context, whyCommand(name.replace(/-published$/, ""), namespace, object));
+    if (outcome === "pending") await context.report(noteOf`NotStartedYet: ${name} has not started yet${hint}`);
     if (typeof outcome === "string") continue;
-    const text = `${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}`;
+    const text = `${name}: ${outcome.problem.replace(/\.\s*$/, "")}${hint}`;
     await context.report({ type: "error", code: outcome.code, text });
   }
   await reportMissingImageVolumeData(

@@ -5,7 +5,7 @@
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { whyCommand } from "../../../health/diagnosis/command_text.ts";
-import type { DeployContext } from "../context.ts";
+import { type DeployContext, detailsHint } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { hasFailed, readinessOf } from "../readiness/judge.ts";
@@ -63,7 +63,7 @@ export async function waitForRollout(
   if (outcome === "ok") return;
   const cause = outcome === "pending" ? "" : ` (${outcome.problem})`;
   throw new Error(
-    `it was not applied, because it would publish the previous version of ${name}${cause}. For details, run: ${whyCommand(name, namespace, workload.object)}`,
+    `it was not applied, because it would publish the previous version of ${name}${cause}${detailsHint(context, whyCommand(name, namespace, workload.object))}`,
   );
 }
 
@@ -83,7 +83,7 @@ export async function waitForOldPodsToStop(context: DeployContext, workload: Man
       : outcome.problem;
   const text = refusal
     ? `${name} still runs its previous version: ${refusal.message}`
-    : `${name} still runs its previous version, because the new one ${cause}. For details, run: ${whyCommand(name, namespace, workload.object)}`;
+    : `${name} still runs its previous version, because the new one ${cause}${detailsHint(context, whyCommand(name, namespace, workload.object))}`;
   await context.report({ type: "note", code: "OldVersionRuns", text });
   return false;
 }

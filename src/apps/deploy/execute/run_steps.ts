@@ -6,7 +6,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { lastImagesAnnotation, stoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
 import { exactImagesOf } from "../../../wherry_api/deploy/exact_images.ts";
-import type { DeployContext } from "../context.ts";
+import { type DeployContext, detailsHint } from "../context.ts";
 import { flushLog } from "../databases/flush.ts";
 import { withExactImages } from "../images/annotation.ts";
 import type { Target } from "../manifest.ts";
@@ -76,7 +76,8 @@ export async function stopWorkload(
   }
 }
 
-export async function waitUntilStopped({ api, clock, signal }: DeployContext, workload: LiveObject): Promise<void> {
+export async function waitUntilStopped(context: DeployContext, workload: LiveObject): Promise<void> {
+  const { api, clock, signal } = context;
   const { namespace, name, object } = workload;
   const deadlineMs = clock.monotonicMs() + stopTimeoutMs(object);
   while (clock.monotonicMs() < deadlineMs) {
@@ -86,7 +87,7 @@ export async function waitUntilStopped({ api, clock, signal }: DeployContext, wo
     signal?.throwIfAborted();
   }
   throw new Error(
-    `the containers of ${name} have not stopped, perhaps because their server is down. For details, run: wherry get pods -o wide -n ${namespace}`,
+    `the containers of ${name} have not stopped, perhaps because their server is down${detailsHint(context, `wherry get pods -o wide -n ${namespace}`)}`,
   );
 }
 

@@ -14,7 +14,7 @@ import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import type { DeployContext } from "../context.ts";
+import { type DeployContext, detailsHint } from "../context.ts";
 import { isOwnedBy, podTemplateOf, writableVolumeKeys } from "../plan/usage.ts";
 import type { Workload } from "./outcome.ts";
 import { isFinished, isStopped } from "./stopped.ts";
@@ -46,7 +46,7 @@ export async function waitForOldVolumeWriters(
     const name = pod.metadata?.name;
     if (clock.monotonicMs() - startMs > stopTimeoutMs(pod))
       throw new Error(
-        `it was not applied, because the container ${name} has not stopped and still uses its data. Its server may be down. For details, run: wherry get pods -o wide -n ${manifest.namespace}`,
+        `it was not applied, because the container ${name} has not stopped and still uses its data. Its server may be down${detailsHint(context, `wherry get pods -o wide -n ${manifest.namespace}`)}`,
       );
     if (!hasReportedWait)
       await context.report({

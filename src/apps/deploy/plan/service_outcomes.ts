@@ -20,19 +20,12 @@ export interface CheckedStep {
   readonly replacesPods?: boolean | undefined;
 }
 
-const keepsDataClause = "; keeps its data";
-
-/** For a plan that is applied together with a restore, which says itself what happens to the data. */
-export const withoutKeptData = (outcome: ServiceOutcome): ServiceOutcome => ({
-  ...outcome,
-  text: outcome.text.replace(keepsDataClause, ""),
-});
-
 export function serviceOutcomes(
   { objects }: ClusterSnapshot,
   { hazards, kept }: Pick<Plan, "hazards" | "kept">,
   { project, services }: Pick<Bundle, "project" | "services">,
   steps: readonly CheckedStep[],
+  restoresData = false,
 ): ServiceOutcome[] {
   const hasData = (one: LiveObject) =>
     mountsOfWorkload(one).some(({ isWritable }) => isWritable) ||
@@ -59,7 +52,11 @@ export function serviceOutcomes(
     const live = objects.find((one) => isTopLevelWorkload(one) && isSame(one, target));
     const isJob = isKind(target, "Job");
     if (live === undefined) return ["create", isJob ? "new; runs once" : "new"];
-    const data = mayLoseData(target) ? "; may not keep its data" : hasData(live) ? keepsDataClause : "";
+    const data = mayLoseData(target)
+      ? "; may not keep its data"
+      : hasData(live) && !restoresData
+        ? "; keeps its data"
+        : "";
     const isReplaced = change.action === "create" || change.action === "replace";
     // A deploy resumes a stopped Compose service with a patch that the dry run does not include.
     const willBeStopped = isStopped(project === undefined ? after : target.object);

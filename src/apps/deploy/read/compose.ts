@@ -42,7 +42,8 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   const result = await read().catch((error: unknown) => {
     if (!(error instanceof ComposeError || error instanceof DeployError)) throw error;
     if (error instanceof MissingFileError) missingRequiredFiles.push(posix.relative(files.root, error.path));
-    return failedRead(withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), texts));
+    const field = error instanceof ComposeError ? error.field : undefined;
+    return failedRead(withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), field, texts));
   });
   const includedYamlTexts = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
   return {
@@ -151,9 +152,8 @@ async function readNamedProject(input: DeployInput, app: AppFiles): Promise<Proj
   return name === project.name ? project : read(name);
 }
 
-/** Adds the file and line to a message that starts with a key, such as "services.web.ports: ...". */
-function withFileLocation(message: string, texts: ReadonlyMap<string, string>): string {
-  const field = /^(?:services|volumes|networks|configs|secrets)\.[^\s:,]+/.exec(message)?.[0];
+/** Adds the file and line of the key `field` to a message. */
+function withFileLocation(message: string, field: string | undefined, texts: ReadonlyMap<string, string>): string {
   if (field === undefined) return message;
   const topLevelEntry = /^[^.]+\.[^.[]+/.exec(field)?.[0] ?? field;
   const filesWithFieldLines = [...texts].map(([source, text]) => ({ source, lines: fieldLines(text)[0] ?? {} }));

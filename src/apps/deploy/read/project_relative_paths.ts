@@ -1,10 +1,10 @@
 /** Selects the services to build in an uploaded Compose project, and checks that builds use only the uploaded files. */
 import { posix } from "node:path";
+import { ComposeError } from "../../compose/compose_error.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import type { Project } from "../../compose/project.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
 import { isLocalContext } from "../../compose/short_syntax.ts";
-import { DeployError } from "../context.ts";
 import type { DeployInput } from "./input.ts";
 import { toVirtualPath } from "./tree_files.ts";
 
@@ -23,7 +23,7 @@ export function imagesOrPlaceholders({ services }: Project, input: DeployInput):
 }
 
 /**
- * Makes a build's paths relative to the project's root directory. Throws DeployError if a path is outside that
+ * Makes a build's paths relative to the project's root directory. Throws ComposeError if a path is outside that
  * directory.
  */
 export function withProjectRelativePaths({ service, image, build, secrets }: ServiceBuild): ServiceBuild {
@@ -31,8 +31,9 @@ export function withProjectRelativePaths({ service, image, build, secrets }: Ser
     const result = posix.relative(toVirtualPath(""), path);
     if (result.split("/")[0] !== "..") return result;
     const pathForMessage = result.startsWith("../../") ? path : result;
-    throw new DeployError(
-      `services.${service}.build.${key}: ${pathForMessage} is outside the project's files. Use a relative path inside them`,
+    throw ComposeError.at(
+      `services.${service}.build.${key}`,
+      `: ${pathForMessage} is outside the project's files. Use a relative path inside them`,
     );
   };
   const relativeContext = (key: string, source: string) => (isLocalContext(source) ? relative(key, source) : source);

@@ -142,6 +142,8 @@ export type DomainComparison =
       /** The domain does not work. Before, it did ("worse"), did not ("stillDown"), or was not observed ("new"). */
       readonly verdict: "worse" | "stillDown" | "new";
       readonly message: string;
+      /** The message without advice. */
+      readonly brief: string;
       /** False if a slow start looks the same: a refused connection, a timeout, 502, 503 or 504. */
       readonly isDefinitive: boolean;
     };
@@ -176,6 +178,7 @@ const asksForLogin = ({ status = 0 }: DomainCheck) => status === 401 || (status 
 
 const looksLikeSlowStart = ({ status = 0 }: DomainCheck): boolean => [0, 502, 503, 504].includes(status);
 
+/** Also a marker in the gate's pod condition, which has no other field for it. */
 export const probeAdvice = ". If that is intended, check another path with --probe, or none with --no-probe";
 
 /** For a trial during which the owner cannot change the probe. It is never stored. */
@@ -216,11 +219,8 @@ export function compareDomain(
   const advice = needsAdvice ? adviceFor(baseline) : "";
   const isDefinitive =
     result === "notServed" ? !check.isBeingReleased : now === "notHttp" || !looksLikeSlowStart(check);
-  return {
-    verdict,
-    message: `${answer}${isChanged && isKnown ? ", but served its page before" : ""}${advice}`,
-    isDefinitive,
-  };
+  const brief = `${answer}${isChanged && isKnown ? ", but served its page before" : ""}`;
+  return { verdict, message: brief + advice, brief, isDefinitive };
 }
 
 /**
@@ -240,7 +240,7 @@ function compareBackend(baseline: Baseline, check: DomainCheck): DomainCompariso
     result === "unreachable"
       ? `it does not answer ${request}, and the old version did`
       : `it answers ${request} with ${check.isLoop ? "a redirect loop" : `status ${status}`}, and the old version did not`;
-  return { ...comparison, message: what + adviceFor(baseline) };
+  return { ...comparison, message: what + adviceFor(baseline), brief: what };
 }
 
 /** A route that is closed or taken says nothing about the pod. */

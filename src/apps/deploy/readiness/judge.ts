@@ -30,6 +30,7 @@ import { isStopped } from "../execute/stopped.ts";
 import type { FailureCode } from "../failure_code.ts";
 import { containersOf } from "../record/workloads.ts";
 import { hasJobFailed, isConditionTrue, isStatusCurrent, replicaCountsOf } from "../workload_status.ts";
+import { probeAdvice } from "./baseline.ts";
 import type { LiveWorkload } from "./workloads.ts";
 
 export interface Readiness {
@@ -54,7 +55,7 @@ export interface Readiness {
     | undefined;
   readonly failure?: Failure | undefined;
   /** Why a new pod gets no traffic. It is lasting if the pod has had the grace period, and does not seem to start. */
-  readonly refusal?: { readonly message: string; readonly isLasting: boolean; readonly mayBeSlow: boolean } | undefined;
+  readonly refusal?: Readonly<{ message: string; brief: string; isLasting: boolean; mayBeSlow: boolean }> | undefined;
   /** When a pod last became ready, or a crashed container was last restarted. 0 if that is not known. */
   readonly stableSinceMs: number;
 }
@@ -124,9 +125,11 @@ export function faultOf(workload: LiveWorkload, nowMs: number): FailureCode {
 
 function refusalOf(pod: Observed<Pod>, nowMs: number): Readiness["refusal"] {
   const refusal = gateRefusalOf(pod);
+  if (refusal === undefined) return undefined;
   const readyAt = pod.status.conditions?.find(({ type }) => type === "ContainersReady")?.lastTransitionTime;
-  const isLasting = refusal?.reason === "Failing" && nowMs - pastTimeMs(readyAt, nowMs) >= startupGraceMs;
-  return refusal && { message: gateRefusalText(refusal), isLasting, mayBeSlow: refusal.reason !== "Failing" };
+  const isLasting = refusal.reason === "Failing" && nowMs - pastTimeMs(readyAt, nowMs) >= startupGraceMs;
+  const brief = refusal.message.replace(probeAdvice, "");
+  return { message: gateRefusalText(refusal), brief, isLasting, mayBeSlow: refusal.reason !== "Failing" };
 }
 
 /** Returns 0 for a time in the future, so that a node whose clock is ahead cannot prolong a wait. */

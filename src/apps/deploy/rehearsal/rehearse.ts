@@ -195,6 +195,7 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
   const forkContext: DeployContext = {
     ...{ api: context.api, clock: context.clock, signal: context.signal, onInterrupt: context.onInterrupt },
     unattended: context.unattended,
+    isTemporary: true,
     ...(context.manager !== undefined && { manager: context.manager }),
     report: (event) =>
       event.type === "progress" ? reportProgress(context, `  ${withDomains(standIns, event.text)}`) : undefined,
@@ -294,15 +295,13 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
       });
     return checkData(context, dataCheck);
   }
-  // The hint would name the fork, which is about to be deleted.
-  const applyError = errors[0]?.text.replace(/\. For details, run: .*/, "");
   const isUnchanged = isComplete && issue !== undefined && others.includes(issue);
   const note = isUnchanged ? ". The update does not change it, but may have broken it" : "";
   return {
     message:
       issue && (isComplete || issue.isFinal)
         ? failureText(issue, deploymentIdOf(bundle)) + note
-        : (applyError ?? "it was not applied"),
+        : (errors[0]?.text ?? "it was not applied"),
     logLines: issue ? await lastLogLines(context, issue.object, variables, 40) : [],
   };
 }

@@ -79,7 +79,7 @@ export function withReleaseTimeout(project: Project, timeout: string | undefined
       ? releaseTimeoutProblem(String(own))
       : `needs the label ${releaseCommandAnnotation}`;
     if (own !== undefined && problem)
-      throw new ComposeError(`services.${name}.labels: ${releaseTimeoutAnnotation} ${problem}`);
+      throw ComposeError.at(`services.${name}.labels`, `: ${releaseTimeoutAnnotation} ${problem}`);
     const labels = Object.assign({}, service.labels, { [releaseTimeoutAnnotation]: timeout });
     return [name, timeout && isCommand(service) ? { ...service, labels } : service];
   });

@@ -1,12 +1,12 @@
 /** Explains what goes wrong because two versions of a service run together. See "Two versions" in DESIGN.md. */
 import { isReady } from "../../../health/diagnosis/pod_view.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { gateRefusalOf, gateRefusalText, isCandidate } from "../../../wherry_api/deploy/gate.ts";
+import { isCandidate } from "../../../wherry_api/deploy/gate.ts";
 import { describeLive } from "../../../wherry_api/deploy/service_description.ts";
 import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
 import type { DeployContext } from "../context.ts";
 import { volumesText } from "../plan/rolling_updates.ts";
-import { baselineOfTrial, compareDomain, probeAdvice } from "../readiness/baseline.ts";
+import { baselineOfTrial, compareDomain } from "../readiness/baseline.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { readPodChecks, type Site } from "../readiness/site.ts";
 import type { LiveWorkload } from "../readiness/workloads.ts";
@@ -43,13 +43,11 @@ export async function explainOverlap(context: Context, judgement: Judgement, ove
     const workload = workloads.find(({ ref }) => includesRef([ref], issue.object));
     const advice =
       issue.isFailing && workload && (await hasMetLock(context, workload)) ? lockAdvice(workload.ref.name) : "";
-    const cause = harm || undoesHarm ? issue.message.replace(probeAdvice, "") : issue.message;
+    const cause = harm || undoesHarm ? (issue.brief ?? issue.message) : issue.message;
     if (harm === undefined || workload === undefined || !isGated(workload))
       return { ...issue, message: cause + advice };
-    const refusal = workload.currentPods?.map(gateRefusalOf).find(Boolean);
-    const own = refusal ? issue.message.replace(gateRefusalText(refusal), () => refusal.message) : cause;
     const remedy = issue.isFailing ? ". A rollback does not undo what it has changed there" : "";
-    const message = `${harm}. The new version: ${own.replace(probeAdvice, "")}${remedy}${advice}`;
+    const message = `${harm}. The new version: ${cause}${remedy}${advice}`;
     return { ...issue, message };
   };
   return { ...judgement, own: await Promise.all(judgement.own.map(explain)) };

@@ -31,6 +31,8 @@ export interface RolloutIssue {
   readonly isFailing: boolean;
   readonly code?: FailureCode | undefined;
   readonly message: string;
+  /** Only what the new version has answered, without the gate's verdict and the advice (default: `message`). */
+  readonly brief?: string | undefined;
   /** True if a Job or a pod has failed and will not be retried. */
   readonly isFinal?: boolean | undefined;
   /** True if only the app's responses show it. */
@@ -165,6 +167,7 @@ type Rules = ReturnType<typeof rulesOf>;
 
 function rulesOf(trial: Trial | undefined, { nowMs, appliedAtMs, timeoutMs }: Timing) {
   const isLate = nowMs >= appliedAtMs + timeoutMs;
+  const late = (text: string) => `not ready after ${humanDuration(timeoutMs)} (${text})`;
   return {
     ...{ nowMs, appliedAtMs, isLate },
     baseline: baselineOfTrial(trial),
@@ -173,7 +176,7 @@ function rulesOf(trial: Trial | undefined, { nowMs, appliedAtMs, timeoutMs }: Ti
     failIfLate: (issue: RolloutIssue): RolloutIssue =>
       issue.isFailing || !isLate
         ? issue
-        : { ...issue, isFailing: true, message: `not ready after ${humanDuration(timeoutMs)} (${issue.message})` },
+        : { ...issue, isFailing: true, message: late(issue.message), brief: issue.brief && late(issue.brief) },
   };
 }
 
@@ -254,11 +257,12 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
       else found.closedPorts.push(portIssue);
     }
   }
-  for (const { object, message: cause, isLasting, mayBeSlow } of refused) {
-    const message = mayBeSlow && !rules.isPastGrace && !rules.isLate ? "its new version is starting" : cause;
+  for (const { object, message, brief, isLasting, mayBeSlow } of refused) {
+    const isExpected = mayBeSlow && !rules.isPastGrace && !rules.isLate;
+    const texts = isExpected ? { message: "its new version is starting" } : { message, brief };
     const isFailing = isLasting && rules.isPastGrace && found.starting.length === 0;
     (isWatched(object) ? found.own : found.others).push(
-      failIfLate({ object, message, isFailing, isDefinitive: !mayBeSlow }),
+      failIfLate({ object, ...texts, isFailing, isDefinitive: !mayBeSlow }),
     );
   }
   return found;
@@ -308,14 +312,15 @@ function judgeDomains(
     const isFailing = isDefinitive && isWarm;
     // A pod that has just started often does not respond, so the details would only alarm the owner.
     const isExpected = check.result === "unreachable" && !isDefinitive && !isWarm && !rules.isLate;
-    const message = isExpected ? "it does not answer yet" : comparison.message;
+    const { message, brief } = isExpected ? { message: "it does not answer yet", brief: undefined } : comparison;
     const issue = failIfLate(
       awaited
-        ? { object: awaited, isFailing: false, message: `it is starting, and ${message}` }
+        ? { object: awaited, isFailing: false, message: `it is starting, and ${brief ?? message}` }
         : {
             object,
             isFailing,
             message,
+            brief,
             isDefinitive: isDefinitive && verdict === "worse",
             isOfRequests: check.result !== "notServed",
           },

@@ -25,7 +25,7 @@ function withChange(source: StoredSource, change: PreviewChange, id: string): Pr
       "previews need a domain, whose subdomains point at this cluster. Add --preview-domain DOMAIN, or --preview-domain auto",
     );
   const problem = egressProblem(change.allowEgress);
-  if (problem !== undefined) throw invalid(problem.replace("--allow-egress", "--preview-allow-egress"));
+  if (problem !== undefined) throw invalid(problem);
   const variables = Object.entries({ ...before?.variables, ...change.variables }).filter(([, value]) => value !== null);
   const settings = PreviewSettings.parse({
     ...merged,

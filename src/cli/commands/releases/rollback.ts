@@ -1,6 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DeployContext } from "../../../apps/deploy/context.ts";
-import { withoutKeptData } from "../../../apps/deploy/plan/service_outcomes.ts";
 import type { Preview } from "../../../apps/deploy/preview.ts";
 import type { DeploymentId } from "../../../apps/deploy/record/record.ts";
 import {
@@ -65,9 +64,10 @@ export function define(cli: Cli) {
       if (flags.dryRun) {
         if (withData) await cli.warn(withData.losses);
         const check = async () => {
-          const result = await previewManualRollback(context, plan);
+          const options = { ...plan.options, restoresData: Boolean(withData) };
+          const result = await previewManualRollback(context, { ...plan, options });
           checkPreview(result, flags.allow);
-          return withData ? { ...result, services: (result.services ?? []).map(withoutKeptData) } : result;
+          return result;
         };
         return printChanges(cli, await withAllowFlagHints(check()), { showsFields: true });
       }

@@ -134,8 +134,7 @@ function describeRisks({ record, node, members, inconsistencyWarning, isHolderRe
   if (node !== holder && members.some((member) => holdOf(member.volume)?.operation === "rollback"))
     lines.push("The unfinished rollback is cancelled.");
   if (state === "Behind" && reason !== undefined) lines.push(`The volume is Behind: ${reason}`);
-  // Omit the last sentence of `reason` ("Compare ..."), because it only advises the user to run this command.
-  if (state === "Conflict" && reason !== undefined) lines.push(`The copies disagree: ${reason.split(". Compare")[0]}.`);
+  if (state === "Conflict" && reason !== undefined) lines.push(`The copies disagree: ${reason}.`);
   if (!isHolderReachable && !armed)
     lines.push(`Make sure that ${holder} is off. If it is only cut off, its pods keep writing to their own copy.`);
   return lines;

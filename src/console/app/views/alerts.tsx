@@ -48,8 +48,7 @@ export function AlertsPage() {
     });
     refresh();
   };
-  // The server's message starts with the flag of the invalid value.
-  const [, invalid, problem] = /^--(\w+): \S+ (.*)/.exec(action.failure?.message ?? "") ?? [];
+  const invalid = action.failure?.causes.find(({ field }) => names.some((name) => name === field));
   return (
     <form class="alerts" onSubmit={submit}>
       <PageHeader title="Alerts" subtitle="Get a message when a site, a backup or a server fails." />
@@ -70,7 +69,7 @@ export function AlertsPage() {
             key={name}
             label={fields[name].label}
             hint={fields[name].hint}
-            error={invalid === name ? `It ${problem}.` : undefined}
+            error={invalid?.field === name ? `It ${invalid.message}.` : undefined}
           >
             <input
               type="url"

@@ -51,7 +51,7 @@ function Gaps({ gaps, remedy }: { readonly gaps: readonly SurvivalGap[]; readonl
   const problems = gaps.map(({ problem }) => problem).join("; ");
   return (
     <p>
-      Cause: {problems}. {remedy.startsWith("wherry ") ? <Command line={remedy} /> : `${capitalized(remedy)}.`}
+      Cause: {problems}. {gaps[0]?.isAdvice ? `${capitalized(remedy)}.` : <Command line={remedy} />}
     </p>
   );
 }

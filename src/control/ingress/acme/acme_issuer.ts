@@ -176,21 +176,22 @@ export class AcmeIssuer {
     const backoffs = await this.#store.backoffs();
     const mayNeedDnsChange = problems.length > 0 || [...validations.values()].some(({ isUnproven }) => isUnproven);
     let waitMs = mayNeedDnsChange ? dnsRecheckMs : eventRepeatMs;
-    const isBackingOff = (key: string): boolean => {
+    const isBackingOff = (key: string, hosts: string[]): boolean => {
       const backoff = backoffs[key];
       if (backoff === undefined || !isBackoffActive(backoff, retryTokens(spec), clock.now())) return false;
-      this.#reportBackoff(spec, backoff);
+      this.#reportBackoff(spec, backoff, hosts);
       waitMs = Math.min(waitMs, backoff.notBeforeMs - clock.now());
       return true;
     };
     for (const host of validations.keys())
-      if (isBackingOff(this.#hostBackoffKey(host, validations))) problems.push({ host, lacksDnsRecords: false });
+      if (isBackingOff(this.#hostBackoffKey(host, validations), [host]))
+        problems.push({ host, lacksDnsRecords: false });
     const hosts = hostsToOrder(spec.hosts, problems, current, isRenewalDue, clock.now());
     // The renewal may be postponed while a host has a problem, but only until the certificate is close to expiry. It is
     // then renewed without that host (a "partial renewal"). Schedule the next reconcile no later than that time.
     const untilPartialRenewalMs = current === undefined ? 0 : partialRenewalTimeMs(current) - clock.now();
     if (hosts.length === 0) return untilPartialRenewalMs > 0 ? Math.min(waitMs, untilPartialRenewalMs) : waitMs;
-    if (isBackingOff(this.#orderBackoffKey(hosts))) return waitMs;
+    if (isBackingOff(this.#orderBackoffKey(hosts), [...hosts])) return waitMs;
 
     const replacedCertificateId = isSameCa && current !== undefined ? certificateId(current.certificate) : undefined;
     const failures = await this.#issue(
@@ -225,7 +226,7 @@ export class AcmeIssuer {
       const result = await checkHost(options, spec, host);
       if ("problem" in result) {
         problems.push({ host, lacksDnsRecords: result.lacksDnsRecords === true });
-        this.#events.reportState(spec, "Warning", "CertificateWaits", result.problem);
+        this.#events.reportState(spec, "Warning", "CertificateWaits", result.problem, [host]);
       } else validations.set(host, result);
     };
     await Promise.all(spec.hosts.map(check));
@@ -268,7 +269,7 @@ export class AcmeIssuer {
       const isAlreadyDue = await this.#verifyAndCheckIfDue({ certificatePem, privateKeyPem }, hosts);
       if (replacedCertificateId !== undefined) this.#advisor.ignoreAdviceForFirstHour(certificatePem);
       await storeCertificate(client, spec, { certificatePem, privateKeyPem }, this.#options.directoryUrl);
-      this.#events.reportIssued(spec, `for ${hosts.join(", ")}`);
+      this.#events.reportIssued(spec, `for ${hosts.join(", ")}`, hosts);
       if (!isAlreadyDue) return new Map();
       const message = "the new certificate is already due for renewal: check this server's clock";
       return new Map([[this.#orderBackoffKey(hosts), { kind: "refused", message }]]);
@@ -328,15 +329,11 @@ export class AcmeIssuer {
     return new Map([[this.#orderBackoffKey(hosts), { kind, message, retryAfterMs }]]);
   }
 
-  #reportBackoff(spec: CertificateSpec, { kind, message, notBeforeMs }: Backoff): void {
+  #reportBackoff(spec: CertificateSpec, { kind, message, notBeforeMs }: Backoff, hosts: string[]): void {
     const command = `wherry annotate ingress ${spec.ingresses[0]?.metadata.name} -n ${spec.namespace} ${tlsRetryAnnotation}=${Math.round(notBeforeMs)} --overwrite`;
     const retry = `Next attempt at ${rfc3339(notBeforeMs)}; to retry now, use the console, or run: ${command}`;
-    this.#events.reportState(
-      spec,
-      "Warning",
-      kind === "refused" ? "CertificateRefused" : "CertificateFailed",
-      `${message}. ${retry}`,
-    );
+    const reason = kind === "refused" ? "CertificateRefused" : "CertificateFailed";
+    this.#events.reportState(spec, "Warning", reason, `${message}. ${retry}`, hosts);
   }
 
   /** The key depends on how the host is validated, so that correcting its record or its zone ends the back-off. */

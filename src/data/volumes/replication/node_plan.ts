@@ -71,8 +71,7 @@ export function describeNewerCopy(
   return `node ${nodeName} has a copy from ${formatTime(copy.takenAtMs)}, which is newer than the data on the holder`;
 }
 
-export function withConflict(record: ReplicaRecord, volume: string, description: string): ReplicaRecord {
-  const reason = `${description}. Compare them with "wherry volume copies ${volume}", and choose one with "wherry volume promote ${volume} --to NODE"`;
+export function withConflict(record: ReplicaRecord, reason: string): ReplicaRecord {
   return { ...record, state: "Conflict", reason, requested: undefined, copiedAt: undefined };
 }
 

@@ -343,7 +343,7 @@ export class NodeReplicas {
     const { client, clock } = this.#context;
     await changeRecord(client, name, clock.now(), (record) => {
       const why = record.state === "Conflict" ? undefined : conflictReasonOf(record);
-      return why === undefined ? undefined : withConflict(record, name, why);
+      return why === undefined ? undefined : withConflict(record, why);
     });
   }
 

@@ -63,7 +63,7 @@ export async function preparePromotion(
   const { record } = requestedMember;
   const copiesHint = `see "wherry volume copies ${name}"`;
   if (choice.to === undefined && record.state === "Conflict")
-    throw new Error(`the copies of volume ${name} disagree: ${record.reason}`);
+    throw new Error(`the copies of volume ${name} disagree: ${record.reason}; ${copiesHint}, and choose one with --to`);
   const node = choice.to ?? record.standby;
   if (node === undefined) throw new Error(`volume ${name} has no standby; ${copiesHint}, and name a node with --to`);
   const nodes = (await reader.client.list(nodeKind)).items.map(({ metadata }) => metadata.name);

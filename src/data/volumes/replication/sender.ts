@@ -243,7 +243,7 @@ export class Sender {
     this.#lastError = `cannot copy to node ${this.#standby}: ${describeError(error)}`;
     if (this.#failedRounds++ === 0) log.warn("cannot copy a volume", { volume, error: this.#lastError });
     if (error instanceof StandbyIsNewerError) {
-      await this.#updateRecords((record, { name }) => withConflict(record, name, error.message));
+      await this.#updateRecords((record) => withConflict(record, error.message));
       return;
     }
     const code = error instanceof StatusError ? error.code : undefined;

@@ -11,16 +11,22 @@ const atMinute = (minute: number) => `2026-01-01T00:0${minute}:00Z`;
 
 /**
  * Returns the certificate's state, or the reason if it is failing. `secret` is the Secret's metadata: null if the
- * Secret is missing, and undefined if it is unreadable. Each event is a [reason, message] pair, oldest first.
+ * Secret is missing, and undefined if it is unreadable. The events are given oldest first.
  */
 function stateOrFailure(
   ingress: typeof withUserSecret,
   secret: CertificateInput["secret"],
-  ...eventPairs: (readonly [string, string])[]
+  ...eventPairs: (readonly [reason: string, message: string, hosts?: string])[]
 ) {
   const involvedObject = { uid: ingress.metadata.uid };
-  const events = eventPairs.map(([reason, message], minute) =>
-    stored<Event>({ metadata: { name: reason }, involvedObject, reason, message, lastTimestamp: atMinute(minute) }),
+  const events = eventPairs.map(([reason, message, hosts], minute) =>
+    stored<Event>({
+      metadata: { name: reason, annotations: hosts === undefined ? {} : { "wherry.io/certificate-hosts": hosts } },
+      involvedObject,
+      reason,
+      message,
+      lastTimestamp: atMinute(minute),
+    }),
   );
   const status = certificateStatus({
     ingress,
@@ -51,6 +57,13 @@ test("a certificate failure for one host does not affect another host", () => {
       ["CertificateWaits", `www.${host} has no address`],
     ),
   ).toBe("ready");
+});
+
+test("an event's annotation names its hosts, whatever its message says", () => {
+  const stateAfter = (message: string, hosts: string) =>
+    stateOrFailure(withManagedCertificate, {}, ["CertificateWaits", message, hosts]);
+  expect(stateAfter(`it is an alias of ${host}`, `www.${host}`)).toBe("ready");
+  for (const hosts of [host, ""]) expect(stateAfter(`unlike www.${host}`, hosts)).toBe(`unlike www.${host}`);
 });
 
 test("a user-provided certificate is failing while its Secret is missing or unusable", () => {

@@ -7,7 +7,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
+import { eventHostsAnnotation, tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import { lastSeenMs } from "../pod_view.ts";
 
 export type CertificateStatus =
@@ -48,8 +48,10 @@ export function certificateStatus(input: CertificateInput): CertificateStatus {
   // How Wherry issues the certificate. Undefined if the user or cert-manager provides the Secret.
   const issuerMode = annotations[tlsAnnotation];
   const otherHosts = [...(ingress.spec.rules ?? []).flatMap((rule) => rule.host || []), ...siblingHosts];
-  const isAboutHost = ({ message = "" }: Observed<Event>) =>
-    mentions(message, host) || !otherHosts.some((other) => mentions(message, other));
+  const isAboutHost = ({ metadata, message = "" }: Observed<Event>) => {
+    const hosts = metadata.annotations?.[eventHostsAnnotation]?.split(",") ?? legacyHostsIn(message);
+    return hosts.includes(host) || !otherHosts.some((other) => hosts.includes(other));
+  };
   const failureReasons = issuerMode === undefined ? secretFailureReasons : issuanceFailureReasons;
   // If the user provides the Secret, ignore failure events that are older than the last write to the Secret. That write
   // may have fixed the problem, and no event is reported for a fix.
@@ -84,5 +86,4 @@ export function certificateStatus(input: CertificateInput): CertificateStatus {
   return { state: isReady ? "ready" : "pending" };
 }
 
-const mentions = (message: string, host: string) =>
-  message.split(/[^a-z0-9.*-]+/).some((word) => word.replace(/\.$/, "") === host);
+const legacyHostsIn = (message: string) => message.split(/[^a-z0-9.*-]+/).map((word) => word.replace(/\.$/, ""));

@@ -64,6 +64,7 @@ export function replicaFindings(input: ReplicaInput): Finding[] {
         about: protection.about,
         severity: "high",
         finding: summary,
+        subjects: subjectsOf(protection.about),
         risk,
         command: commandLine,
         autoFixable: false,
@@ -196,6 +197,7 @@ function standbyFindings(protection: VolumeProtection, record: ReplicaRecord, in
     about,
     severity: "medium",
     finding: `the volume ${about} is unprotected, because ${cause}`,
+    subjects: subjectsOf(about),
     risk: `only ${holder} has the newest confirmed writes, so the app does not fail over if that server is lost`,
     command: isLost ? restartCommand(standby) : (risks[0]?.command ?? wherryCommand(["volume", "list"], namespace)),
     autoFixable: false,
@@ -206,19 +208,22 @@ function standbyFindings(protection: VolumeProtection, record: ReplicaRecord, in
 const isShuttingDown = (name: string | undefined, { nodes }: ReplicaInput) =>
   nodes.some(({ metadata }) => metadata.name === name && metadata.annotations?.[shutdownAnnotation] !== undefined);
 
+const subjectsOf = (about: string) => ({ data: `the volume ${about}` });
+
 const restartCommand = (node: string) =>
   `systemctl restart wherry   # on ${node}, after you check its power and network`;
 
 function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input: ReplicaInput): Finding[] {
   const { about, volume, claim, namespace } = protection;
   const { state, holder, standby, reason, armed, failoverBlocked, standbyObstacle } = record;
+  const subjects = subjectsOf(about);
   const makeFinding = (
     id: Finding["id"],
     severity: Severity,
     finding: string,
     risk: string,
     commandLine: string,
-  ): Finding[] => [{ id, about, severity, finding, risk, command: commandLine, autoFixable: false }];
+  ): Finding[] => [{ id, about, severity, finding, subjects, risk, command: commandLine, autoFixable: false }];
   const isPastGrace = stateAgeMs(record, input) >= transitionGraceMs;
   const onlyCopyRisk = `only ${holder} has its data`;
   if (state === "Alone" && isPastGrace)

@@ -35,6 +35,7 @@ export function judgeDomains(
     ([node, group]): SurvivalGap => ({
       part: "domain",
       problem: `DNS names only ${node} for ${shortList(group.map(({ domain }) => domain))}`,
+      isAdvice: true,
       remedy:
         floatingAddress === undefined
           ? "add a DNS record for each server, or use a floating address or a load balancer"

@@ -92,7 +92,7 @@ function gapsOnNode(
   // A service that is tied to its node is an obstacle, which has its own remedy.
   if (slow.length > 0 && !slow.some(isTied)) {
     const problem = `${namesOf(slow)} would not move from ${node} within a minute`;
-    return [{ part: "service", problem, remedy: failoverCommand ?? "run two replicas, on different servers" }];
+    return [{ part: "service", problem, ...commandOr(failoverCommand, "run two replicas, on different servers") }];
   }
 
   const standbys = items.flatMap(({ volume }) => (volume && replicaRecordOf(volume)?.standby) ?? []);
@@ -104,14 +104,17 @@ function gapsOnNode(
   if (!obstacles.includes(undefined)) {
     const { cause = `no other node can run ${namesOf(movers)}`, remedy = wherryCommand(["get", "nodes"]) } =
       obstacles[0] ?? {};
-    return [{ part: "service", problem: cause, remedy }];
+    return [{ part: "service", problem: cause, remedy, isAdvice: obstacles.length > 0 }];
   }
 
   const withoutImage = movers.filter(({ pods }) => pods.some(input.lacksImageElsewhere));
   if (withoutImage.length === 0) return [];
   const remedy = "wait until it has been copied; wherry doctor reports a copy that fails";
-  return [{ part: "image", problem: `only ${node} has the image of ${namesOf(withoutImage)}`, remedy }];
+  return [{ part: "image", problem: `only ${node} has the image of ${namesOf(withoutImage)}`, remedy, isAdvice: true }];
 }
+
+const commandOr = (command: string | undefined, advice: string) =>
+  command === undefined ? { remedy: advice, isAdvice: true } : { remedy: command };
 
 const namesOf = (movers: readonly Mover[]) => shortList(movers.map(({ service }) => service.name));
 
@@ -132,10 +135,10 @@ function dataGaps(node: string, items: readonly Item[], failoverCommand: string 
     return problem === undefined ? [] : { ...problem, name };
   });
   return [...Map.groupBy(problems, ({ text }) => text)].flatMap(([text, group]) =>
-    group.slice(0, 1).map(({ remedy }) => ({
+    group.slice(0, 1).map(({ text: _, name: __, ...remedy }) => ({
       part: "data",
       problem: `the data in ${shortList(group.map(({ name }) => name))} ${text}`,
-      remedy,
+      ...remedy,
     })),
   );
 }
@@ -144,12 +147,12 @@ function dataProblem(node: string, { volume, namespace }: Item, failoverCommand:
   if (volume === undefined || !isReplicated(volume))
     return {
       text: `is only on ${node}`,
-      remedy: failoverCommand ?? "keep it in a volume of the class replicated-failover",
+      ...commandOr(failoverCommand, "keep it in a volume of the class replicated-failover"),
     };
   if (replicationParameters(volume).failoverAfterMs === undefined)
     return {
       text: "fails over only by hand",
-      remedy: failoverCommand ?? "annotate its claim with wherry.io/failover-after=30s, and restart its pods",
+      ...commandOr(failoverCommand, "annotate its claim with wherry.io/failover-after=30s, and restart its pods"),
     };
   const { state, armed, standby, reason, failoverBlocked, standbyObstacle } = replicaRecordOf(volume) ?? {};
   const remedy = wherryCommand(["volume", "list"], namespace);

@@ -75,8 +75,8 @@ function quorumGaps(membership: Membership | undefined): SurvivalGap[] {
   if (membership === undefined || membership.tolerates > 0) return [];
   const gap = (problem: string, remedy: string): SurvivalGap[] => [{ part: "quorum", problem, remedy }];
   const lost = membership.members.filter(({ connected }) => !connected).map(({ name }) => name);
-  if (lost.length > 0)
-    return gap(`the cluster cannot lose another server while it lacks ${shortList(lost)}`, "start it, or replace it");
+  const problem = `the cluster cannot lose another server while it lacks ${shortList(lost)}`;
+  if (lost.length > 0) return [{ part: "quorum", problem, remedy: "start it, or replace it", isAdvice: true }];
   if (membership.members.length === 2)
     return gap(
       "neither of two servers can take over alone: they need a third server or a witness",

@@ -189,7 +189,7 @@ export class PodRoutes {
             "Install the distribution's kernel, or start all servers with --pod-network auto, which does not encrypt",
         );
     }
-    // Ignore a failure here. If `wg` is not installed, the `syncconf` call below reports that.
+    // This throws only if `wg` cannot be started, which is reported below.
     const output = await run("wg", ["show", device, "latest-handshakes"]).catch(() => undefined);
     const handshakenPeers = peersWithHandshake(output?.stdout ?? "");
     const config = wireguardConfig(await loadOrCreatePrivateKey(this.#keyFile), nodePaths, {
@@ -198,10 +198,9 @@ export class PodRoutes {
     });
     try {
       await syncWireguard(config);
-    } catch (error) {
+    } catch {
       // Do not include the original error, because it may quote the private key.
-      if (error instanceof Error && error.message.startsWith("Cannot run"))
-        throw new Error("the wg command is missing: install the package wireguard-tools");
+      if (output === undefined) throw new Error("the wg command is missing: install the package wireguard-tools");
       throw new Error("wg rejected this node's configuration");
     }
     await runOrThrow("ip", [
