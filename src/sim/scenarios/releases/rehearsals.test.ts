@@ -73,7 +73,7 @@ scenario("a migration that fails on the real rows is stopped, and production is 
   const [containers, starts] = [await shop.containerIds(), watchStarts(shop)];
   const { code, output } = await deploy(shop, files("2", { migration: "print duplicate-key exit 3" }));
   expect(code).toBe(1);
-  expect(output).toMatch(/rehearsal of shop has failed: Job migrate.*\nLast log lines:\n +duplicate-key\n/);
+  expect(output).toMatch(/rehearsal of shop has failed: service migrate.*\nLast log lines:\n +duplicate-key\n/);
   expect(starts).toContain("migrate 2 on old rows");
   expect(await shop.containerIds()).toEqual(containers);
   expect(await shop.releaseOutcomes()).toEqual(["1 deployed"]);
