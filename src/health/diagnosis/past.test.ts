@@ -23,6 +23,13 @@ test("uptime covers 30 days, is 100% only without an outage, and is unknown befo
   expect(uptimeOf({ incidents: [] }, dayMs)).toBeUndefined();
 });
 
+test("a failover stands for the loss of its own server, and for no other", () => {
+  const notReady = (name: string, from: number) => outage(from, from + 5, { id: "NodeNotReady", namespace: "", name });
+  const others = [outage(1, 2, { id: "FailedOver", lostServer: "n1" }), notReady("n2", 1), notReady("n1", 60)];
+  const scope = { names: [], hasWholeNamespace: true, isSite: true };
+  expect(incidentsOf([notReady("n1", 1.1), ...others], scope)).toEqual(others);
+});
+
 test("a worker that is down is an outage only for an app without a site, and other apps' incidents are none", () => {
   const incidents = [outage(1, 2, { isOutage: false }), outage(3, 4, { name: "other" })];
   const outagesIn = (isSite: boolean) =>

@@ -46,8 +46,12 @@ const isPassingRisk = ({ id, startMs, endMs = Number.POSITIVE_INFINITY }: Incide
 
 /** An incident without a namespace is about the servers, and one without a name is about its whole namespace. */
 export function incidentsOf(all: readonly Incident[], scope: IncidentScope): Incident[] {
+  const failovers = all.filter(({ lostServer }) => lostServer !== undefined);
+  const isToldByFailover = ({ id, name, startMs }: Incident) =>
+    id === "NodeNotReady" &&
+    failovers.some((one) => one.lostServer === name && Math.abs(one.startMs - startMs) <= slackMs);
   return all
-    .filter((one) => !isPassingRisk(one))
+    .filter((one) => !isPassingRisk(one) && !isToldByFailover(one))
     .filter(({ namespace, name }) => scope.hasWholeNamespace || !namespace || !name || scope.names.includes(name))
     .map((one) => (!scope.isSite && one.id === "AppDown" ? { ...one, isOutage: true } : one));
 }

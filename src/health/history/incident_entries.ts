@@ -27,11 +27,22 @@ export function incidentEntry(kind: EntryKind, key: string, incident: Incident):
 
 export const keyOfEntry = ({ uid }: HistoryEvent) => uid.replace(/@[^@]*$/, "");
 
-export function incidentOf({ reason, namespace, name, message, type, firstMs, lastMs, count }: HistoryEvent): Incident {
+export function incidentOf(entry: HistoryEvent): Incident {
+  const { reason, namespace, name, message, type, firstMs, lastMs, count } = entry;
   const times = { startMs: firstMs, endMs: lastMs, ...(count > 1 && { count }) };
   // The findings about apps have always had their reader's terms, which may be Kubernetes'.
   const text = /^(App|Pod|Job|Release)/.test(reason) ? message : legacyTextForOwner(message);
-  return { id: reason, namespace, name, text, isOutage: type === outageType, ...times };
+  // A failover is about "NAMESPACE on NODE".
+  const lostServer = /^FailedOver \S+ on (\S+)/.exec(keyOfEntry(entry))?.[1];
+  return {
+    id: reason,
+    namespace,
+    name,
+    text,
+    isOutage: type === outageType,
+    ...times,
+    ...(lostServer && { lostServer }),
+  };
 }
 
 /** A finding's start and its end, as entries of the ordinary history. */

@@ -22,7 +22,6 @@ import {
   type CertificateView,
   type ClusterSnapshot,
   clusterFindings,
-  lastContactMs,
   mountFailureSelector,
 } from "../../health/diagnosis/findings/cluster_findings.ts";
 import { diskFindings } from "../../health/diagnosis/findings/host_findings.ts";
@@ -125,10 +124,11 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
   };
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => nodeDiskFindings(name, sources)));
   const dated = (one: Finding): Finding => {
-    if (one.id === "NodeNotReady") return { ...one, sinceMs: lastContactMs(leases.items, one.about) };
+    // A node's Lease cannot date its loss, because a new leader knows only a renewal that is minutes old.
+    const dating = one.id === "NodeNotReady" ? "Ready" : "DiskPressure";
     const { conditions } = nodes.items.find(({ metadata }) => metadata.name === one.about)?.status ?? {};
-    const sinceMs = timeMs(conditions?.find(({ type }) => type === "DiskPressure")?.lastTransitionTime);
-    return one.id === "DiskPressure" ? { ...one, sinceMs } : one;
+    const sinceMs = timeMs(conditions?.find(({ type }) => type === dating)?.lastTransitionTime);
+    return one.id === "NodeNotReady" || one.id === "DiskPressure" ? { ...one, sinceMs } : one;
   };
   const findings = [
     // Leave out the findings about failing pods, because `collectAppFindings` reports failures per application.

@@ -32,6 +32,8 @@ export interface Incident {
   readonly endMs?: number | undefined;
   /** How often a crash or a kill was repeated from the start to the end (default: once). */
   readonly count?: number | undefined;
+  /** The server whose loss has caused a failover. */
+  readonly lostServer?: string | undefined;
 }
 
 /** An earlier release answers with Events, and so without `incidents`. */

@@ -2,6 +2,7 @@
 
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { IncidentStore } from "../../../health/incidents/incident_store.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
@@ -64,16 +65,21 @@ test("an app whose volumes are on two servers is converted with one short stop, 
     site.mayLoseWrites = true;
     for (const lost of runsAll ? [n2, n1] : [n2]) {
       const lostMs = site.sim.clock.now();
+      using open = spyOn(IncidentStore.prototype, "open");
       site.powerOff(lost);
       const outageMs = await site.until("all services", () => site.running().length === 3);
       expect(outageMs).toBeLessThan(45_000);
       await site.sleep(150_000);
+      const [notReady] = open.mock.calls.flat().filter(({ reason }) => reason === "NodeNotReady");
+      expect((notReady?.firstMs ?? 0) - lostMs).toBeWithin(0, 30_000);
       const { troubles } = JSON.parse(await site.mustRun("why shop --since 1h -o json")).past;
       const { cause } = troubles.at(-1);
       expect(cause.text).toStartWith(`the server ${lost.name} was lost, and the data of shop failed over`);
       expect(cause.startMs - lostMs).toBeWithin(-12_000, 2000);
       expect(cause.endMs - lostMs - outageMs).toBeWithin(-5000, 5000);
-      expect(await site.mustRun("why shop")).toMatch(/: down for .*\n +Likely cause\n.* was lost/);
+      const why = await site.mustRun("why shop");
+      expect(why).toMatch(/: down for .*\n +Likely cause\n.* was lost/);
+      expect(why).not.toContain(`the server ${lost.name} is not ready`);
       expect((await site.run("status")).text).toContain(`the data of shop failed over from ${lost.name} to`);
       await site.powerOn();
       await site.until("failover", () => site.isArmed());
