@@ -11,3 +11,7 @@ test.each([
 ])("the recovery line has the span and the number of gaps: %j", (periods, text) => {
   expect(recoveryText({ periods })).toBe(text);
 });
+
+test("without a period, the recovery line says what it waits for", () => {
+  expect(recoveryText({ periods: [], waitsFor: "it runs" })).toBe("has no recoverable period until it runs");
+});

@@ -51,7 +51,7 @@ export const gapsOf = (periods: readonly Period[]): Period[] =>
 /** Follows the name of a database, under the heading "Recovery". It is short, however many periods there are. */
 export function recoveryText({ periods, waitsFor }: Pick<WalStatus, "periods" | "waitsFor">): string {
   const [first] = periods;
-  if (first === undefined) return waitsFor ? `not until ${waitsFor}` : "to no time";
+  if (first === undefined) return waitsFor ? `has no recoverable period until ${waitsFor}` : "to no time";
   const span = periodsText([{ from: first.from, to: periods.at(-1)?.to }]);
   const gaps = gapsOf(periods).length;
   const except = gaps === 0 ? "" : `, except for ${gaps} gap${gaps === 1 ? "" : "s"}`;

@@ -28,7 +28,7 @@ import { printable } from "../../output/table.ts";
 import { askForConfirmation } from "../../volumes/replica_prompts.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
-const baseLimitMinutes = 15;
+const [leaveLimitMs, baseLimitMinutes] = [60_000, 15];
 
 export function define(cli: Cli) {
   return new Command()
@@ -40,40 +40,49 @@ export function define(cli: Cli) {
     .action(async ({ yes }) => {
       const cluster = await connectVolumeCluster(cli);
       const { client, clock } = cluster;
-      const { destination, password } = await openOwnDestination(cli, cluster).catch((error: unknown) => {
+      const { destination, password, to } = await openOwnDestination(cli, cluster).catch((error: unknown) => {
         const isRefused = error instanceof StatusError && error.code === 403;
         throw isRefused ? new BackupError("only an administrator may free the destination", { cause: error }) : error;
       });
       const archive = new WalArchive(destination, password);
-      const { bases, hasAllManifests } = await readBases(cluster, destination, password);
       const deployments = (await client.listAll(deploymentKind)).items.filter(({ status }) => status.availableReplicas);
-      const input = { bases, hasAllManifests, running: deployments.map(databaseIdOf) };
+      const input = { ...(await readBases(cluster, destination, password)), running: deployments.map(databaseIdOf) };
       const plan = planFree({ ...input, segments: await archive.list() });
       for (const database of plan.spared)
         await cli.print(
           `${database} keeps its log, because it does not run, and may have writes that are nowhere else`,
         );
       if (plan.segments.length === 0) return cli.print(`${destination.name} has no log to drop`);
-      const size = formatFileSize(await archive.size(isAmong(plan.segments)));
+      const bytes = await archive.size(isAmong(plan.segments));
+      const size = formatFileSize(bytes);
       await cli.print([`This deletes ${size} of log from ${destination.name}.`, ...describeLosses(plan)].join("\n"));
+      const baseBytes = plan.losses.reduce((sum, { base }) => sum + (base?.entry.snapshot?.bytes ?? 0), 0);
+      if (baseBytes > bytes)
+        await cli.print(`The new base may not fit: it saves what has changed in ${formatFileSize(baseBytes)} of data.`);
       if (yes !== true && !(await askForConfirmation(cli))) {
         await cli.warn("Nothing was deleted");
         throw new ExitError(1);
       }
 
-      // A base that has ended during the question would be newer than the one that stays, and lose its log.
-      if ((await readBases(cluster, destination, password)).bases.at(-1)?.backup !== bases.at(-1)?.backup)
-        throw new BackupError("nothing was deleted, because a backup has ended meanwhile. Run this command again");
       const series = new Set(plan.segments.map((segment) => segment.series));
       const { states } = await readStateObject(client);
       const databases = input.running.filter(
         (one) => series.has(states[one]?.series ?? "") || plan.losses.some(({ database }) => database === one),
       );
       await announceDrop(client, databases, rfc3339(clock.now()));
-      // A node adds to its series until it misses the last segment, so the second pass finds any that came in between.
+      await cli.warn("Waiting for the servers to stop adding to that log");
+      await awaitSeriesEnd(
+        cluster,
+        to,
+        databases,
+        new Set([...series, ...databases.map((one) => states[one]?.series)]),
+      );
+      // A base may have finished meanwhile.
+      const current = { ...input, ...(await readBases(cluster, destination, password)) };
+      // A node that has not left adds to its series until it misses the last segment. The second pass finds those.
       for (let pass = 0; pass < 2; pass++) {
         const segments = (await archive.list()).filter((segment) => series.has(segment.series));
-        await dropSegments(archive, planFree({ ...input, segments }).segments, bases.at(-1)?.wal.capturedAt);
+        await dropSegments(archive, planFree({ ...current, segments }).segments, current.bases.at(-1)?.wal.capturedAt);
       }
       await cli.print(`Deleted ${size}`);
       const marked = deployments.filter(hasContinuousBackupMark).map(databaseIdOf);
@@ -98,7 +107,7 @@ async function openOwnDestination(cli: Cli, cluster: VolumeCluster) {
   const destination = await openDestination(cli, to, s3);
   // A restored cluster has the password of its original, and so sees that cluster's log as its own.
   await checkDestination(client, destination);
-  return { destination, password };
+  return { destination, password, to };
 }
 
 async function readBases({ client }: VolumeCluster, destination: Destination, password: string) {
@@ -116,6 +125,26 @@ function describeLosses({ losses }: FreePlan): string[] {
     return `  ${database} ${lost}${base ? `, and keeps its base backup of ${base.wal.capturedAt}` : ""}`;
   });
   return [...lines, "All other backups stay. Until the new base has finished, a lost server goes back to them."];
+}
+
+/** A node that is still in its series would fill the freed space with its backlog, after a hole. */
+async function awaitSeriesEnd(
+  cluster: VolumeCluster,
+  to: string,
+  databases: readonly string[],
+  series: ReadonlySet<string | undefined>,
+): Promise<void> {
+  const { client, clock, nodeRpc } = cluster;
+  const hasLeft = (node: string) =>
+    nodeRpc.call(node, walNewestOperation, { to }, { timeoutMs: 10_000 }).then(
+      (newest) => !newest.some((segment) => series.has(segment.series)),
+      () => false,
+    );
+  for (const endMs = clock.monotonicMs() + leaveLimitMs; clock.monotonicMs() < endMs; await sleep(clock, 1000)) {
+    const { states, droppedAt } = await readStateObject(client);
+    if (databases.some((one) => one in states && states[one]?.droppedAt !== droppedAt(one))) continue;
+    if ((await Promise.all((await readyNodes(cluster)).map(hasLeft))).every(Boolean)) return;
+  }
 }
 
 async function awaitBases(cli: Cli, { client, clock }: VolumeCluster, databases: readonly string[]): Promise<void> {

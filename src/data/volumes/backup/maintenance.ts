@@ -9,7 +9,7 @@ import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import type { Destination } from "../../backup/destination.ts";
-import { manifestFileName } from "../../backup/names.ts";
+import { isExtraBackup, manifestFileName } from "../../backup/names.ts";
 import { isManagedBySchedule, type PruneOptions, type PruneResult, prune } from "../../backup/prune.ts";
 import type { BackupState, KeptBackup } from "../../backup/schedule.ts";
 import type { VolumeCluster } from "../cluster.ts";
@@ -152,7 +152,10 @@ export async function maintainDestination(
         (isManagedBySchedule(backup, retention) || isExpiredForkBackup(backup, forkRule));
       // `restic prune` is expensive because it rewrites data, so it normally runs once a day, after the integrity
       // check. If integrity checks are off, it runs whenever a snapshot is removed.
-      const pruneMode = shouldCheck ? "always" : previousCheck === undefined ? "if-changed" : "never";
+      // An extra backup that is no base may have filled the destination with data that nothing refers to.
+      const { latestBackup } = retention;
+      const isMiss = isExtraBackup(latestBackup) && !wal.bases.some(({ backup }) => backup === latestBackup);
+      const pruneMode = shouldCheck || isMiss ? "always" : previousCheck === undefined ? "if-changed" : "never";
       // The node knows no manifests, and would keep the last snapshot of an ephemeral item.
       const withEphemeralItems = [...contents.manifests].flatMap(([name, { items }]) =>
         contents.files.includes(name) && isExpired(name) && items.some(({ isEphemeral }) => isEphemeral) ? name : [],

@@ -24,6 +24,8 @@ export type ArchiveEffects = Pick<Env, "clock" | "disk" | "httpClient">;
 
 const header = Buffer.from("wherry-wal-1\n");
 const droppedPrefix = "dropped-";
+/** Dropping a smaller log would lose its periods, and make room for nothing. */
+const minAdvisedBytes = 1e6;
 const timeoutMs = 5 * 60_000;
 
 export class WalArchive {
@@ -77,7 +79,7 @@ export class WalArchive {
   /** If `error` says that the destination is full, adds how much of it is the log, and how to free that. */
   async withAdvice(error: unknown): Promise<unknown> {
     const bytes = error instanceof BackupError && error.isFull ? await this.size().catch(() => 0) : 0;
-    if (bytes === 0) return error;
+    if (bytes < minAdvisedBytes) return error;
     // restic may have filled the node's disk instead, and says so.
     const cause = error instanceof ResticError ? error.message : `${this.#destination.name} is full`;
     return new BackupError(

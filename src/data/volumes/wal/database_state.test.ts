@@ -108,6 +108,8 @@ test("a damaged segment ends only a period that needs it, and asks for a base", 
   observe(30, damaged(4));
   expect(periods()).toEqual([{ from: timeAt(0), to: timeAt(2) }]);
   expect(problem()).toMatchObject({ reason: "ContinuousBackupDamaged", since: timeAt(5) });
+  observe(1, { droppedAt: timeAt(6) });
+  expect(problem(), "a dropped log has no damage").toBeUndefined();
 });
 
 test("a problem that the node reports ends the period at once, and the next reading continues it", () => {

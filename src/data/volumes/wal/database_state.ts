@@ -118,7 +118,7 @@ export class DatabaseState {
     const { confirmed, lost, isExpected, droppedAt, damagedSegments = [] } = seen;
     this.#seen = seen;
     if (droppedAt !== undefined && droppedAt !== stored.droppedAt) {
-      [stored.droppedAt, stored.periods, stored.isEnded] = [droppedAt, [], true];
+      [stored.droppedAt, stored.periods, stored.isEnded, stored.damage] = [droppedAt, [], true, undefined];
       this.#lastBackupAtMs = Number.NEGATIVE_INFINITY;
     }
     for (const segment of damagedSegments) this.#endPeriodsBefore(segment, nowMs);

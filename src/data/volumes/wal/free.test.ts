@@ -46,7 +46,7 @@ test("a full bucket is freed, wherever a first attempt has stopped, and another 
       return method === "DELETE" && allowed-- <= 0 ? s3Failure(400, "Interrupted") : undefined;
     };
     const failure = await own.markDroppedUntil(timeAt(7)).catch((error: unknown) => own.withAdvice(error));
-    expect(`${failure}`).toMatch(/takes 0.1 MB there. .*: wherry backup free$/);
+    expect(failure, "so small a log is not worth dropping").toMatchObject({ isFull: true });
 
     const free = async () => dropSegments(own, planFree({ ...input, segments: await own.list() }).segments, timeAt(7));
     await free().catch(() => undefined);

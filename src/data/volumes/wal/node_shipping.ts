@@ -42,6 +42,8 @@ export class NodeShipping {
   readonly #signal: AbortSignal;
   readonly #turns = new Mutex();
   readonly #shippers = new Map<Shipper, AbortController>();
+  /** Includes a stopped shipper until its last upload has ended. */
+  readonly #unfinished = new Set<Shipper>();
   /** The pods whose buffers were removed. */
   #cleared = new Set<string>();
 
@@ -104,8 +106,7 @@ export class NodeShipping {
   }
 
   newest(to: string): SegmentRef[] {
-    const shippers = [...this.#shippers.keys()];
-    return shippers.flatMap(({ assignment, newest }) =>
+    return [...this.#unfinished].flatMap(({ assignment, newest }) =>
       isSameDestination(assignment.repository.to, to) ? newest : [],
     );
   }
@@ -134,7 +135,8 @@ export class NodeShipping {
     const effects = { ...this.#effects, turns: this.#turns, allowanceKib, checkRoom, openFeeder };
     const shipper = new Shipper(effects, assignment, running.signal);
     this.#shippers.set(shipper, running);
-    void shipper.run();
+    this.#unfinished.add(shipper);
+    void shipper.run().finally(() => this.#unfinished.delete(shipper));
   }
 
   /** Returns the problem, unless the series has everything up to now. */

@@ -298,6 +298,22 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL)", (
     expect(warnings.at(-1)).toContain("its buffer was full");
   });
 
+  test("after a dropped log, the recycled segments add nothing to the next base (slow)", async () => {
+    const compressedKib = async () =>
+      Number(await run("sh", "-c", 'cat "$0"/pg_wal/0* | gzip -1 | wc -c', server.directory)) / 1024;
+    await server.sql(
+      "create table bulk as select gen_random_uuid() from generate_series(1, 100000)",
+      "drop table bulk",
+    );
+    await flush(await reassign());
+    const before = await compressedKib();
+    assignment = { ...assignment, isEnded: true };
+    await reassign();
+    assignment = { ...assignment, isEnded: false };
+    expect(await compressedKib()).toBeLessThan(before / 10);
+    expect((await flush(assignment.series)).runs).toHaveLength(1);
+  });
+
   test("a new tablespace is reported, and the log that needs it is not stored (slow)", async () => {
     const series = await reassign();
     await run(...asOwner, "mkdir", `${root}/space`);

@@ -59,6 +59,15 @@ check_layout() {
   tablespaces=(pg_tblspc/*)
   [[ ! -L pg_wal && \${#tablespaces[@]} = 0 ]] || fail "the log or a tablespace is outside the data directory"
 }
+await_archiver() {
+  while waiting=(pg_wal/archive_status/*.ready) && ((\${#waiting[@]} > 0 && SECONDS < end)); do sleep 0.1; done
+}
+close_segment() { closed=$(sql "select ${closeSegment} from txid_current()") && await_archiver; }
+blank() {
+  (($(size pg_wal) <= allowance)) && close_segment && sql checkpoint || return
+  files=(pg_wal/????????????????????????)
+  while [[ $SECONDS -lt $end && $closed < \${files[-1]##*/} ]]; do close_segment || return; done
+}
 check_layout
 printf '%s\\n' "$(stat -c %i .)-$system" "$PWD" "$PGUSER" "$(cat wherry_wal/head 2>/dev/null)"
 while read -r command a b; do
@@ -72,6 +81,7 @@ while read -r command a b; do
         used=$((used - $(size "\${segments[i]}"))) && touch wherry_wal/dropped && rm "\${segments[i]}" || exit 1
       done ;;
     reset) rm -rf wherry_wal && mkdir -m 700 wherry_wal && sync . && put head "$a" || exit 1 ;;
+    blank) (end=$((SECONDS + a)) && blank) >/dev/null 2>&1 ;;
     install) put allowance "$allowance" && put archive "$1" ;;
     read)
       [ -n "$seen" ] || ${commit}

@@ -34,6 +34,7 @@ const readingIntervalMs = 50_000;
 const maxSegmentBytes = 80e6;
 /** PostgreSQL archives a closed segment at once, so after this time the script is missing. */
 const archiveLimitMs = 120_000;
+const blankLimitS = 90;
 const [firstRetryMs, maxRetryMs] = [2000, 60_000];
 
 /** The data does not continue the series. The message says why. */
@@ -172,6 +173,8 @@ export class Shipper {
     const series = Buffer.from(random.bytes(8)).toString("hex");
     [this.#series, this.#last, this.#confirmed] = [series, undefined, undefined];
     await feeder.ask(`reset ${series}:${place}`);
+    // The next base may have little room. See "Freeing a destination" in DESIGN.md.
+    if (this.assignment.isEnded && known === undefined) await feeder.ask(`blank ${blankLimitS}`, 3000 * blankLimitS);
     return { session: { ...here, series }, allow, isContinued: true };
   }
 

@@ -3,6 +3,7 @@ import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { recordLabel } from "../../../apps/deploy/record/keys.ts";
 import { NodeRpcServer } from "../../../cluster/rpc/handlers.ts";
 import { NodeBackup } from "../../../data/volumes/backup/node_backup.ts";
+import { WalArchive } from "../../../data/volumes/wal/archive.ts";
 import { rfc3339, sleep } from "../../../env/clock.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -375,7 +376,11 @@ test("a full destination names the command that frees it, which keeps a base and
 
     // The freed space takes the new log, but no base.
     const full = spyOn(NodeBackup.prototype, "save").mockRejectedValue(new Error("there is no space left"));
+    const maintain = spyOn(NodeBackup.prototype, "maintain");
     const failure = await shop.wherry("backup free --yes", 1).finally(() => full.mockRestore());
+    const hasPruned = maintain.mock.calls.some(([{ prune }]) => prune);
+    maintain.mockRestore();
+    expect(hasPruned).toBe(true);
     expect(failure).toMatch(/NOT protected, because the base backup of shop\/db has failed: .*no space left/);
     expect(await shop.wherry("backup drill shop")).toContain("the database is at");
 
@@ -384,6 +389,36 @@ test("a full destination names the command that frees it, which keeps a base and
     expect(await shop.wherry("backup verify /mnt/backups")).toContain("shop/db: intact");
     await shop.wherry(`fork shop copy --at ${await shop.insert("later")} --timeout 0`);
     expect((await shop.rows("copy")).slice(2)).toEqual(["order", "later"]);
+  }));
+
+test("a database's backlog does not fill the space that was freed", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    const { postgres } = shop.node;
+    await shop.insert("x".repeat(200_000));
+    const closeSegments = async () => {
+      for (const _ of Array(10)) postgres.closeSegment(await shop.directory());
+      await sim.clock.advance(5000);
+    };
+    await closeSegments();
+    const before = await shop.segments();
+    // An upload that has passed the shipper's check lands after the deletion.
+    const { write } = WalArchive.prototype;
+    const slow = spyOn(WalArchive.prototype, "write").mockImplementation(async function (this: WalArchive, ...args) {
+      await sleep(sim.clock, 3000);
+      return write.apply(this, args);
+    });
+    try {
+      await closeSegments();
+      await shop.wherry("backup free --yes");
+    } finally {
+      slow.mockRestore();
+    }
+    const ofOldSeries = (await shop.segments()).filter((file) => file.startsWith(before[0]?.slice(0, -69) ?? ""));
+    expect(ofOldSeries).toEqual(before.filter((file) => ofOldSeries.includes(file)));
+    expect(ofOldSeries).not.toEqual([]);
+    expect((await shop.status())?.problem).toBeUndefined();
+    expect(await shop.wherry("backup verify /mnt/backups")).toContain("shop/db: intact");
   }));
 
 test("within seconds of a start on other data, status says that new writes are not protected", () =>
