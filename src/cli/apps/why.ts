@@ -1,7 +1,7 @@
 /** `wherry why APP`: diagnoses each service, prints those that have a problem, and tells the recent past. */
 
 import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
-import { recentFailure, savedLogsHint } from "../../apps/deploy/releases/release.ts";
+import { defaultRollbackTarget, recentFailure, savedLogsHint } from "../../apps/deploy/releases/release.ts";
 import { readSettings } from "../../apps/deploy/settings/saved.ts";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import { readObject } from "../../client/rest/object.ts";
@@ -26,13 +26,18 @@ import { inNamespace } from "./find_app.ts";
 import type { Selection } from "./selection.ts";
 import { pauseText, readAppState, stateToJson } from "./state.ts";
 
-async function diagnoseWorkload(cli: Cli, { typeName, namespace, name }: ClusterApp, terms: Terms): Promise<Diagnosis> {
+async function diagnoseWorkload(
+  cli: Cli,
+  { typeName, namespace, name }: ClusterApp,
+  terms: Terms,
+  canRollBack: boolean,
+): Promise<Diagnosis> {
   const kind = kindOf(cli.kinds, typeName);
   const object = await readObject((await cli.session()).api, kind, namespace, name);
   const input = await readDiagnosisInput(inNamespace(cli, namespace), { kind, object });
   // The app's past tells the findings.
   const pastEvents = input.pastEvents.filter((one) => one.involvedObject.kind !== "Finding");
-  return diagnose({ ...input, terms, pastEvents });
+  return diagnose({ ...input, terms, canRollBack, pastEvents });
 }
 
 async function findOrigin(cli: Cli, { id, record }: Selection): Promise<AppOrigin> {
@@ -64,10 +69,11 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
   const state = await readAppState(cli, selection);
   const { id, health, workloads, releases } = state;
   const terms = id.type === "compose" && !options.isJson ? ownerTerms : kubernetesTerms;
+  const canRollBack = id.type !== "compose" || defaultRollbackTarget(releases) !== undefined;
   const diagnosed = await Promise.all(
     workloads.map(async (workload) => ({
       name: workload.name,
-      diagnosis: withStartAdvice(await diagnoseWorkload(cli, workload, terms), id, state.allWorkloads),
+      diagnosis: withStartAdvice(await diagnoseWorkload(cli, workload, terms, canRollBack), id, state.allWorkloads),
     })),
   );
   const failing = diagnosed.filter(({ diagnosis }) => diagnosis.causes.length > 0 && diagnosis.health !== "stopped");

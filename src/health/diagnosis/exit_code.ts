@@ -13,8 +13,13 @@ const meanings: ReadonlyMap<number, string> = new Map([
   [143, "it received SIGTERM"],
 ]);
 
+export const noSpaceWords = /no space left on device|ENOSPC|disk (is )?full/i;
+
 /** Describes a container's exit, such as "exit code 137, killed for lack of memory". */
-export function terminationText({ exitCode, reason }: Termination): string {
+export function terminationText({ exitCode, reason, message = "" }: Termination): string {
+  // Docker guesses the exit code of a container that it could not start.
+  if (reason === "ContainerCannotRun" && noSpaceWords.test(message))
+    return `exit code ${exitCode}, it could not start on a full disk`;
   const meaning = reason === "OOMKilled" ? "killed for lack of memory" : meanings.get(exitCode);
   return `exit code ${exitCode}${meaning === undefined ? "" : `, ${meaning}`}`;
 }

@@ -19,9 +19,9 @@ const patternOf = (line: string) =>
 export const errorWords =
   /(?:error|fatal|exception|panic|critical|\bfail|timeout|timed out|denied|refused|killed|deadlock|too many|out of memory|no space|cannot|could not|unable)(?!\w*["']?\s?[:=]\s?(?:null|nil|<nil>|none|false|0\b|""|\[]))/i;
 
-/** The request log tells about requests, and these lines of Python only frame the one with the exception. */
+/** Access logs, the lines of Python that only frame the one with the exception, and gunicorn's ordinary shutdown. */
 const neverExplains =
-  /\b(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) \S+ HTTP\/[\d.]+\\?" \d{3}|^\W*$|^(?:Traceback \(most|During handling of|The above exception)/;
+  /\b(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) \S+ HTTP\/[\d.]+\\?" \d{3}|^\W*$|^(?:Traceback \(most|During handling of|The above exception)|\] (?:Handling signal: term|Worker exiting \(|Shutting down: Master|Worker \(pid:\d+\) was sent SIGTERM)/;
 
 export interface CountedLine {
   /** The first of the lines, and its time. */

@@ -23,6 +23,8 @@ export interface Observation {
   readonly subject: Subject;
   /** The diagnosed workload, or the workload that owns the diagnosed pod. */
   readonly workload: WorkloadView | undefined;
+  /** False for an app without a release to go back to. A restart makes a revision, but no release. */
+  readonly canRollBack?: boolean;
   readonly pods: readonly Observed<Pod>[];
   /** The events in the subject's namespace. If the subject is a node, these are the events about that node. */
   readonly events: readonly Observed<Event>[];

@@ -1,6 +1,17 @@
 import { expect, test } from "bun:test";
 import type { Incident } from "../../wherry_api/cluster/incidents.ts";
-import { dayMs, incidentsAround, incidentsOf, minuteMs, timeTexts, troublesOf, uptimeOf, worstFirst } from "./past.ts";
+import {
+  dayMs,
+  incidentsAround,
+  incidentsOf,
+  minuteMs,
+  timeTexts,
+  troublesOf,
+  troubleText,
+  uptimeOf,
+  withReleases,
+  worstFirst,
+} from "./past.ts";
 
 const outage = (from: number, to: number | undefined, fields: Partial<Incident> = {}): Incident => ({
   ...{ id: "AppDown", namespace: "shop", name: "web", text: "", isOutage: true },
@@ -39,7 +50,14 @@ test("a worker that is down is an outage only for an app without a site, and oth
 
 test("failures and outages that are close together are one period, and an outage is worse than a few failures", () => {
   const serverErrors = [1, 0, 0, 0, 5, 0, 7, 0, 0, 0, 0, 0, 3];
-  const series = { fromMs: 0, stepMinutes: 1, serverErrors, requests: serverErrors.map(() => 10) };
+  const series = {
+    fromMs: 0,
+    stepMinutes: 1,
+    serverErrors,
+    requests: serverErrors.map(() => 10),
+    medianMs: [],
+    p95Ms: [],
+  };
   const troubles = troublesOf([series], [outage(11, 14)], { startMs: 0, endMs: dayMs }, dayMs);
   expect(troubles.map((one) => [one.startMs / minuteMs, one.endMs / minuteMs, one.failures, one.requests])).toEqual([
     [0, 1, 1, 10],
@@ -90,4 +108,44 @@ test("faults that begin together are told together", () => {
     dayMs,
   );
   expect(troubles.map(({ cause }) => cause?.id)).toEqual(["DiskWasFull"]);
+});
+
+const day = { startMs: 0, endMs: dayMs };
+const timed = (p95Ms: number[], { medianMs = p95Ms.map(() => 20), count = 30, serverErrors = [0] } = {}) => [
+  { fromMs: 0, stepMinutes: 1, requests: p95Ms.map(() => count), serverErrors, medianMs, p95Ms },
+];
+
+test("a stretch that is far slower than usual is a period, which outweighs a fault that nobody noticed", () => {
+  const [slow] = worstFirst(troublesOf(timed([40, 50, 5900, 5900, 40]), [fault("DiskWasFull", 30)], day, dayMs));
+  expect(slow).toMatchObject({ startMs: 2 * minuteMs, endMs: 4 * minuteMs, cause: undefined });
+  expect(slow && troubleText(slow)).toBe("requests took about 6 s, far longer than usual");
+});
+
+test.each([
+  ["an app that is always slow", 0, timed([3000, 4000, 9000, 3000])],
+  ["a fast app that is a little slower", 0, timed([10, 10, 600, 10])],
+  ["occasional long polls", 0, timed([40, 30_000, 40, 40])],
+  ["one download at night", 0, timed([40, 6000, 40, 40], { count: 2 })],
+  ["an app that hangs", 1, timed([40, 30_000, 40], { medianMs: [20, 30_000, 20] })],
+  ["a minute that is slow and fails", 1, timed([40, 6000, 40], { serverErrors: [0, 3] })],
+])("%s makes %d periods", (_, count, series) => expect(troublesOf(series, [], day, dayMs)).toHaveLength(count));
+
+test.each([2, 3.2])("an outage is not blamed on kills that ended at minute %d, before it", (end) => {
+  const incidents = [fault("OutOfMemory", 0, end), fault("Crashed", 4), outage(4, 4.5)];
+  const troubles = troublesOf(timed([9, 9, 9, 9, 9], { serverErrors: [1, 1, 1, 0, 9] }), incidents, day, dayMs);
+  expect(troubles.map((one) => [one.cause?.id, troubleText(one)])).toEqual([
+    ["Crashed", "down for at least 30 s, and 12 of 150 requests failed"],
+  ]);
+});
+
+test("a release explains a period only if it replaced another shortly before", () => {
+  const releases = [fault("Release", 58), fault("Release", 30)];
+  const named = (all: Incident[], minute: number) =>
+    incidentsAround(withReleases(all, all), { startMs: minute * minuteMs, endMs: (minute + 1) * minuteMs }).length;
+  expect([named(releases, 31), named(releases, 60), named(releases, 80)]).toEqual([0, 1, 0]);
+});
+
+test("a disk that was full is not also nearly full", () => {
+  const all = [fault("DiskPressure", 1), fault("DiskWasFull", 30, 31), fault("DiskPressure", 30.5, 36)];
+  expect(incidentsOf(all, { names: [], hasWholeNamespace: true, isSite: true })).toEqual(all.slice(0, 2));
 });

@@ -14,7 +14,9 @@ export interface Trouble extends Period {
   readonly requests: number;
   /** The requests that got a 5xx status. */
   readonly failures: number;
-  /** The fault with which the period began. */
+  /** How long the requests took, if that was far longer than usual. */
+  readonly slowMs?: number | undefined;
+  /** The fault with which the period's outage began, or else the period. */
   readonly cause?: Incident | undefined;
 }
 
@@ -33,6 +35,10 @@ export const [minuteMs, dayMs] = [60_000, 86_400_000];
 export const slackMs = 2 * minuteMs;
 /** A node looks for killed processes and a full disk every ten seconds. */
 const faultMarginMs = 15_000;
+/** A release is suspected of the trouble that begins within this time. */
+export const releaseLeadMs = 15 * minuteMs;
+/** A request that is held open for this long is probably a long poll. */
+const longPollMs = 20_000;
 
 /** The faults that can cause trouble. An earlier one is more likely the cause of a later one than its effect. */
 const faultIds: readonly string[] = ["FailedOver", incidentIds.fullDisk, incidentIds.outOfMemory, incidentIds.crash];
@@ -50,18 +56,24 @@ export function incidentsOf(all: readonly Incident[], scope: IncidentScope): Inc
   const isToldByFailover = ({ id, name, startMs }: Incident) =>
     id === "NodeNotReady" &&
     failovers.some((one) => one.lostServer === name && Math.abs(one.startMs - startMs) <= slackMs);
+  const fullDisks = all.filter(({ id }) => id === incidentIds.fullDisk);
+  const repeatsFullDisk = ({ id, startMs }: Incident) =>
+    id === "DiskPressure" &&
+    fullDisks.some((full) => startMs >= full.startMs - minuteMs && startMs <= (full.endMs ?? startMs) + slackMs);
   return all
-    .filter((one) => !isPassingRisk(one) && !isToldByFailover(one))
+    .filter((one) => !isPassingRisk(one) && !isToldByFailover(one) && !repeatsFullDisk(one))
     .filter(({ namespace, name }) => scope.hasWholeNamespace || !namespace || !name || scope.names.includes(name))
     .map((one) => (!scope.isSite && one.id === "AppDown" ? { ...one, isOutage: true } : one));
 }
 
-/** Adds those of an app's own list of releases that are from before the recording began. */
-export const withReleases = (recorded: readonly Incident[], releases: readonly Incident[]): Incident[] =>
-  [
-    ...recorded,
-    ...releases.filter((one) => !recorded.some(({ id, startMs }) => id === one.id && startMs === one.startMs)),
-  ].sort((a, b) => a.startMs - b.startMs);
+/** Adds those of an app's own list of releases that are from before the recording began. It is newest first. */
+export function withReleases(recorded: readonly Incident[], releases: readonly Incident[]): Incident[] {
+  const isSame = (a: Incident, b: Incident) => a.id === b.id && a.startMs === b.startMs;
+  const first = releases.at(-1);
+  return [...recorded, ...releases.filter((one) => !recorded.some((other) => isSame(one, other)))]
+    .map((one) => (first && isSame(one, first) ? { ...one, isFirstRelease: true } : one))
+    .sort((a, b) => a.startMs - b.startMs);
+}
 
 export const periodOf = ({ startMs, endMs }: Incident, nowMs: number): Period => ({ startMs, endMs: endMs ?? nowMs });
 export const overlaps = (a: Period, b: Period) => a.startMs <= b.endMs && b.startMs <= a.endMs;
@@ -115,15 +127,21 @@ export function uptimeOf({ incidents = [], recordedSinceMs }: IncidentList, nowM
   return { sinceMs: within.startMs, percent, outages, downMs, unknownMs };
 }
 
-type Counts = Pick<AppSeries, "fromMs" | "stepMinutes" | "requests" | "serverErrors">;
+type Counts = Pick<AppSeries, "fromMs" | "stepMinutes" | "requests" | "serverErrors" | "medianMs" | "p95Ms">;
 
-const stepsOf = (series: readonly Counts[]) =>
-  series.flatMap(({ fromMs, stepMinutes, requests, serverErrors }) =>
+function stepsOf(series: readonly Counts[]) {
+  const durations = series.flatMap(({ p95Ms }) => p95Ms.filter((ms) => ms !== null)).sort((a, b) => a - b);
+  const slowFromMs = Math.max(1000, 5 * (durations[Math.floor((durations.length - 1) / 2)] ?? 0));
+  return series.flatMap(({ fromMs, stepMinutes, requests, serverErrors, medianMs, p95Ms }) =>
     requests.map((count, step) => {
-      const startMs = fromMs + step * stepMinutes * minuteMs;
-      return { startMs, endMs: startMs + stepMinutes * minuteMs, requests: count, failures: serverErrors[step] ?? 0 };
+      const [startMs, tailMs] = [fromMs + step * stepMinutes * minuteMs, p95Ms[step] ?? 0];
+      const tookMs = tailMs < longPollMs ? tailMs : (medianMs[step] ?? 0);
+      const slowMs = count >= 5 && tookMs >= slowFromMs ? tookMs : 0;
+      const failures = serverErrors[step] ?? 0;
+      return { startMs, endMs: startMs + stepMinutes * minuteMs, requests: count, failures, slowMs };
     }),
   );
+}
 
 /** What the app's visitors met in each period. `series` must not overlap each other. */
 export function measure(
@@ -137,29 +155,33 @@ export function measure(
     const own = steps.filter(({ startMs, endMs }) => startMs < period.endMs && period.startMs < endMs);
     const sum = (name: "requests" | "failures") => own.reduce((total, step) => total + step[name], 0);
     const counts = { requests: sum("requests"), failures: sum("failures") };
-    return { cause: causeOf(incidents, period), ...period, downMs: coveredMs(outages, period), ...counts };
+    const slowMs = Math.max(0, ...own.map((step) => step.slowMs)) || undefined;
+    const cause = causeOf(incidents, period, outages.find((outage) => overlaps(outage, period))?.startMs);
+    return { cause, ...period, downMs: coveredMs(outages, period), ...counts, slowMs };
   });
 }
 
-/** The fault that began shortly before the period or in its first minute, and was not over long before. */
-function causeOf(incidents: readonly Incident[], period: Period): Incident | undefined {
-  const beginning = {
-    startMs: period.startMs - minuteMs,
-    endMs: Math.min(period.endMs, period.startMs + minuteMs + faultMarginMs),
-  };
+/** The fault that coincides with the start of the period's outage, or else with that of the period. */
+function causeOf(incidents: readonly Incident[], period: Period, outageMs = 0): Incident | undefined {
+  const atMs = Math.max(period.startMs, outageMs);
+  const beginning = { startMs: atMs - minuteMs, endMs: Math.min(period.endMs, atMs + minuteMs + faultMarginMs) };
+  const wasOver = ({ endMs = atMs }: Incident) => Number(endMs < atMs - 2 * faultMarginMs);
   return (
     incidents
       .filter((one) => isFault(one) && overlaps(periodOf(one, period.endMs), beginning))
       // A worker that has been crashing for hours is not why the site fails now.
       .filter((one) => !isExit(one) || one.startMs >= period.startMs - 5 * minuteMs)
-      .sort(deepestFirst)[0]
+      .sort((a, b) => wasOver(a) - wasOver(b) || deepestFirst(a, b))[0]
   );
 }
 
-/** The periods with an outage or with failed requests, and those of the faults that had neither, oldest first. */
+/** The periods with an outage, failed or slow requests, and those of the faults that had none, oldest first. */
 export function troublesOf(series: readonly Counts[], incidents: readonly Incident[], within: Period, nowMs: number) {
-  const failing = stepsOf(series).filter(({ failures }) => failures > 0);
-  const periods = merged([...failing, ...outagesOf(incidents, nowMs)], slackMs)
+  const steps = stepsOf(series);
+  const failing = merged([...steps.filter(({ failures }) => failures > 0), ...outagesOf(incidents, nowMs)], slackMs);
+  // Slowness does not extend a failing period, whose start dates its cause.
+  const slow = steps.filter((step) => step.slowMs > 0 && coveredMs(failing, step) === 0);
+  const periods = [...failing, ...merged(slow, 0)]
     .filter((period) => overlaps(period, within))
     .map(({ startMs, endMs }) => ({ startMs: Math.max(startMs, within.startMs), endMs: Math.min(endMs, nowMs) }));
   const isTold = (fault: Incident) =>
@@ -179,21 +201,21 @@ export function troublesOf(series: readonly Counts[], incidents: readonly Incide
   );
 }
 
-/** A minute of an outage weighs as much as ten failed requests. */
+/** A minute of an outage weighs as much as ten failed requests, and slowness as much as one. */
 export function worstFirst(troubles: readonly Trouble[]): Trouble[] {
-  const weight = ({ downMs, failures }: Trouble) => failures + (10 * downMs) / minuteMs;
+  const weight = ({ downMs, failures, slowMs }: Trouble) => failures + (10 * downMs) / minuteMs + (slowMs ? 1 : 0);
   return troubles.toSorted((a, b) => weight(b) - weight(a) || b.startMs - a.startMs);
 }
 
 /** The request counts tell this finding's story more exactly. */
 export const isToldByCounts = ({ id }: Incident) => id === "RequestsFail";
 
-/** What began in the period or shortly before it, and so may explain it. A release can take an hour to show. */
+/** What began in the period or shortly before it, and so may explain it. */
 export function incidentsAround(incidents: readonly Incident[], { startMs, endMs }: Period): Incident[] {
   return incidents.filter((one) => {
-    const leadMs = one.id === incidentIds.release ? 60 * minuteMs : 5 * minuteMs;
+    const leadMs = one.id === incidentIds.release ? releaseLeadMs : 5 * minuteMs;
     const isOver = (one.endMs ?? endMs) < startMs;
-    if (isToldByCounts(one) || one.startMs > endMs) return false;
+    if (isToldByCounts(one) || one.isFirstRelease || one.startMs > endMs) return false;
     // A problem that had ended, such as an earlier reboot, explains nothing.
     if (isOver && one.id !== incidentIds.release) return (one.endMs ?? 0) >= startMs - minuteMs && isFault(one);
     return one.startMs >= startMs - leadMs || (!isOver && (one.isOutage || isFault(one)));
@@ -212,18 +234,27 @@ export function durationText(ms: number): string {
 export const counted = (count: number, noun: string) =>
   `${count.toLocaleString("en")} ${noun}${count === 1 ? "" : "s"}`;
 
-export const incidentText = ({ text, count = 1 }: Pick<Incident, "text" | "count">) =>
-  count > 1 ? `${text} (${count.toLocaleString("en")} times)` : text;
+/** Kills of a container's processes that follow each other closely are recorded as one. */
+export const incidentText = ({
+  id,
+  text,
+  count = 1,
+}: Pick<Incident, "text" | "count"> & { id?: string | undefined }) =>
+  count > 1 ? `${text} (${id === incidentIds.outOfMemory ? "at least " : ""}${counted(count, "time")})` : text;
 
 /** Whether visitors noticed nothing. */
-export const isQuiet = ({ downMs, failures }: Trouble) => downMs + failures === 0;
+export const isQuiet = ({ downMs, failures, slowMs = 0 }: Trouble) => downMs + failures + slowMs === 0;
 
 /** Such as "down for 5 min, and 57 of 812 requests failed". */
 export function troubleText(trouble: Trouble): string {
-  const { downMs, requests, failures, cause } = trouble;
+  const { downMs, requests, failures, slowMs, cause } = trouble;
   if (cause !== undefined && isQuiet(trouble)) return incidentText(cause);
+  if (slowMs && downMs + failures === 0)
+    return `requests took about ${durationText(slowMs + 500)}, far longer than usual`;
   const failed = `${failures.toLocaleString("en")} of ${counted(requests, "request")} failed`;
-  return downMs === 0 ? failed : `down for ${durationText(downMs)}${failures === 0 ? "" : `, and ${failed}`}`;
+  // A site is checked once a minute, which can miss much of a short outage.
+  const down = `down for ${downMs < slackMs ? "at least " : ""}${durationText(downMs)}`;
+  return downMs === 0 ? failed : `${down}${failures === 0 ? "" : `, and ${failed}`}`;
 }
 
 /** Such as "99.98% in the last 30 days (2 outages, 9 min), not counting maintenance". */

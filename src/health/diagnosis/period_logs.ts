@@ -1,6 +1,7 @@
 /** Finds what the logs say about a period, for `wherry why` and the console alike. See DESIGN.md. */
-import type { Incident } from "../../wherry_api/cluster/incidents.ts";
+import { type Incident, incidentIds } from "../../wherry_api/cluster/incidents.ts";
 import {
+  isUnwritten,
   type LogGap,
   type LogLine,
   type LogPage,
@@ -41,7 +42,11 @@ export async function readNewLines(
   const during = await search({ ...query, order: "oldest", sinceMs, untilMs: period.endMs });
   const before = during?.lines.length ? await search({ ...query, order: "newest", untilMs: sinceMs }) : undefined;
   const exitsMs = incidents.filter(isExit).map(({ startMs }) => startMs);
-  return { ...newLinesOf(during?.lines ?? [], before?.lines ?? [], sinceMs, exitsMs), gaps: during?.gaps ?? [] };
+  const fullDisk = incidents.find(({ id }) => id === incidentIds.fullDisk);
+  const gaps = (during?.gaps ?? []).map((gap) =>
+    fullDisk && isUnwritten(gap) ? { ...gap, message: fullDisk.text } : gap,
+  );
+  return { ...newLinesOf(during?.lines ?? [], before?.lines ?? [], period, exitsMs), gaps };
 }
 
 /** Merges the nodes' answers, and counts for those of an earlier release. */
@@ -55,19 +60,33 @@ function patternsByService(lines: readonly LogLine[]): Map<string, ReadonlyMap<s
   return new Map(services);
 }
 
+/** Concurrent writers, or a torn entry, append a whole line to all or a part of another. */
+function joinedLineTest(known: readonly string[]): (pattern: string) => boolean {
+  const letters = (pattern: string) => pattern.replace(/\P{L}/gu, "");
+  const starts = known.map(letters);
+  // A number at the end of the first line takes the first word of the second into its "#".
+  const ends = [...starts, ...known.map((one) => letters(one.replace(/^\w+/, "")))].filter(Boolean);
+  return (pattern) => {
+    const own = letters(pattern);
+    const heads = ends.flatMap((end) => (own.endsWith(end) && own !== end ? own.slice(0, -end.length) : []));
+    return !errorWords.test(pattern) && heads.some((head) => starts.some((start) => start.startsWith(head)));
+  };
+}
+
 /** `exitsMs` are the times of crashes, in whole seconds. */
-export function newLinesOf(
+function newLinesOf(
   during: readonly LogLine[],
   before: readonly LogLine[],
-  sinceMs: number,
+  period: Trouble,
   exitsMs: readonly number[],
 ): Omit<NewLines, "gaps"> {
-  const [services, earlier] = [patternsByService(during), patternsByService(before)];
+  const [services, earlier, sinceMs] = [patternsByService(during), patternsByService(before), logStartMs(period)];
   const ranked = [...services].flatMap(([service, all]) => {
     const patterns = [...all].filter(([pattern]) => pattern !== "");
     const known = earlier.get(service) ?? new Map<string, CountedLine>();
     const startMs = Math.min(...[...known.values()].map(({ firstMs }) => firstMs));
-    const fresh = patterns.flatMap(([pattern, line]) => (known.has(pattern) ? [] : line));
+    const isJoined = joinedLineTest([...known.keys()]);
+    const fresh = patterns.flatMap(([pattern, line]) => (known.has(pattern) || isJoined(pattern) ? [] : line));
     // The same trouble may have come before, or have begun before the period.
     const unusual = patterns.flatMap(([pattern, line]) => {
       const { firstMs = 0, lastMs = 0 } = known.get(pattern) ?? {};
@@ -85,6 +104,7 @@ export function newLinesOf(
       (lastWords.includes(line) ? 3 : 0) -
       (followsExit(line) || unusual.includes(line) ? 2 : 0);
     return [...fresh, ...(fresh.some(({ text }) => errorWords.test(text)) ? [] : unusual)]
+      .filter((line) => line.lastMs >= period.startMs || errorWords.test(line.text) || lastWords.includes(line))
       .map((line) => ({ line, score: scoreOf(line) }))
       .sort((a, b) => b.score - a.score || b.line.count - a.line.count)
       .map(({ line: { firstMs: atMs, text, count }, score }, place) => ({

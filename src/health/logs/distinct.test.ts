@@ -24,7 +24,7 @@ function block(minute: number, lines: readonly string[], service = "web"): Block
   };
 }
 
-async function explain(blocks: readonly Block[], { crashMinute = 0, isEarlierRelease = false } = {}) {
+async function explain(blocks: readonly Block[], { crashMinute = 0, isEarlierRelease = false, downMs = 0 } = {}) {
   const search: LogSearch = async ({ sinceMs = 0, untilMs = 0, limit = 0, ...query }) => {
     const { lines } = await searchBlocks([{ fromUs: 0, toUs: Number.MAX_SAFE_INTEGER, blocks: () => blocks }], {
       ...{ ...query, namespace: "shop", sinceUs: sinceMs * 1000, untilUs: untilMs * 1000, limit, starts: [] },
@@ -33,7 +33,9 @@ async function explain(blocks: readonly Block[], { crashMinute = 0, isEarlierRel
     return { lines: lines.map((one) => ({ ...one, atMs: one.atUs / 1000, node: "n1" })), gaps: [], followCursor: "" };
   };
   const crash = { id: incidentIds.crash, namespace: "shop", name: "web", text: "", isOutage: false };
-  const { lines, uncompared } = await readNewLines(search, period, [{ ...crash, startMs: crashMinute * minuteMs }]);
+  const { lines, uncompared } = await readNewLines(search, { ...period, downMs }, [
+    { ...crash, startMs: crashMinute * minuteMs },
+  ]);
   return { lines: lines.map(({ count, text }) => `${count} ${text}`), uncompared };
 }
 
@@ -89,4 +91,24 @@ test("a chatty log is read only in part, and still yields its cause and not its 
   const { lines } = await explain([...blocks, ...many(100.9, ["KeyError: 'quantity'"])]);
   expect(lines).toEqual([expect.stringContaining("KeyError")]);
   expect(blocksRead).toBeLessThan(350);
+});
+
+test("ordinary lines that were joined, and an ordinary shutdown, are not new", async () => {
+  const [cache, order] = ["INFO cache refreshed", "INFO stored order 12"];
+  const joined = [cache + order, order + cache, cache.slice(0, 9) + order];
+  const shutdown = ["[1] [INFO] Handling signal: term", "[1] [ERROR] Worker (pid:7) was sent SIGTERM!"];
+  const blocks = [block(1, [cache, order, "ready"]), block(100, [...joined, ...shutdown, "not ready"])];
+  expect((await explain(blocks)).lines).toEqual(["1 not ready"]);
+});
+
+test("of the lines before an outage, only errors and the last one before a crash are listed", async () => {
+  const blocks = [block(98.5, ["WARNING: Running pip as root", "fatal: no plan"]), block(99.9, ["bye"])];
+  expect((await explain(blocks, { downMs: 1, crashMinute: 99.9 })).lines).toEqual(["1 fatal: no plan", "1 bye"]);
+});
+
+test("a torn entry is blamed on the full disk, if there was one", async () => {
+  const gaps = [{ reason: "overrun", cause: "torn", message: "a full disk or a power cut" }] as const;
+  const disk = { id: incidentIds.fullDisk, namespace: "", name: "", text: "it was full", isOutage: false, startMs: 0 };
+  const found = await readNewLines(async () => ({ lines: [], gaps, followCursor: "" }), period, [disk]);
+  expect(found.gaps).toMatchObject([{ message: "it was full" }]);
 });

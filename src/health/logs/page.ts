@@ -1,9 +1,8 @@
 /** Limits a search's result, for one node and for all of them alike. */
-import type { RequestGroup } from "../../wherry_api/metrics/logs.ts";
+import { maxRequestGroups, type RequestGroup } from "../../wherry_api/metrics/logs.ts";
 import type { FoundLine, NodeQuery } from "./node_logs.ts";
 
 const maxPageLength = 2 << 20;
-const maxGroups = 100;
 
 /**
  * Returns the first or last of the sorted `lines`. The lines of one instant stay together, so the time of the last line
@@ -45,7 +44,7 @@ export class RequestGroups {
       firstMs: Math.min(firstMs, group.firstMs),
       lastMs: Math.max(lastMs, group.lastMs),
     });
-    if (this.#groups.size < 500 * maxGroups) return;
+    if (this.#groups.size < 500 * maxRequestGroups) return;
     // A scanner can request millions of paths. The frequent ones survive this.
     const largest = this.largest();
     this.#groups.clear();
@@ -53,6 +52,6 @@ export class RequestGroups {
   }
 
   largest(): RequestGroup[] {
-    return [...this.#groups.values()].sort((a, b) => b.count - a.count).slice(0, maxGroups);
+    return [...this.#groups.values()].sort((a, b) => b.count - a.count).slice(0, maxRequestGroups);
   }
 }

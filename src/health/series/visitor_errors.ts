@@ -6,6 +6,7 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { AppSeries } from "../../wherry_api/metrics/app_series.ts";
 import { type DomainCheck, isFailedCheck } from "../../wherry_api/networking/checks.ts";
+import { releaseLeadMs } from "../diagnosis/past.ts";
 import { containerStatusesOf, endsByDesign, wasInterrupted } from "../diagnosis/pod_view.ts";
 import { serviceSelects } from "../diagnosis/routing.ts";
 import { fromCache, readAppSeries, type SeriesSources } from "./cluster_series.ts";
@@ -115,10 +116,11 @@ export class VisitorErrors {
     return Math.max(0, ...times);
   }
 
-  /** The newest release, if it was deployed in the hour before `atMs`. */
+  /** The newest release, if it replaced another shortly before `atMs`. */
   async #releaseBefore({ namespace, app }: Row, atMs: number): Promise<number | undefined> {
-    const release = (await this.#sources.apps.releases(namespace, app)).find(({ at }) => Date.parse(at) <= atMs);
-    return release && Date.parse(release.at) > atMs - hourMs ? release.number : undefined;
+    const releases = await this.#sources.apps.releases(namespace, app);
+    const [release, replaced] = releases.filter(({ at }) => Date.parse(at) <= atMs);
+    return release && replaced && Date.parse(release.at) > atMs - releaseLeadMs ? release.number : undefined;
   }
 }
 

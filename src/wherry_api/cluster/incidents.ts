@@ -34,6 +34,8 @@ export interface Incident {
   readonly count?: number | undefined;
   /** The server whose loss has caused a failover. */
   readonly lostServer?: string | undefined;
+  /** Set by the reader, on a release that replaced no other. */
+  readonly isFirstRelease?: boolean | undefined;
 }
 
 /** An earlier release answers with Events, and so without `incidents`. */

@@ -7,6 +7,7 @@ export const logsPath = "/wherry/v1/logs";
 export const logRetentionMs = 7 * 86_400_000;
 export const maxLogPageLines = 5000;
 export const maxLogContextLines = 100;
+export const maxRequestGroups = 100;
 
 export type LogStream = "output" | "requests";
 
@@ -133,6 +134,7 @@ export function logSearchParams({ services = [], ...fields }: LogQuery): URLSear
 
 export function describeLogGap({ fromMs, toMs, message }: LogGap, timeText: (ms: number) => string): string {
   if (toMs === undefined) return message;
-  const period = fromMs === undefined ? `before ${timeText(toMs)}` : `from ${timeText(fromMs)} to ${timeText(toMs)}`;
+  const [from, to] = [fromMs === undefined ? undefined : timeText(fromMs), timeText(toMs)];
+  const period = from === undefined ? `before ${to}` : from === to ? `at ${to}` : `from ${from} to ${to}`;
   return `lines ${period} may be missing, because ${message}`;
 }

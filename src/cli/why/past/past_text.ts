@@ -13,10 +13,10 @@ import {
   uptimeText,
 } from "../../../health/diagnosis/past.ts";
 import { logStartMs, slownessText, uncomparedText } from "../../../health/diagnosis/period_logs.ts";
+import { type Step, selectSteps } from "../../../health/diagnosis/period_steps.ts";
 import { incidentIds } from "../../../wherry_api/cluster/incidents.ts";
-import { describeLogGap, type RequestGroup } from "../../../wherry_api/metrics/logs.ts";
+import { describeLogGap, maxRequestGroups, type RequestGroup } from "../../../wherry_api/metrics/logs.ts";
 import { wrapText } from "../../output/word_wrap.ts";
-import { type Step, selectSteps } from "./evidence.ts";
 import type { ExplainedTrouble, Past } from "./read_past.ts";
 
 export interface PastTextOptions {
@@ -58,7 +58,7 @@ export function pastSections(past: Past, options: PastTextOptions): string[] {
   const smaller = smallerTroubles.filter((one) => !isQuiet(one));
   if (smaller.length > 0) {
     const failures = smaller.reduce((sum, one) => sum + one.failures, 0);
-    const text = `${counted(smaller.length, "smaller period")} with ${counted(failures, "failed request")}`;
+    const text = `${counted(smaller.length, "smaller period")} with ${failures ? counted(failures, "failed request") : "slow requests or a short outage"}`;
     sections.push(wrapText(`Not shown: ${text}. To see them, narrow --since and --until.`, width));
   }
   const otherLines = others.slice(-maxOtherIncidents).flatMap((one) => {
@@ -67,7 +67,7 @@ export function pastSections(past: Past, options: PastTextOptions): string[] {
     const count = same.reduce((sum, { count = 1 }) => sum + count, 0);
     const since = same.length > 1 ? `, first on ${time(same[0]?.startMs ?? startMs)}` : "";
     const line =
-      id === incidentIds.release || isExit(one) ? incidentText({ text, count }) + since : `${text} (${length})`;
+      id === incidentIds.release || isExit(one) ? incidentText({ id, text, count }) + since : `${text} (${length})`;
     return wrapText(line, width, "      ", `  ${time(startMs)}  `);
   });
   if (others.length > maxOtherIncidents) otherLines.unshift(`  (${others.length - maxOtherIncidents} more in -o json)`);
@@ -97,10 +97,12 @@ function troubleLines(trouble: ExplainedTrouble, options: PastTextOptions): stri
   const shownSteps = selectSteps(steps.slice(firstStep), maxSteps);
   const otherSteps = steps.length - shownSteps.length;
   const sumOf = (paths: typeof failedPaths) => paths.reduce((sum, { count }) => sum + count, 0);
-  const [otherFailures, unlisted] = [sumOf(failedPaths.slice(maxPaths)), trouble.failures - sumOf(failedPaths)];
-  const stepLines = ({ atMs, text, count }: Step) => {
+  // A search returns only the most frequent paths.
+  const logged = Math.max(sumOf(failedPaths), failedPaths.length >= maxRequestGroups ? trouble.failures : 0);
+  const [otherFailures, unlisted] = [logged - sumOf(failedPaths.slice(0, maxPaths)), trouble.failures - logged];
+  const stepLines = ({ atMs, ...step }: Step) => {
     const start = `    ${near(atMs, startMs)}  `;
-    return wrapText(incidentText({ text, count }), width, " ".repeat(start.length), start);
+    return wrapText(incidentText(step), width, " ".repeat(start.length), start);
   };
   const errors = trouble.errors.slice(0, maxNewLines);
   const uncompared = trouble.uncompared.filter((name) => errors.some(({ service }) => service === name));
@@ -112,7 +114,7 @@ function troubleLines(trouble: ExplainedTrouble, options: PastTextOptions): stri
     `${period(trouble)}: ${troubleText(trouble)}`,
     ...block(
       "Likely cause",
-      cause && !isQuiet(trouble) ? stepLines({ atMs: cause.startMs, text: cause.text, count: cause.count ?? 1 }) : [],
+      cause && !isQuiet(trouble) ? stepLines({ ...cause, atMs: cause.startMs, count: cause.count ?? 1 }) : [],
     ),
     ...block("What happened", [
       ...shownSteps.flatMap(stepLines),

@@ -7,7 +7,6 @@ import {
   dayMs,
   incidentsAround,
   incidentsOf,
-  isFault,
   minuteMs,
   overlaps,
   type Period,
@@ -21,8 +20,9 @@ import {
   worstFirst,
 } from "../../../health/diagnosis/past.ts";
 import { type LogSearch, type NewLine, readNewLines, readSlowPaths } from "../../../health/diagnosis/period_logs.ts";
+import { periodSteps, type Step } from "../../../health/diagnosis/period_steps.ts";
 import { isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
-import { type Incident, type IncidentList, incidentIds, incidentsUrl } from "../../../wherry_api/cluster/incidents.ts";
+import { type Incident, type IncidentList, incidentsUrl } from "../../../wherry_api/cluster/incidents.ts";
 import { type AppSeries, appSeriesUrl, seriesRetentionDays } from "../../../wherry_api/metrics/app_series.ts";
 import {
   type LogGap,
@@ -34,7 +34,6 @@ import {
 import type { AppState } from "../../apps/state.ts";
 import type { Cli } from "../../cli.ts";
 import { readEventHistory } from "../../client/event_history.ts";
-import { eventSteps, mergeSteps, type Step } from "./evidence.ts";
 
 export interface ExplainedTrouble extends Trouble {
   /** The changes and findings shortly before and in the period, oldest first. */
@@ -95,18 +94,8 @@ export class PastReader {
     const explained: ExplainedTrouble[] = [];
     // One at a time, because a node runs only two searches at once.
     for (const trouble of worst) {
-      const around = incidentsAround(incidents, trouble);
-      const steps = mergeSteps([
-        ...around
-          .filter((one) => one !== trouble.cause)
-          .map((one) => ({
-            ...{ atMs: one.startMs, text: one.text, count: one.count ?? 1 },
-            isMajor:
-              one.isOutage || isFault(one) || one.id === incidentIds.release || one.id === incidentIds.notWatched,
-          })),
-        ...eventSteps(events ?? [], this.#state.workloads, around, trouble),
-      ]);
-      explained.push({ ...trouble, steps, ...(await this.#readLogs(trouble, around)) });
+      const steps = periodSteps(events ?? [], this.#state.workloads, incidents, trouble);
+      explained.push({ ...trouble, steps, ...(await this.#readLogs(trouble, incidentsAround(incidents, trouble))) });
     }
     return {
       ...within,

@@ -4,7 +4,7 @@ import { addQuantities, formatQuantity, parseQuantity } from "../../../kinds/mac
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { appCommand, quoted, resourceArgument, wherryCommand } from "../command_text.ts";
 import type { Cause, Remedy } from "../diagnosis.ts";
-import { terminationText } from "../exit_code.ts";
+import { noSpaceWords, terminationText } from "../exit_code.ts";
 import type { Observation, WorkloadView } from "../observation.ts";
 import {
   containerStatusesOf,
@@ -112,14 +112,15 @@ function rollbackCommand(workload: WorkloadView): string {
 
 /** Suggests a rollback if the previous revision had a different image. */
 function rollbackRemedy(
-  { workload }: Observation,
+  { workload, canRollBack = true }: Observation,
   isDifferentImage: (image: string | undefined) => boolean,
   containerName: string,
 ) {
   const previousImage = workload?.revisions
     .at(-2)
     ?.template.containers.find((one) => one.name === containerName)?.image;
-  if (workload === undefined || previousImage === undefined || !isDifferentImage(previousImage)) return undefined;
+  if (!canRollBack || workload === undefined || previousImage === undefined || !isDifferentImage(previousImage))
+    return undefined;
   return {
     text: `Roll back to the previous image, ${previousImage}`,
     command: rollbackCommand(workload),
@@ -284,9 +285,9 @@ function fullDiskCause(
   pod: Observed<Pod>,
   status: ReadonlyContainerStatus,
 ): Cause | undefined {
-  if (!hasCrashed(status)) return undefined;
   const logs = observation.lastLogLines.find((one) => one.pod === pod.metadata.name && one.container === status.name);
-  const line = logs?.lines.findLast((text) => /no space left on device|ENOSPC|disk (is )?full/i.test(text));
+  const lastWords = hasCrashed(status) ? [lastTermination(status)?.message, ...(logs?.lines ?? [])] : [];
+  const line = [status.state?.waiting?.message, ...lastWords].findLast((text) => noSpaceWords.test(text ?? ""));
   if (line === undefined) return undefined;
   const volume = volumeMentionedIn(line, pod, status.name);
   return {
@@ -345,10 +346,9 @@ function crashCause(observation: Observation, pod: Observed<Pod>, status: Readon
       remedy: podRemedy(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
     };
   }
-  const { workload } = observation;
-  const [previousRevision, currentRevision] = workload?.revisions.slice(-2) ?? [];
+  const { workload, canRollBack = true } = observation;
   const undoRemedy: Remedy | undefined =
-    workload !== undefined && previousRevision !== undefined && currentRevision !== undefined
+    canRollBack && workload !== undefined && workload.revisions.length > 1
       ? {
           text: "If the last change caused this, roll back",
           command: rollbackCommand(workload),

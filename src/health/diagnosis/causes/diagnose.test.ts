@@ -370,3 +370,23 @@ test.each([
   const [cause] = diagnose(observeShop({ observation })).causes;
   expect(cause).toMatchObject({ summary: expect.stringContaining("blog/uploads"), remedy: { command } });
 });
+
+test("a container that Docker could not start on a full disk is not said to lack its command", () => {
+  const message = `mkdir /var/lib/docker/${"overlay/".repeat(30)}: no space left on device`;
+  const containerStatus = crashing({ exitCode: 127, reason: "ContainerCannotRun", message });
+  const found = diagnose(observeShop({ containerStatus, events: [["Pod", "shop-1", "Failed", message]] }));
+  expect(found.causes[0]).toMatchObject({ id: "DiskFull", evidence: message });
+  expect(JSON.stringify(found)).not.toContain("not found");
+  expect(found.timeline.map(({ text }) => text)).toContainEqual(
+    expect.stringMatching(/\.\.\..*no space left on device$/),
+  );
+});
+
+test("a rollback is advised only if there is a release to go back to", () => {
+  const seen = observeShop({ containerStatus: crashing({}) });
+  const revisions = [1, 2].map((number) => ({ number, atMs: 0, template: { containers: [] } }));
+  const workload = seen.workload && { ...seen.workload, revisions };
+  const advice = (canRollBack: boolean) => diagnose({ ...seen, workload, canRollBack }).causes[0]?.remedy.command;
+  expect(advice(true)).toStartWith("wherry rollout undo");
+  expect(advice(false)).toStartWith("wherry logs");
+});

@@ -46,11 +46,11 @@ export function pastLogLines(observation: Observation, reported: readonly LastLo
     .filter((event) => isCrash(event) && isRelatedName(event.involvedObject.name ?? ""))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a))
     .flatMap((event): LastLogLines[] => {
-      const lines = event.metadata.annotations?.[lastLinesAnnotation];
+      const lines = event.metadata.annotations?.[lastLinesAnnotation] ?? "";
       const pod = event.involvedObject.name ?? "";
       const container = /\{(.*)\}/.exec(event.involvedObject.fieldPath ?? "")?.[1] ?? "";
       const isReported = reported.some((one) => one.pod === pod && one.container === container);
-      return lines === undefined || isReported
+      return lines.trim() === "" || isReported
         ? []
         : [{ pod, container, lines: lines.split("\n"), endedMs: lastSeenMs(event) }];
     })

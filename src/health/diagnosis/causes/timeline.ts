@@ -195,5 +195,6 @@ function shortenMessage(message: string): string {
     .replaceAll(/\s+/g, " ")
     // Mask container IDs, which are noise and would prevent repeated steps from being merged.
     .replaceAll(/\b[0-9a-f]{32,}\b/g, "...");
-  return text.length > maxTextLength ? `${text.slice(0, maxTextLength - 3)}...` : text;
+  // An error ends with its cause.
+  return text.length > maxTextLength ? `${text.slice(0, maxTextLength - 63)}...${text.slice(-60)}` : text;
 }

@@ -96,12 +96,12 @@ scenario("a worker that exits with 0 by design passes its trial, and raises no a
   expect([await shop.releaseOutcomes(), reports.alerts]).toEqual([[expect.stringContaining("deployed")], []]);
 });
 
-scenario("a release that follows the first errors is not named", async (shop) => {
+scenario("a release that follows the first errors is not named, nor is the first release", async (shop) => {
   await deploy(shop, "-e LEVEL=1");
   await visit(shop, 1, 9);
   await deploy(shop, "--no-request-log");
   await visit(shop, 1, 9);
-  expect(await findings(shop)).toEqual([expect.stringContaining("after release 1")]);
+  expect(await findings(shop)).toEqual([expect.stringMatching(/requests failed .*%\)$/)]);
   expect(await shop.mustRun("why shop")).toMatch(/18 +not listed: the request log may have been off/);
 });
 

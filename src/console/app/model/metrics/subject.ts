@@ -11,6 +11,7 @@ export interface MetricsSubject {
   /** Workloads and Services. Undefined for a whole Compose project, whose removed services count too. */
   readonly names: readonly string[] | undefined;
   readonly scope: IncidentScope;
+  readonly workloads: readonly Pick<App, "name" | "kind">[];
   readonly createdMs: number;
 }
 
@@ -28,7 +29,7 @@ export function subjectOfWorkloads(namespace: string, apps: readonly App[]): Met
   const createdMs = Math.min(...apps.map(({ createdAt }) => Date.parse(createdAt)));
   // The series of a Compose service are stored under its project.
   const app = apps.length === 1 ? apps[0]?.metadata.labels?.[composeProjectLabel] : undefined;
-  return { namespace, app, names, scope: { names, hasWholeNamespace: false, isSite }, createdMs };
+  return { namespace, app, names, scope: { names, hasWholeNamespace: false, isSite }, workloads: apps, createdMs };
 }
 
 /** `apps` are all of the project's workloads, or the selected one. */

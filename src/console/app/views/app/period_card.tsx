@@ -17,6 +17,7 @@ import {
   slownessText,
   uncomparedText,
 } from "../../../../health/diagnosis/period_logs.ts";
+import { periodSteps } from "../../../../health/diagnosis/period_steps.ts";
 import type { Incident } from "../../../../wherry_api/cluster/incidents.ts";
 import {
   describeLogGap,
@@ -32,6 +33,7 @@ import { logScopeOf, type MetricsSubject } from "../../model/metrics/subject.ts"
 import { strings } from "../../strings.ts";
 import { LogViewer } from "./log_viewer.tsx";
 import { metricsStrings as texts } from "./metrics_strings.ts";
+import { useEvents } from "./use_evidence.ts";
 
 interface PeriodCardProps {
   readonly subject: MetricsSubject;
@@ -48,11 +50,8 @@ const { time, near, period: periodText } = timeTexts();
 export function PeriodCard({ subject, incidents, period, onZoom, onClose }: PeriodCardProps) {
   const { startMs, endMs, failures, cause } = period;
   const query = { ...logScopeOf(subject), sinceMs: startMs, untilMs: endMs };
-  const around = incidentsAround(incidents, period);
-  const [steps, moreSteps] = useShowMore(
-    around.filter((one) => one.text !== cause?.text),
-    8,
-  );
+  const { pastEvents } = useEvents(subject.namespace);
+  const [steps, moreSteps] = useShowMore(periodSteps(pastEvents, subject.workloads, incidents, period), 8);
   const [onlyNew, setOnlyNew] = useState(true);
   const summary = useRef<HTMLParagraphElement>(null);
   // On a phone, the card is several screens below the chart.
@@ -83,8 +82,8 @@ export function PeriodCard({ subject, incidents, period, onZoom, onClose }: Peri
         {steps.length > 0 && <h3>{texts.whatHappened}</h3>}
         <ul class="events">
           {steps.map((one) => (
-            <li key={`${one.startMs}${one.text}`}>
-              <time>{near(one.startMs, startMs)}</time>
+            <li key={`${one.atMs}${one.text}`}>
+              <time>{near(one.atMs, startMs)}</time>
               {incidentText(one)}
             </li>
           ))}
@@ -97,7 +96,7 @@ export function PeriodCard({ subject, incidents, period, onZoom, onClose }: Peri
           <input type="checkbox" checked={onlyNew} onChange={() => setOnlyNew(!onlyNew)} /> {texts.onlyNew}
         </label>
         {onlyNew ? (
-          <NewLines query={query} period={period} incidents={around} />
+          <NewLines query={query} period={period} incidents={incidentsAround(incidents, period)} />
         ) : (
           <LogViewer query={{ ...query, sinceMs: logStartMs(period) }} />
         )}

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { asEvent } from "../../../health/history/history_event.ts";
-import { crashReason } from "../../../wherry_api/cluster/event_history.ts";
-import { eventSteps, selectSteps } from "./evidence.ts";
+import { crashReason } from "../../wherry_api/cluster/event_history.ts";
+import { asEvent } from "../history/history_event.ts";
+import { eventSteps, selectSteps } from "./period_steps.ts";
 
 test("a late release is told in place of an earlier, lesser step", () => {
   const steps = [0, 1, 2, 3].map((atMs) => ({ atMs, text: "", count: 1, isMajor: atMs === 3 }));

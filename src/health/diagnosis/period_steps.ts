@@ -1,15 +1,17 @@
-/** Picks from an app's events what may explain a period of trouble. Pure. */
+/** Picks from an app's incidents and events what may explain a period of trouble. Pure. */
 
-import { evictionText } from "../../../health/diagnosis/app_health.ts";
-import { isExit, minuteMs, type Period } from "../../../health/diagnosis/past.ts";
-import { lastSeenMs } from "../../../health/diagnosis/pod_view.ts";
-import { ownerTerms } from "../../../health/diagnosis/terms.ts";
-import type { Event } from "../../../kinds/core/event_versions.ts";
-import type { Observed } from "../../../kinds/kind.ts";
-import { changeEventReason, changeOf, crashReason } from "../../../wherry_api/cluster/event_history.ts";
-import { type Incident, incidentIds } from "../../../wherry_api/cluster/incidents.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { changeEventReason, changeOf, crashReason } from "../../wherry_api/cluster/event_history.ts";
+import { type Incident, incidentIds } from "../../wherry_api/cluster/incidents.ts";
+import { evictionText } from "./app_health.ts";
+import { incidentsAround, isExit, isFault, minuteMs, type Period, type Trouble } from "./past.ts";
+import { lastSeenMs } from "./pod_view.ts";
+import { ownerTerms } from "./terms.ts";
 
 export interface Step {
+  /** The incident's ID, unless the step is from an event. */
+  readonly id?: string;
   readonly atMs: number;
   readonly text: string;
   /** How often it happened. */
@@ -20,10 +22,31 @@ export interface Step {
 
 const leadMs = 10 * minuteMs;
 
+type Workloads = readonly { readonly name: string; readonly kind?: string }[];
+
+/** What happened shortly before and in the period, except for its cause, oldest first. */
+export function periodSteps(
+  events: readonly Observed<Event>[],
+  workloads: Workloads,
+  incidents: readonly Incident[],
+  period: Trouble,
+): Step[] {
+  const around = incidentsAround(incidents, period);
+  return mergeSteps([
+    ...around
+      .filter((one) => one !== period.cause)
+      .map((one) => ({
+        ...{ id: one.id, atMs: one.startMs, text: one.text, count: one.count ?? 1 },
+        isMajor: one.isOutage || isFault(one) || one.id === incidentIds.release || one.id === incidentIds.notWatched,
+      })),
+    ...eventSteps(events, workloads, [...around, ...incidents.filter((one) => one.isFirstRelease)], period),
+  ]);
+}
+
 /** Crashes, evictions, moves, and the changes that are no release, such as a restart or a stop. */
 export function eventSteps(
   events: readonly Observed<Event>[],
-  workloads: readonly { readonly name: string; readonly kind?: string }[],
+  workloads: Workloads,
   incidents: readonly Incident[],
   { startMs, endMs }: Period,
 ): Step[] {
@@ -81,7 +104,7 @@ function changeText(event: Observed<Event>, name: string): string {
 }
 
 /** Orders the steps by time. A step that is repeated keeps its first time. */
-export function mergeSteps(steps: readonly Step[]): Step[] {
+function mergeSteps(steps: readonly Step[]): Step[] {
   const sorted = steps.toSorted((a, b) => a.atMs - b.atMs);
   return [...Map.groupBy(sorted, ({ text }) => text).values()].flatMap(([first, ...repeats]) =>
     first ? { ...first, count: repeats.reduce((sum, { count }) => sum + count, first.count) } : [],
