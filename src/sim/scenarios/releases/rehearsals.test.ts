@@ -278,7 +278,7 @@ scenario("an unchanged service is excused only if it failed before the update to
   });
   expect(await deploy(shop, version("3"))).toEqual({
     code: 1,
-    output: expect.stringMatching(/has failed: Deployment web.*may have broken/),
+    output: expect.stringMatching(/has failed: service web.*may have broken/),
   });
   expect(await deploy(shop, version("2"))).toEqual({
     code: 0,
