@@ -26,3 +26,17 @@ test("a crash loop is one incident across pods, and another cause or a later cra
     ["a process of web, which has a limit of 64Mi, was killed for lack of memory", undefined],
   ]);
 });
+
+test.each([
+  [{ labels: { "wherry.io/helper": "true" } }, 0],
+  [{ labels: { "compose.wherry.io/one-off": "web" } }, 0],
+  [{ labels: { "compose.wherry.io/scheduled-for": "web" } }, 0],
+  [{ annotations: { "wherry.io/release-command": "true" } }, 0],
+  [{}, 1],
+])("the exit of a pod with %j makes %d crashes of the app", async (marks, count) => {
+  const entries: HistoryEvent[] = [];
+  const store = { lastEnded: async () => undefined, end: async (entry: HistoryEvent) => void entries.push(entry) };
+  const pod = { metadata: { name: "web", ...marks }, spec: { containers: [] } } as unknown as Observed<Pod>;
+  await recordContainerFault(store, pod, "web", 0, { exitCode: 100 });
+  expect(entries).toHaveLength(count);
+});

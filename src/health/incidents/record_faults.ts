@@ -13,6 +13,7 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { isRunPod } from "../../wherry_api/access/runs.ts";
 import { diskFullReason, processKilledReason } from "../../wherry_api/cluster/event_history.ts";
 import { type Incident, incidentIds } from "../../wherry_api/cluster/incidents.ts";
+import { helperLabel, releaseCommandAnnotation, scheduledForLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type Termination, terminationText } from "../diagnosis/exit_code.ts";
 import { lastSeenMs } from "../diagnosis/pod_view.ts";
 import { incidentEntry } from "../history/incident_entries.ts";
@@ -47,7 +48,10 @@ export async function recordContainerFault(
   atMs: number,
   exit?: Termination,
 ): Promise<void> {
-  if (isRunPod(metadata)) return;
+  const { labels, annotations } = metadata;
+  // Commands have entries of their own.
+  const isCommand = isRunPod(metadata) || labels?.[scheduledForLabel] || annotations?.[releaseCommandAnnotation];
+  if (isCommand || labels?.[helperLabel]) return;
   const { service } = appAndServiceOf(metadata, container, () => [], undefined);
   const limit = spec.containers.find(({ name }) => name === container)?.resources?.limits?.memory;
   const victim = `${exit ? "" : "a process of "}${service}${limit ? `, which has a limit of ${limit},` : ""}`;

@@ -36,6 +36,8 @@ export const isStoppedByDeploy = (annotations: Readonly<Record<string, string>> 
  * Labels a pod that only pulls images for a deploy. The pod is not an app, and its containers are not meant to start.
  */
 export const imagePullLabel = "wherry.io/image-pull";
+/** Labels a pod that Wherry runs for itself in an app's namespace. Its exit is no crash of the app. */
+export const helperLabel = "wherry.io/helper";
 /** The `state.waiting.reason` that a container in an image-pull pod reports once its image has been pulled. */
 export const imagePulledReason = "ImagePulled";
 /**

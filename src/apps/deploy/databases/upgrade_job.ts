@@ -3,7 +3,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { helperLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { composeSettingsAnnotation, composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
 import { pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf, templateOf } from "../../../wherry_api/deploy/exact_images.ts";
@@ -179,7 +179,7 @@ export function upgradeJob(name: string, next: Manifest, live: AnyObject, upgrad
   };
   const template = {
     metadata: {
-      labels: fieldOf(templateOf(next.object), "metadata", "labels"),
+      labels: { ...podTemplateOf(next.object)?.labels, [helperLabel]: "true" },
       annotations: { [composeSettingsAnnotation]: JSON.stringify(settings), [pauseAnnotation]: name },
     },
     spec: {

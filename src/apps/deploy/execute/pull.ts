@@ -12,7 +12,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { imagePulledReason, imagePullLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { helperLabel, imagePulledReason, imagePullLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import {
   type PulledImage,
   parsePulledImage,
@@ -209,7 +209,7 @@ function pullPodManifest(
     kind: "Pod",
     metadata: {
       generateName: `pull-${workload.slice(0, 40)}-`,
-      labels: command ? {} : { [imagePullLabel]: isStrict ? strictPull : "true" },
+      labels: { [helperLabel]: "true", ...(!command && { [imagePullLabel]: isStrict ? strictPull : "true" }) },
     },
     spec: {
       ...(nodeName === undefined ? { nodeSelector, affinity: { nodeAffinity: affinity?.nodeAffinity } } : { nodeName }),
