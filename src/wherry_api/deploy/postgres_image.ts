@@ -13,6 +13,8 @@ export const PostgresImage = z.object({
   directory: z.optional(z.string()),
   /** The server's command, if the image starts it by default. Empty if it starts something else. */
   command: z.optional(z.array(z.string())),
+  /** True if ENTRYPOINT names the server, so that `command` cannot take the place of CMD. */
+  isEntrypoint: z.optional(z.boolean()),
 });
 export type PostgresImage = z.infer<typeof PostgresImage>;
 
@@ -42,7 +44,8 @@ export function postgresOfConfig(config: unknown) {
   const words = [...wordsOf("Entrypoint"), ...wordsOf("Cmd")];
   // An entrypoint of the image's own usually ends by running the official one.
   const command = serverCommandIn(words, ["postgres"]) ?? (wordsOf("Cmd")[0] === "postgres" ? wordsOf("Cmd") : []);
-  return { major, distribution, directory: variable("PGDATA"), command };
+  const isEntrypoint = wordsOf("Entrypoint").includes("postgres");
+  return { major, distribution, directory: variable("PGDATA"), command, ...(isEntrypoint && { isEntrypoint }) };
 }
 
 /** Returns the server's command as an official entrypoint runs it, or undefined if the words start another program. */

@@ -50,6 +50,33 @@ test.each(["postgres", "mirror.test:5000/team/postgres:17.6-alpine3.22", "postgr
   async (image) => expect((await plan(new Cluster(), compose("", image), "on")).problems).toEqual([]),
 );
 
+/** The fields of a bundle whose image has been read. */
+async function inspected(cluster: Cluster, version: AppVersion, command: string[], isEntrypoint?: boolean) {
+  const description = { postgresImage: { major: 17, command, isEntrypoint } };
+  const { services } = await cluster.bundle(version);
+  return { services: services.map((one) => ({ ...one, description })), hasResolvedImages: true };
+}
+
+test.each([undefined, "release"] as const)("the arguments repeat the image's command (copy of %s)", async (copyOf) => {
+  const [cluster, version] = [new Cluster(), compose("", "acme/store:1")];
+  const planWith = async (option: string, isEntrypoint?: boolean) =>
+    plan(cluster, version, "on", {
+      ...(await inspected(cluster, version, ["postgres", option], isEntrypoint)),
+      copyOf,
+    });
+  expect(await planWith("-N77")).toMatchObject({ problems: [], args: ["postgres", "-N77", ...archiveArgs] });
+  for (const { isOn, problems } of [await planWith("--wal_level=minimal"), await planWith("-N77", true)])
+    expect([isOn, problems.length]).toEqual(copyOf ? [false, 0] : [true, 1]);
+});
+
+test("a database that got its arguments by its tag keeps them", async () => {
+  const [cluster, version] = [new Cluster(), compose("", "acme/postgres:17")];
+  const definition = AppDefinition.parse({ files: [], settings: { continuousBackup: "on" } });
+  await cluster.deploy(version, { ...(await cluster.bundle(version)), definition, hasResolvedImages: true });
+  const { args } = await plan(cluster, version, "on", await inspected(cluster, version, ["postgres", "-N77"]));
+  expect(args).toEqual(["postgres", ...archiveArgs]);
+});
+
 test("a new database of --with has the setting, and keeps it until it is turned off", async () => {
   const cluster = new Cluster();
   expect((await plan(cluster, added(), "off")).isOn).toBe(false);

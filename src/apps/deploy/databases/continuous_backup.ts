@@ -11,6 +11,7 @@ import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { serverCommandOf } from "../../../wherry_api/deploy/service_description.ts";
 import { backupAnnotation } from "../../../wherry_api/storage/volume_backup.ts";
 import { isAddedDatabase } from "../../compose/databases.ts";
+import { escapeVariableReferences } from "../../compose/environment.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { type Comparison, type ServiceChange, serviceChanges } from "../plan/comparison.ts";
@@ -61,7 +62,7 @@ export function withContinuousBackup(
     const isWanted = setting === undefined ? wasOn : setting === "on" && !isLeftOut;
     // A rollback must work whatever the earlier release was like.
     const isOn = isWanted ? isPossible || bundle.copyOf !== "release" : isDefault && isPossible;
-    return withArchiving(manifest, next.name, isOn);
+    return withArchiving(manifest, next.name, isOn, imageCommandOf(database));
   });
   return { ...bundle, manifests };
 }
@@ -70,7 +71,12 @@ export function withContinuousBackup(
 const ownArgsOf = ({ args = [] }: Container) =>
   equalJson(args.slice(-archiveArgs.length), archiveArgs) ? args.slice(0, -archiveArgs.length) : args;
 
-export function withArchiving(manifest: Manifest, service: string, isOn: boolean): Manifest {
+export function withArchiving(
+  manifest: Manifest,
+  service: string,
+  isOn: boolean,
+  imageCommand = ["postgres"],
+): Manifest {
   if (hasContinuousBackupMark(manifest.object) === isOn) return manifest;
   const object = withAnnotation(
     structuredClone(manifest.object),
@@ -80,7 +86,8 @@ export function withArchiving(manifest: Manifest, service: string, isOn: boolean
   const container = containersOf(object).find(({ name }) => name === service);
   if (container !== undefined) {
     const own = ownArgsOf(container);
-    const program = own.length === 0 && !container.command?.includes("postgres") ? ["postgres"] : [];
+    const implied = container.command?.length ? ["postgres"] : imageCommand.map(escapeVariableReferences);
+    const program = own.length === 0 && !container.command?.includes("postgres") ? implied : [];
     Object.assign(container, { args: isOn ? [...program, ...own, ...archiveArgs] : own });
   }
   return { ...manifest, object };
@@ -88,14 +95,22 @@ export function withArchiving(manifest: Manifest, service: string, isOn: boolean
 
 const officialTag = /(^|\/)postgres(:(latest|\d+(\.\d+|beta\d|rc\d)?)?-?(alpine[\d.]*|[a-z]+)?)?(@|$)/;
 
-function obstacleOf({ objects }: ClusterSnapshot, { manifest, next, container }: Database): string | undefined {
-  const { major = 0, postgresImage } = descriptionOf(next);
-  const command = serverCommandOf({ ...container, args: ownArgsOf(container) }, { engine: "postgres" });
+/** The arguments take the place of the image's CMD, so they repeat it. Undefined if it is not known. */
+function imageCommandOf({ next, live, wasOn }: Database): string[] | undefined {
+  const { command, isEntrypoint } = descriptionOf(next).postgresImage ?? {};
+  const plain = officialTag.test(next.image) ? ["postgres"] : undefined;
+  // Earlier releases went by the tag alone, and what runs must not restart.
+  const isKept = plain && wasOn && containersOf(live?.object ?? {}).some((one) => equalJson(ownArgsOf(one), plain));
+  return command?.length && !isEntrypoint && !isKept ? command : plain;
+}
+
+function obstacleOf({ objects }: ClusterSnapshot, database: Database): string | undefined {
+  const { manifest, next, container } = database;
+  const [{ major = 0 }, postgresImage] = [descriptionOf(next), { command: imageCommandOf(database) }];
+  const command = serverCommandOf({ ...container, args: ownArgsOf(container) }, { engine: "postgres", postgresImage });
   if (command === undefined) return "its command or entrypoint does not start postgres";
-  // The arguments take the place of the image's CMD.
   const given = containersOf(manifest.originalObject).find(({ name }) => name === next.name);
-  const isPlain = equalJson(postgresImage?.command, ["postgres"]) || officialTag.test(next.image);
-  if ((given?.args ?? given?.command) === undefined && !isPlain)
+  if ((given?.args ?? given?.command) === undefined && postgresImage.command === undefined)
     return `${next.image} may have a command of its own, which the service must then repeat as "command"`;
   const conflict = command.find((word) =>
     /^(-c|--)?(wal[_-]level=minimal$|archive[_-](mode|command|library)=)/i.test(word),
