@@ -114,7 +114,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...archiving.problems,
     ...forFailover.problems,
     ...tooLargeProblems(comparison),
-    ...updateOrderProblems(observed, bundle),
+    ...updateOrderProblems(observed, bundle, options),
     ...takenRouteProblems(comparison),
     ...labelProblems(comparison, deleted),
   ];

@@ -194,6 +194,8 @@ export interface PlanOptions {
    * or the Git source's `prune` setting.
    */
   readonly howToPrune?: string | undefined;
+  /** True in the web console, where advice names no flag. */
+  readonly isConsole?: boolean | undefined;
   /** The flags of `wherry deploy`. A password or an allow-list that they remove by name is no hazard. */
   readonly settingsChange?:
     | {
@@ -201,6 +203,7 @@ export interface PlanOptions {
         readonly allowFrom?: EntryEdits;
         readonly scale?: EntryEdits;
         readonly databases?: EntryEdits;
+        readonly updateOrder?: EntryEdits;
         readonly failover?: boolean | null | undefined;
         readonly continuousBackup?: string | null | undefined;
       }

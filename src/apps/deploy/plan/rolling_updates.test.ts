@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { fieldOf } from "../../../lib/record.ts";
+import { startFirstOnVolumes } from "../../compose/mounts.ts";
 import { containersOf, isKind } from "../record/workloads.ts";
-import { type AppVersion, type Cluster, planAfter, type ScenarioStep } from "./cluster.test_support.ts";
+import { type AppVersion, Cluster, planAfter, type ScenarioStep } from "./cluster.test_support.ts";
 
 const built = (tag: string) => ({ image: `wherry.invalid/shop/web:${tag}`, ports: [{ port: 80, protocol: "TCP" }] });
 const version = (fields: string, tag = "1", others = ""): AppVersion => ({
@@ -77,3 +78,23 @@ test.each([
     });
   expect(await updateOf([version(port), addPod, version(port, "2")])).toBe(expected);
 });
+
+test.each(["percona:8", "timescale/timescaledb-ha:pg17", "postgres:17"])(
+  "%s stops first despite a saved start-first, and only a new order is refused",
+  async (image) => {
+    const cluster = new Cluster();
+    const deploy = async (settingsChange?: AppVersion["settingsChange"]) => {
+      const next = { ...version(`image: "${image}", expose: [80], ${volume}`), settingsChange };
+      const bundle = await cluster.bundle(next);
+      const services = bundle.services.map((one) => ({ ...one, updateOrder: startFirstOnVolumes }));
+      return cluster.deploy(next, { ...bundle, services });
+    };
+    const refusal = [expect.stringContaining("is a database")];
+    expect(await deploy()).toMatchObject({ problems: refusal, notes: [{ code: "DatabaseStopsFirst" }] });
+    for (const flags of [undefined, {}, { updateOrder: { "*": "stop-first" } }])
+      expect((await deploy(flags)).problems).toEqual([]);
+    const live = cluster.objects.get("/apis/apps/v1/namespaces/shop/deployments/web");
+    expect(fieldOf(live, "spec", "strategy", "type")).toBe("Recreate");
+    expect((await deploy({ updateOrder: { web: "start-first" } })).problems).toEqual(refusal);
+  },
+);

@@ -15,15 +15,17 @@ import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { type Mount, type ServiceInfo, startFirstOnVolumes } from "../../compose/mounts.ts";
+import { objectName } from "../../compose/names.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf, replicasOf } from "../record/workloads.ts";
+import { everyService } from "../settings/update_order_text.ts";
 import { serviceChanges } from "./comparison.ts";
 import { withImageVolumeMounts } from "./image_volume_mounts.ts";
 import { withNamedPort, withNamedTargets } from "./named_ports.ts";
-import type { ClusterSnapshot } from "./plan.ts";
+import type { ClusterSnapshot, PlanOptions } from "./plan.ts";
 import { keepsDatabaseElsewhere, runningApp } from "./sql_databases.ts";
 import { isOwnedBy, podTemplateOf, selects, writableVolumeKeys } from "./usage.ts";
 
@@ -130,6 +132,8 @@ export function volumesText(
 export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): Note[] {
   return bundle.manifests.flatMap((manifest) => {
     const { name, object } = manifest;
+    if (databaseNamedToStartFirst(observed, bundle, manifest))
+      return noteOf`DatabaseStopsFirst: ${name} is a database, so it stops before its new version starts, despite the saved order. Remove that with --update-order ${name}-`;
     const isKept =
       isKind(manifest, "Deployment") &&
       !overlapsOnVolumesByDefault(observed, bundle) &&
@@ -144,19 +148,34 @@ export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): Not
 }
 
 /** Each replica has its own claims for an image's VOLUME paths, so a new pod has none to share with an old one. */
-export const updateOrderProblems = (observed: ClusterSnapshot, bundle: Bundle): string[] =>
+export const updateOrderProblems = (observed: ClusterSnapshot, bundle: Bundle, options: PlanOptions): string[] =>
   bundle.manifests.flatMap((manifest) => {
     const { name, object } = manifest;
     const isNamed = isKind(manifest, "Deployment") && orderOf(bundle, name) === startFirstOnVolumes;
-    // The conversion refuses this for the databases that it knows by name. One that has the order already keeps it.
-    const change = isNamed ? serviceChanges(observed, bundle).find(({ next }) => next.name === name) : undefined;
-    if (change?.next.description?.isServer && change.before?.updateOrder !== startFirstOnVolumes && !bundle.copyOf)
+    const database = databaseNamedToStartFirst(observed, bundle, manifest);
+    // A saved order blocks no deploy. Without flags, as for a Git source, an order is new if the service lacks it.
+    const isNew = () =>
+      options.settingsChange
+        ? Object.keys(options.settingsChange.updateOrder ?? {}).some((key) =>
+            key === everyService ? bundle.isDockerfileApp : objectName(key) === name,
+          )
+        : database?.before?.updateOrder !== startFirstOnVolumes;
+    if (database && isNew() && !bundle.copyOf)
       return `--update-order ${name}=start-first cannot apply, because ${name} is a database, and two of them would corrupt its data`;
-    const [path] = isNamed && replicasOf(object) > 1 ? unmountedImageVolumes(observed, bundle, manifest) : [];
+    const [path] =
+      isNamed && !database && replicasOf(object) > 1 ? unmountedImageVolumes(observed, bundle, manifest) : [];
     return path === undefined || bundle.copyOf !== undefined
       ? []
       : `--update-order ${name}=start-first cannot apply, because each replica has its own data in the image's VOLUME ${path}. Mount a volume there, or remove the setting with --update-order ${name}-`;
   });
+
+const databaseNamedToStartFirst = (observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest) =>
+  isKind(manifest, "Deployment") && orderOf(bundle, manifest.name) === startFirstOnVolumes
+    ? serviceChanges(observed, bundle).find(
+        ({ next }) =>
+          next.workload === manifest.name && (next.description?.isServer || lookUpImage(next.image).isDatabase),
+      )
+    : undefined;
 
 const orderOf = ({ services }: Bundle, name: string) => services.find((one) => one.name === name)?.updateOrder;
 
@@ -221,7 +240,7 @@ function startsFirst(
   const { name, object } = manifest;
   const order = orderOf(bundle, name);
   if (usesHostPorts(object)) return false;
-  if (order === startFirstOnVolumes) return true;
+  if (order === startFirstOnVolumes) return !databaseNamedToStartFirst(observed, bundle, manifest);
   const guessedPorts: unknown[] = runsBuiltImage(manifest)
     ? []
     : lookUpImage(containersOf(object)[0]?.image).likelyPorts;

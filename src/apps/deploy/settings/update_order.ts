@@ -87,15 +87,15 @@ function obstacleOf(converted: ConvertedProject, info: ServiceInfo, order: strin
   if (pod === undefined) return `${name} is a one-shot or global service`;
   if (order === "stop-first") return false;
   const ports = listAt(pod, "containers").flatMap((container) => listAt(container, "ports"));
-  if (fieldOf(pod, "hostNetwork") === true || ports.some((port) => fieldOf(port, "hostPort")))
-    return `two versions of ${name} would need the same port of the host`;
-  const isDatabase = imagesOf(pod).some((image) => lookUpImage(image).isDatabase);
-  return isDatabase && `${name} is a database, and two of them would corrupt its data`;
+  const usesHost = fieldOf(pod, "hostNetwork") === true || ports.some((port) => fieldOf(port, "hostPort"));
+  return usesHost && `two versions of ${name} would need the same port of the host`;
 }
 
 /** An image's name does not show that a volume holds no database, so only the owner can say that. */
 function dataOf(converted: ConvertedProject, info: ServiceInfo): string | false {
   const { name } = info;
+  if (imagesOf(podOf(converted, info)).some((image) => lookUpImage(image).isDatabase))
+    return `${name} is a database, and two of them would corrupt its data`;
   const hasData = converted.services.some(({ workload, description }) => workload === name && description?.holdsData);
   return hasData && `${name} keeps data (if two versions can share it, use --update-order ${name}=start-first)`;
 }
