@@ -97,10 +97,10 @@ export const databasesOf = (setting: Readonly<Record<string, unknown>> = {}) =>
 export const databaseArgumentOf = (image: string): string => image.replace(pgvectorPrefix, `${pgvector}:`);
 
 /** What is known about the image of the service postgres before it is pulled, because Wherry has chosen its tag. */
-export const addedPostgresOf = (image: string) => ({
-  command: ["postgres"],
-  ...(image.startsWith(pgvectorPrefix) && { major: Number.parseInt(image.slice(pgvectorPrefix.length), 10) }),
-});
+export function addedPostgresOf(image: string) {
+  const [major, distribution] = image.startsWith(pgvectorPrefix) ? image.slice(pgvectorPrefix.length).split("-") : [];
+  return { command: ["postgres"], ...(major && { major: Number(major), distribution }) };
+}
 
 /** Recognizes a service of `--with` by its name and by the variables that its definition uses. */
 export function isAddedDatabase(service: string, variables: readonly string[] = []): boolean {

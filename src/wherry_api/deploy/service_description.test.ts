@@ -47,6 +47,7 @@ test.each<[string, object, ContainerView, boolean]>([
   ["a script that ends in the server", {}, { args: ["sh", "-c", "id; exec docker-entrypoint.sh postgres"] }, true],
   ["an entrypoint around the server", { Entrypoint: ["/wrapper.sh"], Cmd: ["postgres", "-p", "1"] }, {}, true],
   ["the server in place of a backup", { Cmd: ["/backup.sh"] }, { args: ["postgres"] }, true],
+  ["the server behind the owner's entrypoint", {}, { command: ["bash", "/wrap.sh"], args: ["postgres"] }, true],
   ["a loop of dumps", {}, { args: ["sh", "-c", "while sleep 9; do pg_dump -U postgres postgres; done"] }, false],
   ["a client as its entrypoint", {}, { command: ["psql"], args: ["postgres"] }, false],
   ["a backup as the image's CMD", { Cmd: ["/backup.sh"] }, {}, false],

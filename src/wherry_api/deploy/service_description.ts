@@ -81,9 +81,11 @@ function runsPostgres(container: ContainerView, image: PostgresImage | undefined
   // Only a deploy that has recognized the server adds these.
   if (hasArchiveArgs(container)) return true;
   if (image === undefined) return false;
+  // An entrypoint of the owner's ends by running its arguments, but a client takes them for the name of a database.
+  if (container.args?.[0] === "postgres") return !/(^|\/)(psql|pg_[a-z]+)$/.test(`${words[0]}`);
   if (serverCommandIn(words, ["postgres"]) === undefined)
     return words.some((script) => /(\bexec|docker-entrypoint\.sh) +postgres(\s|$)/.test(script));
-  if (container.command?.length || words[0] === "postgres") return true;
+  if (container.command?.length) return true;
   // Earlier releases did not read the image's command.
   return image.command ? image.command.length > 0 : looksLikePostgres(container);
 }

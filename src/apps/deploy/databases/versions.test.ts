@@ -69,11 +69,17 @@ test.each([
 });
 
 /** Plans a change between two images, each with the variables of its version. `installed` is in the database "shop". */
-async function planImages(images: [string, string], installed?: string[], options: AppVersion = {}, isUp = true) {
+async function planImages(
+  images: [string, string],
+  installed?: string[],
+  options: AppVersion = {},
+  isUp = true,
+  fields = "",
+) {
   const cluster = new Cluster();
   const plan = async (image: string, more: AppVersion) => {
     const [major = "", distribution = "bookworm"] = /\d+.*/.exec(image)?.[0].split("-") ?? [];
-    const version = { ...more, services: service("db", `volumes: [data:${oldPath}]`, image) };
+    const version = { ...more, services: service("db", `volumes: [data:${oldPath}], ${fields}`, image) };
     const bundle = await cluster.bundle(version);
     const description = { postgresImage: { major: Number(major), distribution, command: ["postgres"] } };
     const services = bundle.services.map((one) => ({ ...one, description }));
@@ -121,6 +127,58 @@ test.each<[string, string[] | undefined, boolean, string]>([
 ])("an automatic rollback from %s with the extensions %j (up: %p) runs %s", async (from, installed, isUp, image) => {
   const plan = await planImages([from, "postgres:17-bookworm"], installed, { isAutomaticRollback: true }, isUp);
   expect([plan.hazards, resultOf(plan)]).toEqual([[], `${image} on data, claims: data`]);
+});
+
+const scripts = [
+  "entrypoint: [/bin/bash, /wrap.sh], command: postgres",
+  "entrypoint: /wrap.sh",
+  'command: [bash, -c, "id; exec docker-entrypoint.sh postgres"]',
+];
+
+test.each(scripts)("the versions of a database with %s are compared", async (fields) => {
+  for (const imageOf of [vector, (tag: string) => `postgres:${tag}`]) {
+    const plan = (to: string, allow?: string[]) =>
+      planImages([imageOf("16"), imageOf(to)], [], { allow }, true, fields);
+    expect((await plan("17")).problems).toEqual([expect.stringMatching(/by hand.*--allow data:db:as-is/)]);
+    expect(await plan("17", ["data:db:as-is"])).toMatchObject({ problems: [], upgrades: [] });
+    expect((await plan("15")).hazards).toMatchObject([{ id: "data:db:as-is" }]);
+    expect((await plan("16-trixie")).hazards).toMatchObject([{ id: "data:db:collation" }]);
+  }
+});
+
+test.each([":ro", ""])("a backup job that mounts another service's data%s is not compared", async (mode) => {
+  const job = (tag: string) =>
+    service("job", `volumes: ["data:${oldPath}${mode}"], command: backup`, `postgres:${tag}`);
+  const { problems, hazards } = await planAfter(
+    ["16", "17"].map((tag) => ({ ...app("16"), services: `${app("16").services}, ${job(tag)}` })),
+  );
+  expect([problems, hazards]).toEqual([[], []]);
+});
+
+test.each(["", ...scripts])("a plan says that the new image of a database with %j is unchecked", async (fields) => {
+  const cluster = new Cluster();
+  const version = (tag: string) => ({ services: service("db", `volumes: [data:${oldPath}], ${fields}`, vector(tag)) });
+  const bundle = await cluster.bundle(version("16"));
+  const description = { postgresImage: { major: 16, command: ["postgres"] } };
+  await cluster.deploy(version("16"), { ...bundle, services: bundle.services.map((one) => ({ ...one, description })) });
+  expect((await cluster.plan(version("17"))).notes).toMatchObject([{ code: "DatabaseImageUnchecked" }]);
+  expect((await cluster.plan(version("16"))).notes).toEqual([]);
+});
+
+test.each([
+  [false, "use --with pgvector:17-bookworm."],
+  [true, "use the database pgvector:17-bookworm."],
+])("another distribution of --with is known without a pull (console: %p)", async (isConsole, advice) => {
+  const fields = `volumes: [data:${oldPath}], environment: {POSTGRES_PASSWORD: $SERVICE_PASSWORD_POSTGRES}`;
+  const environment = { SERVICE_PASSWORD_POSTGRES: "secret" };
+  const { hazards } = await planAfter(
+    ["17-bookworm", "17-trixie"].map((tag) => ({
+      services: service("postgres", fields, vector(tag)),
+      environment,
+      isConsole,
+    })),
+  );
+  expect(hazards).toMatchObject([{ id: "data:postgres:collation", remedy: expect.stringContaining(advice) }]);
 });
 
 test("an upgrade with TimescaleDB is refused with the way by hand", async () => {
@@ -178,7 +236,7 @@ test.each<[string, ScenarioStep[], string[], string]>([
   ],
   [
     "a client",
-    [app("17", undefined, "command: psql"), app("18", `data:${oldPath}`, "command: psql")],
+    [app("17", "data:/backups", "command: psql"), app("18", "data:/backups", "command: psql")],
     [],
     "postgres:18 on data, claims: data",
   ],

@@ -27,14 +27,7 @@ import { descriptionOf, type RecordedMount, type RecordedService } from "../reco
 import { imageVolumeClaims, isSameBacking, mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
 import { replicaCountsOf } from "../workload_status.ts";
-import {
-  isPostgres,
-  newVolumePath,
-  oldVolumePath,
-  postgresDataOf,
-  sharedNetworksOf,
-  volumePathOf,
-} from "./container.ts";
+import { newVolumePath, oldVolumePath, postgresDataOf, sharedNetworksOf, volumePathOf } from "./container.ts";
 import { withArchiving } from "./continuous_backup.ts";
 import { changesCollations, pinnedImage } from "./distribution.ts";
 
@@ -54,6 +47,11 @@ interface Outcome {
 
 const claimKind = "PersistentVolumeClaim";
 
+/** A script may start the server, so the image counts, whatever the command is. */
+const hasPostgresImage = (service: RecordedService) =>
+  descriptionOf(service).engine === "postgres" || service.description?.postgresImage !== undefined;
+const versionOf = (service: RecordedService) => ({ ...service.description?.postgresImage, ...descriptionOf(service) });
+
 /** `given` mounts the existing data already. Only the workloads for which `isApplied` is true are compared. */
 export function planVersions(
   observed: ClusterSnapshot,
@@ -62,7 +60,7 @@ export function planVersions(
   isApplied: (manifest: Manifest) => boolean,
 ) {
   const hasPostgres =
-    given.project !== undefined && (given.replacedImages || observed.record?.services.some(isPostgres));
+    given.project !== undefined && (given.replacedImages || observed.record?.services.some(hasPostgresImage));
   let bundle = given;
   const outcomes = (hasPostgres ? serviceChanges(observed, given) : []).flatMap((change): Outcome[] => {
     const database = isApplied(change.manifest) ? describe(observed, bundle, options, change) : undefined;
@@ -81,20 +79,27 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
   if (before === undefined || container === undefined || !isKind(manifest, "Deployment")) return undefined;
   const replaced = bundle.replacedImages?.[next.name];
   const version = replaced?.image === before.image ? replaced.postgres : undefined;
-  const [from, to] = [{ ...descriptionOf(before), ...version }, descriptionOf(next)];
-  if (!(isPostgres(before) || version) || !isPostgres(next) || !to.isServer) return undefined;
+  const [from, to] = [{ ...versionOf(before), ...version }, versionOf(next)];
+  const awaitsImage = to.major === undefined && awaitingInspection(bundle, manifest).includes(container);
+  if (!(hasPostgresImage(before) || version) || !(hasPostgresImage(next) || awaitsImage)) return undefined;
   const live = findByKindAndName(observed.objects, "Deployment", before.namespace, before.workload);
   const oldImage = exactImageOf(live?.object, before.image);
   const newImage =
     manifest.exactImages?.find(({ image }) => image === next.image) ?? exactImageOf(live?.object, next.image);
   const old = postgresDataOf(before, containerOf(live) ?? container, from.major ?? 0, observed.objects).mount;
   if (old === undefined) return undefined;
+  const isOwner = (one: RecordedService) =>
+    one.name !== before.name &&
+    descriptionOf(one).isServer &&
+    one.mounts.some(({ backing }) => isSameBacking(backing, old.backing));
+  // A backup job mounts no data directory, or that of another service.
+  const hasOwnData = old.isWritable && old.backing.type !== "imageVolume" && !observed.record?.services.some(isOwner);
+  if (!to.isServer && !hasOwnData) return undefined;
   const data = postgresDataOf(next, container, to.major ?? 0, [...bundle.manifests, ...observed.objects]);
   const { namespace, name } = next;
   const idOf = (subject: string) => hazard("data", [name, subject], "", "").id;
   return {
-    ...{ observed, bundle, options, manifest, before, next, live, name, from, to, old, data, idOf },
-    awaitsImage: to.major === undefined && awaitingInspection(bundle, manifest).includes(container),
+    ...{ observed, bundle, options, manifest, before, next, live, name, from, to, old, data, idOf, awaitsImage },
     isSameImage: before.image === next.image && oldImage?.content === newImage?.content,
     isRelease: bundle.copyOf === "release",
     isUp: replicaCountsOf(live?.object ?? {}).available > 0,
@@ -115,7 +120,10 @@ function compare(database: Database): Outcome | Outcome[] | undefined {
   }
   if (database.isSameImage) return undefined;
   // The plan that follows the pull or the build knows the version, and with it the right mount.
-  if (database.awaitsImage) return { replaces };
+  if (database.awaitsImage) {
+    const note = noteOf`DatabaseImageUnchecked: the new image of ${name} has not been checked yet. If it has another major version of PostgreSQL, or another distribution, the deploy asks first`;
+    return { replaces, note };
+  }
   // An earlier release of Wherry did not record the version behind a tag such as "latest".
   const isUnknownRelease = isRelease && from.major !== undefined && to.major === undefined;
   const isEarlier = isUnknownRelease || (to.major ?? Number.POSITIVE_INFINITY) < (from.major ?? 0);
@@ -133,9 +141,9 @@ function compare(database: Database): Outcome | Outcome[] | undefined {
 }
 
 /** How the owner of the service chooses an image. */
-const choiceOf = ({ next }: Database, image: string) =>
+const choiceOf = ({ next, options }: Database, image: string) =>
   isAddedDatabase(next.name, next.interpolated)
-    ? `--with ${databaseArgumentOf(image)}`
+    ? `${options.isConsole ? "the database" : "--with"} ${databaseArgumentOf(image)}`
     : image.startsWith(builtImagePrefix)
       ? "the previous Dockerfile"
       : image;
@@ -245,6 +253,8 @@ function obstacleToUpgrade(database: Database, major: number) {
   const { bundle, manifest, before, next, live, old, data, mountsOldData, idOf } = database;
   const orAsIs = `If you have converted the data yourself, add --allow ${idOf("as-is")}`;
   const { mount, isDefault, directory } = data;
+  if (!database.to.isServer)
+    return `its command or entrypoint does not start postgres directly. Deploy the new image once without them. Or upgrade by hand: stop the app's other services, save the output of pg_dumpall, deploy the new image and a new volume with --allow ${idOf("as-is")}, and load the dump with psql`;
   if (live?.name !== manifest.name || before.name !== next.name)
     return `the upgrade needs the current version. Deploy ${next.name} with ${currentText(database)} first. ${orAsIs}`;
   if (next.isScaled || [live, manifest].some(({ object }) => containersOf(object).length > 1))

@@ -25,7 +25,7 @@ export interface OwningSource {
 /** Returns undefined if no source owns the app. Throws DeployError if the owner cannot be verified. */
 export type FindOwningSource = (api: RestClient, record: DeploymentRecord) => Promise<OwningSource | undefined>;
 
-type PlanChoices = Pick<PreviewOptions, "allow" | "prunes" | "howToPrune" | "digest" | "replacesData">;
+type PlanChoices = Pick<PreviewOptions, "allow" | "prunes" | "howToPrune" | "isConsole" | "digest" | "replacesData">;
 
 export interface ManualRollbackRequest
   extends PlanChoices,

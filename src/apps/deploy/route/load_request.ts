@@ -171,7 +171,7 @@ export async function loadRequest(
   const previous = await findLegacyObjects(api, bundle);
   if (request.pull && bundle.project === undefined) throw new DeployError(noPullForManifests);
   const options: PreviewOptions = {
-    ...{ previous, allow, prunes, howToPrune, refreshesServices: true, mustRecreate: () => recreate },
+    ...{ previous, allow, prunes, howToPrune, isConsole: true, refreshesServices: true, mustRecreate: () => recreate },
     ...(request.saved && editorsScope(bundle)),
   };
   const { builds = [] } = app.read;

@@ -242,6 +242,7 @@ export class DeployService {
       runsJobs: runJobs,
       usesTags: byTag,
       prunes: prune,
+      isConsole: true,
       howToPrune: "select the option to remove the services that the release does not have",
     });
   }
