@@ -74,12 +74,12 @@ async function checkPorts(
     const isOpen =
       isListening(port) || (isTableComplete ? false : isFresh ? await accepts(podIP, port, options) : undefined);
     if (isOpen === undefined) return [];
-    if (isOpen) return [{ ...subject, result: "open", listening: [] }];
+    // The other sockets in the host's network are not the namespace's to see.
+    const listening = pod.spec.hostNetwork ? [] : sockets.filter((socket) => socket.port !== port).slice(0, 20);
+    if (isOpen) return [{ ...subject, result: "open", listening }];
     const loopback = sockets.filter((socket) => socket.port === port && /^(127\.|::1$)/.test(socket.address));
     if (loopback.length > 0) return [{ ...subject, result: "loopback", listening: loopback }];
-    // The other sockets in the host's network are not the namespace's to see.
-    const listening = pod.spec.hostNetwork ? [] : sockets.filter((socket) => socket.port !== port);
-    return [{ ...subject, result: "closed", listening: listening.slice(0, 20) }];
+    return [{ ...subject, result: "closed", listening }];
   };
   return (await Promise.all(ports.map(check))).flat();
 }

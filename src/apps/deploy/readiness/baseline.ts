@@ -74,8 +74,20 @@ export function baselineOf({ domains, backends, ports }: Site, earlier = noBasel
     )
     .sort((a, b) => Number(b[1]) - Number(a[1]));
   const checks = [...domains, ...backends].map(({ check }) => check);
-  return { ...baselineOfChecks(checks, earlier), ports: merge(earlier.ports, listening) };
+  const open = ports.flatMap(({ workload, checks }) =>
+    checks
+      .flatMap((one) => (one.result === "open" ? [one, ...one.listening] : []))
+      .map(({ port }) => portKey(workload, port)),
+  );
+  const sockets = open.length > 0 ? [...new Set(open)].slice(0, maxEntries) : earlier.sockets;
+  return { ...baselineOfChecks(checks, earlier), ports: merge(earlier.ports, listening), sockets };
 }
+
+/** Whether a service has opened only some of its usual ports so far, as Gitea opens SSH before HTTP. */
+export const isStillOpening = ({ sockets = [] }: Baseline, workload: ObjectRef, check: PortCheck): boolean =>
+  check.result !== "open" &&
+  check.result !== "loopback" &&
+  [check, ...check.listening].every(({ port }) => sockets.includes(portKey(workload, port)));
 
 /** Adds what works now, and keeps what has worked before. */
 export function withImprovements(before: Baseline, now = noBaseline): Baseline {
@@ -90,6 +102,7 @@ export function withImprovements(before: Baseline, now = noBaseline): Baseline {
     services: { ...now.services, ...before.services },
     backends: Object.fromEntries(names.map((name) => [name, improve(before.backends?.[name], now.backends?.[name])])),
     ports: before.ports,
+    sockets: now.sockets ?? before.sockets,
     forbidsLogin: now.forbidsLogin,
   };
 }

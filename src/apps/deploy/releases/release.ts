@@ -51,6 +51,8 @@ export const Baseline = z.object({
   forbidsLogin: z.optional(z.boolean()),
   /** Whether each declared port listens, by KIND/NAME:PORT. */
   ports: z.record(z.string(), z.boolean()),
+  /** The ports that listen, declared or not, as KIND/NAME:PORT. */
+  sockets: z.optional(z.array(z.string())),
 });
 export type Baseline = z.infer<typeof Baseline>;
 

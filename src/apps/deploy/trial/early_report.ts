@@ -6,7 +6,7 @@ import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts
 import { type PortCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
 import type { DeployContext } from "../context.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
-import { comparePorts, noBaseline } from "../readiness/baseline.ts";
+import { comparePorts, isStillOpening, noBaseline } from "../readiness/baseline.ts";
 import { reachablePorts } from "../readiness/crashes.ts";
 import { readinessOf } from "../readiness/judge.ts";
 import { readSite } from "../readiness/site.ts";
@@ -78,7 +78,9 @@ export class EarlyReport {
       await this.#reportCrash(context, workload);
     const isUnsettled = ({ currentPods = [] }: LiveWorkload) =>
       currentPods.some(({ metadata, status }) => status.phase === "Running" && !this.#settledPods.has(metadata.uid));
-    await this.#reportPorts(context, all.filter(isNew).filter(isUnsettled));
+    // A service that only starts again, as after a pause, has the port that it had.
+    const changed = all.filter(({ ref }) => includesRef(this.#options.changed, ref));
+    await this.#reportPorts(context, changed.filter(isNew).filter(isUnsettled));
   }
 
   async #reportCrash(context: DeployContext, workload: LiveWorkload): Promise<void> {
@@ -96,7 +98,9 @@ export class EarlyReport {
     const { domains, ports } = await readSite(context.api, [], workloads, { skipsApps: true });
     for (const { ref, object, currentPods = [] } of workloads) {
       const pods = ports.filter(({ workload }) => workload === ref);
-      const checks = pods.flatMap((pod) => pod.checks);
+      const checks = pods
+        .flatMap((pod) => pod.checks)
+        .filter((one) => !isStillOpening(this.#options.baseline ?? noBaseline, ref, one));
       // A port that nothing waits for may be only a guess from the image's name.
       const isAwaited =
         pods.some(({ isReady, expected }) => !isReady || expected.length > 0) ||

@@ -41,6 +41,12 @@ scenario("a dependency's crash is shown at once, and ends the wait if it keeps c
   expect([code, seconds < 30]).toEqual([1, true]);
 });
 
+scenario("a port that opens before the awaited one, as it did before, is not suggested", async (shop) => {
+  const version = (ms: number) => web(`sim listen 0.0.0.0:22 200 sleep ${ms} ${serves}`);
+  await deploy(shop, [version(0)], " --host web=shop.example.com");
+  expect(await deploy(shop, [version(6000)])).toMatchObject({ code: 0, stderr: expect.not.stringContaining("--port") });
+});
+
 scenario("a wrong port and a refused error are shown with their time limits", async (shop) => {
   const flags = " --host web=shop.example.com";
   await deploy(shop, [web(`sim ${serves}`)], flags);
