@@ -154,6 +154,7 @@ export const registeredKeys: readonly Key[] = [
     ["compose.wherry.io/copy", "namespace", "Marks a `compose run` pod that has its service's own command", "true"],
     ["compose.wherry.io/run", "namespace", "Lets a `compose run` pod's NetworkPolicy select it", "{name}"],
     ["wherry.io/image-pull", "object", "Marks a pod that only pulls images, and is deleted afterwards", "true"],
+    ["wherry.io/helper", "object", "Marks a pod that Wherry runs for itself, whose exit is no crash of the app", "true"],
   ]),
   ...group("label", "CronJob, Pod, NetworkPolicy", "editor", [
     ["compose.wherry.io/scheduled-for", "namespace", "Names the service of a scheduled command", "{name}"],
