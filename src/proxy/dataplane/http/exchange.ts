@@ -692,7 +692,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     // The proxy's own redirect says nothing about a path, and a client that leaves during its upload has not waited.
     const isJudged = status === 0 ? this.#isRequestComplete : this.#endpoint !== undefined;
     const outcome: Outcome = isJudged
-      ? metrics.paths.judge(this.#client, this.#request, { status, durationMs, nowMs })
+      ? metrics.paths.judge(this.#client, this.#request, { status, durationMs, nowMs, isAppDown: metrics.isAppDown })
       : { status };
     // Wherry asks for an ACME challenge until its route exists, and a new app is not ready by then.
     const isOwnCheck = this.#endpoint === undefined && this.#request.target.startsWith(challengePath);

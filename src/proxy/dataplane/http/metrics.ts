@@ -26,11 +26,16 @@ export class RouteMetrics implements HttpMetrics {
   readonly #recent: number[] = [];
   #recentIndex = 0;
   #firstEndpoint = "";
-  #hasProbeAnswered = true;
+  /** Undefined if the last probe got no response. */
+  #probeStatus: number | undefined = 200;
 
   /** It is no field, because the fields are sent to the control plane. */
   get paths(): PathHistory {
     return this.#paths;
+  }
+
+  get isAppDown(): boolean {
+    return this.#probeStatus === undefined;
   }
 
   /** Forgets the recent requests if the endpoint has changed, because they say nothing about a new version. */
@@ -42,9 +47,9 @@ export class RouteMetrics implements HttpMetrics {
   }
 
   /** Forgets the recent requests when probes begin to fail, because earlier answers do not show that the app works. */
-  recordProbe(hasAnswered: boolean): void {
-    if (this.#hasProbeAnswered && !hasAnswered) this.#forgetRecent();
-    this.#hasProbeAnswered = hasAnswered;
+  recordProbe(status: number | undefined): void {
+    if ((this.#probeStatus ?? 500) < 500 && (status ?? 500) >= 500) this.#forgetRecent();
+    this.#probeStatus = status;
   }
 
   #forgetRecent(): void {

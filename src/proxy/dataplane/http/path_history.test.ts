@@ -1,13 +1,18 @@
 import { expect, test } from "bun:test";
+import { RouteMetrics } from "./metrics.ts";
 import { PathHistory } from "./path_history.ts";
 
 function setUp() {
   const history = new PathHistory();
-  return (target: string, status: number, { seconds = 0, address = "192.0.2.1", headers = [] as string[] } = {}) =>
+  return (
+    target: string,
+    status: number,
+    { seconds = 0, at = 0, address = "192.0.2.1", headers = [] as string[], isAppDown = false } = {},
+  ) =>
     history.judge(
       { address: () => address },
       { method: "GET", target, headers },
-      { status, durationMs: seconds * 1000, nowMs: 0 },
+      { status, durationMs: seconds * 1000, nowMs: at * 1000, isAppDown },
     );
 }
 const times = <T>(count: number, run: (n: number) => T) => Array.from({ length: count }, (_, n) => run(n));
@@ -20,7 +25,39 @@ test("a visitor who leaves after a long wait has had a failure only on a path th
   request("/poll?since=2", 200, { seconds: 25 });
   const leave = (target: string, more = {}) => request(target, 0, { seconds: 14, ...more }).status;
   expect([leave("/order/2"), leave("/order/2", { seconds: 1 }), leave("/poll?since=3")]).toEqual([504, 0, 0]);
-  expect([leave("/new"), leave("/new"), leave("/new", { address: "192.0.2.2" })]).toEqual([0, 0, 504]);
+  expect(leave("/order/ORD-B2")).toBe(504);
+});
+
+test("visitors who leave a path that has never answered have had a failure only if the app is down", () => {
+  const request = setUp();
+  const metrics = new RouteMetrics();
+  const leave = (probeStatus: number | undefined) => {
+    metrics.recordProbe(probeStatus);
+    const { isAppDown } = metrics;
+    return times(14, (n) => request("/poll", 0, { seconds: 20, address: `192.0.2.${n}`, isAppDown }).status);
+  };
+  expect([200, 500, undefined].map(leave)).toEqual([0, 0, 504].map((status) => times(14, () => status)));
+});
+
+test.each([
+  ["one address", 3, () => "192.0.2.1"],
+  ["one address that asks seldom", 25, () => "192.0.2.1"],
+  ["an address that keeps changing", 3, (n: number) => `192.0.2.${Math.floor(n / 40)}`],
+])("lasting failures count although no path is known, from %s", (_, pause, addressOf) => {
+  const request = setUp();
+  const outcomes = times(300, (n) => request(`/post-${n}`, 500, { at: n * pause, address: addressOf(n) }));
+  const later = outcomes.slice(Math.ceil(240 / pause));
+  expect(counted(later)).toBe(later.length);
+});
+
+test.each([
+  ["300 files in two minutes, every hour", 300, 120, 3600, 9],
+  ["25 files, every three minutes", 25, 10, 180, 3],
+])("a scan of %s does not count", (_, files, seconds, period, expected) => {
+  const request = setUp();
+  const scan = (run: number) =>
+    times(files, (n) => request(`/old/file${n}.php`, 500, { at: run * period + (n * seconds) / files }));
+  expect(counted(times(3, scan).flat())).toBe(expected);
 });
 
 test("a scanner's failures do not count, also if it repeats its list", () => {
@@ -32,12 +69,14 @@ test.each([
   ["a page that one visitor keeps asking for", () => ["/checkout", 500, {}]],
   ["pages that differ in an ID", (n: number) => [`/order/${n}`, 500, {}]],
   ["pages that have worked", (n: number) => [`/known-${n}`, 500, {}]],
+  ["pages like one that has worked", (n: number) => [`/orders/ORD-B${n}`, 500, {}]],
   ["several visitors", (n: number) => [`/new-${n}`, 500, { address: `192.0.2.${n}` }]],
   ["visitors behind a proxy", (n: number) => [`/new-${n}`, 500, { headers: ["x-forwarded-for", `::${n}`] }]],
   ["an upstream that is away", (n: number) => [`/new-${n}`, 503, {}]],
 ] as [string, (n: number) => [string, number, object]][])("failures count for %s", (_, requestOf) => {
   const request = setUp();
   times(20, (n) => request(`/known-${n}`, 200));
+  request("/orders/ORD-A1", 200);
   times(1000, (n) => request(`/scan-${n}`, n % 2 ? 404 : 500, { address: "198.51.100.1" }));
   expect(counted(times(20, (n) => request(...requestOf(n))))).toBe(20);
 });

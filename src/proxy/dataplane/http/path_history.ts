@@ -2,11 +2,19 @@
 import type { Client, ClientRequest } from "./interfaces.ts";
 import { headerValue } from "./routing/route_conditions.ts";
 
-/** The counts of a path's successful responses, and the first visitor who gave up on it. */
+/** The counts of a path's successful responses. */
 interface PathRecord {
   fast: number;
   slow: number;
-  leaver?: string;
+}
+
+interface Ending {
+  /** 0 if the client left before the response. */
+  readonly status: number;
+  readonly durationMs: number;
+  readonly nowMs: number;
+  /** Whether Wherry's last check of the app got no response. */
+  readonly isAppDown: boolean;
 }
 
 export interface Outcome {
@@ -23,7 +31,11 @@ const [maxPaths, maxVisitors, maxScannedPaths, maxPathLength] = [500, 50, 200, 1
 /** A visitor who breaks more paths that have never worked is a scanner, except on a path that they keep asking for. */
 const [maxBrokenPaths, minRepeats] = [3, 10];
 const visitMs = 5 * 60_000;
+/** Failures that go on for longer are an outage. A longer pause counts as `maxPauseMs`, so a scanner may come back. */
+const [maxScanMs, maxPauseMs] = [150_000, 30_000];
 const ids = /\/(?:\d+|[\da-f-]{16,})(?=\/|$)/g;
+/** Such as /orders/ORD-B1. These paths share their history, but a scanner may try several of them. */
+const prefixedIds = /(?<! )\/(?=[\w-]*\d)[\w-]+(?=\/|$)/g;
 
 /** Sets the key as the most recent one, and drops the least recent. */
 function remember<T>(map: Map<string, T>, key: string, value: T, maxSize: number): T {
@@ -37,22 +49,24 @@ export class PathHistory {
   readonly #paths = new Map<string, PathRecord>();
   /** Each visitor's failures on paths that have never worked. */
   readonly #visitors = new Map<string, { readonly lastMs: number; readonly failures: Map<string, number> }>();
+  /** For how long failures have looked like a scan. It covers all visitors, because a client's address may change. */
+  #scan = { lastMs: Number.NEGATIVE_INFINITY, lengthMs: 0 };
 
-  /** `status` is 0 if the client left before the response. */
   judge(
     client: Pick<Client, "address">,
     { method, target, headers }: Pick<ClientRequest, "method" | "target" | "headers">,
-    { status, durationMs, nowMs }: { readonly status: number; readonly durationMs: number; readonly nowMs: number },
+    { status, durationMs, nowMs, isAppDown }: Ending,
   ): Outcome {
     const isSlow = durationMs >= patienceMs;
     const hasSucceeded = status >= 200 && status < 400;
     if (!hasSucceeded && status !== 500 && !(status === 0 && isSlow)) return { status };
     const end = target.indexOf("?");
     const key = `${method} ${target.slice(0, Math.min(end < 0 ? target.length : end, maxPathLength)).replace(ids, "/#")}`;
-    const path = this.#paths.get(key) ?? { fast: 0, slow: 0 };
+    const pattern = key.replace(prefixedIds, "/#");
+    const path = this.#paths.get(pattern) ?? { fast: 0, slow: 0 };
     const responses = path.fast + path.slow;
     // A scanner's paths must not displace those that have worked.
-    if (status !== 500 || responses > 0) remember(this.#paths, key, path, maxPaths);
+    if (hasSucceeded || responses > 0) remember(this.#paths, pattern, path, maxPaths);
     if (hasSucceeded) {
       if (responses >= maxResponses) Object.assign(path, { fast: path.fast / 2, slow: path.slow / 2 });
       path[isSlow ? "slow" : "fast"]++;
@@ -63,8 +77,7 @@ export class PathHistory {
     if (status === 500) return { status, isScan: responses === 0 && this.#isScan(visitor, key, nowMs) };
     // A long poll answers at once if it has news, so it need not be slow every time.
     if (responses > 0) return { status: path.slow * 10 >= responses ? status : 504 };
-    path.leaver ??= visitor;
-    return { status: path.leaver === visitor ? status : 504 };
+    return { status: isAppDown ? 504 : status };
   }
 
   #isScan(visitor: string, key: string, nowMs: number): boolean {
@@ -72,6 +85,10 @@ export class PathHistory {
     const failures = known && nowMs - known.lastMs < visitMs ? known.failures : new Map<string, number>();
     remember(this.#visitors, visitor, { lastMs: nowMs, failures }, maxVisitors);
     const count = remember(failures, key, (failures.get(key) ?? 0) + 1, maxScannedPaths);
-    return failures.size > maxBrokenPaths && count < minRepeats;
+    if (failures.size <= maxBrokenPaths || count >= minRepeats) return false;
+    const pauseMs = nowMs - this.#scan.lastMs;
+    const lengthMs = pauseMs < visitMs ? this.#scan.lengthMs + Math.min(pauseMs, maxPauseMs) : 0;
+    this.#scan = { lastMs: nowMs, lengthMs };
+    return lengthMs < maxScanMs;
   }
 }

@@ -91,7 +91,7 @@ export async function probeRoute(
   // The old pod may be the login service that the candidate repairs.
   if (probe.candidate !== undefined) return { ...result, isOfCandidate: true };
   if (isLoginDown) return { outcome: "loginFailed" };
-  match.data.metrics.recordProbe((result.status ?? 500) < 500);
+  match.data.metrics.recordProbe(result.status);
   return { ...result, traffic: match.data.metrics.recentTraffic(dependencies.clock.monotonicMs()) };
 }
 
