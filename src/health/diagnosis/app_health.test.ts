@@ -490,13 +490,17 @@ describe("a container that exits with 0", () => {
     ["a worker that runs again", 60, running, [], "healthy"],
     ["a worker between two runs", 5, waiting, [], "healthy"],
     ["a worker whose image has a port", 5, waiting, [service()], "healthy"],
-    ["a worker that exits at once", 0, waiting, [], "down AppDown Crash"],
+    ["a worker that exits at once", 0, waiting, [], "healthy"],
+    ["a server that exits at once", 0, waiting, [service()], "down AppDown Crash"],
     ["a site that runs again", 60, running, site, "healthy"],
     ["a site between two runs", 60, waiting, site, "down AppDown Crash"],
     ["a site that runs for a moment", 3, running, site, "degraded AppDown Crash"],
   ])("%s", (_, seconds, container, services, expected) => {
     const lastState = { terminated: { exitCode: 0, startedAt: timeAgo(seconds / 60), finishedAt: timeAgo(0) } };
-    const pods = [pod(container.ready ? {} : { conditions: [] }, {}, { ...container, restartCount: 9, lastState })];
+    const restarted = pod(container.ready ? {} : { conditions: [] }, {}, { ...container, restartCount: 9, lastState });
+    const pods = [
+      services.length > 0 ? restarted : { ...restarted, spec: { nodeName: "n1", containers: [{ name: "app" }] } },
+    ];
     const none = { pastEvents: [], events: [], nodes: [], claims: [], storageClasses: [], configObjects: [] };
     const told = cluster({ pods, services }).apps.flatMap((app) => {
       const views = { subject: app, workload: { ...app, revisions: [] }, lastLogLines: [], usage: [] };

@@ -85,8 +85,9 @@ function lastRunMsOf(status: ReadonlyContainerStatus): number {
 }
 
 /**
- * Whether the container's last run did some work and then exited with 0, as a queue's worker does to be started afresh.
- * A site must have run for as long as Docker expects of a start. A probe that stops a container can cause 0 too.
+ * Whether the container's last run exited with 0, as a queue's worker does to be started afresh. One with a port must
+ * have done some work, and a site must have run for as long as Docker expects of a start. A probe that stops a
+ * container can cause 0 too.
  */
 export function endsByDesign({ spec }: Observed<Pod>, status: ReadonlyContainerStatus, isSite = false): boolean {
   const container = spec.containers.find(({ name }) => name === status.name);
@@ -94,7 +95,11 @@ export function endsByDesign({ spec }: Observed<Pod>, status: ReadonlyContainerS
   const { failureThreshold = Number.POSITIVE_INFINITY, periodSeconds = 10 } = container?.startupProbe ?? {};
   const mayBeProbed = container?.livenessProbe || lastRunMsOf(status) >= (failureThreshold - 1) * periodSeconds * 1000;
   const isOwnExit = container !== undefined && !mayBeProbed;
-  return isOwnExit && exitCode === 0 && reason !== "OOMKilled" && lastRunMsOf(status) >= (isSite ? 10_000 : 2000);
+  // A port that is only exposed shows in the probe.
+  const probe = container?.startupProbe ?? container?.readinessProbe;
+  const isWorker = !isSite && !container?.ports?.length && !probe?.tcpSocket && !probe?.httpGet;
+  const hasRunEnough = isWorker || lastRunMsOf(status) >= (isSite ? 10_000 : 2000);
+  return isOwnExit && exitCode === 0 && reason !== "OOMKilled" && hasRunEnough;
 }
 
 /** Whether the pod is not ready only because a container that ends by design is being started again. */

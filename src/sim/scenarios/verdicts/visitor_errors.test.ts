@@ -87,13 +87,27 @@ scenario("a restart hides no errors that go on, and a scanner's do not count", a
 scenario("a worker that exits with 0 by design passes its trial, and raises no alert", async (shop, cluster) => {
   const reports = await Reports.subscribe(shop);
   const worker = service("worker", { restart: "always", command: ["sim", "sleep", "5000", "exit", "0"] });
-  await cluster.writeProjectFiles(projectDir, composeFile(worker));
+  const idle = service("idle", { restart: "always", command: "sim exit 0" });
+  await cluster.writeProjectFiles(projectDir, composeFile(worker, idle));
   await shop.mustRun("deploy --wait");
-  for (let look = 0; look < 12; look++) {
-    await cluster.sleep(21_000);
+  for (let look = 0; look < 5; look++) {
+    await cluster.sleep(61_000);
     expect(await shop.mustRun("why shop")).toContain("shop: healthy");
   }
   expect([await shop.releaseOutcomes(), reports.alerts]).toEqual([[expect.stringContaining("deployed")], []]);
+});
+
+scenario("a release passes if its worker exits with 0 at once, and fails if its server does", async (shop, cluster) => {
+  const release = async (worker: string, api: string) => {
+    const services = [
+      service("worker", { restart: "always", command: worker }),
+      service("api", { restart: "always", command: api, expose: [80] }),
+    ];
+    await cluster.writeProjectFiles(projectDir, composeFile(...services));
+    return (await shop.run("deploy --wait")).code;
+  };
+  const quits = "sim exit 0";
+  expect([await release("sim", "sim"), await release(quits, "sim"), await release(quits, quits)]).toEqual([0, 0, 1]);
 });
 
 scenario("a release that follows the first errors is not named, nor is the first release", async (shop) => {
