@@ -62,7 +62,7 @@ export async function printServiceLogs(
   const { signal } = cancellation;
   const noteGaps = async () => {
     for (await sleep(clock, 4 * pollMs, signal); !signal.aborted; await sleep(clock, gapPollMs, signal))
-      await printer.noteGaps();
+      await printer.noteGaps({ follows: true });
   };
   noteGaps().catch(() => undefined);
   await printer
@@ -86,8 +86,8 @@ export class LogPrinter {
   #failure: unknown;
   /** The earliest time that has been printed, and whose gaps have not been looked for. */
   #uncheckedMs = Number.POSITIVE_INFINITY;
-  /** The end of the last gap that was noted, by node. */
-  readonly #notedUntilMs = new Map<string | undefined, number>();
+  /** The end of the last gap that was noted, by node. An open gap was noted without its end. */
+  readonly #noted = new Map<string | undefined, { readonly toMs: number; readonly isOpen: boolean }>();
 
   constructor(
     cli: Cli,
@@ -130,7 +130,7 @@ export class LogPrinter {
   }
 
   /** Names the periods among the printed lines that Docker could not write. An earlier release knows of none. */
-  async noteGaps(): Promise<void> {
+  async noteGaps({ follows = false } = {}): Promise<void> {
     const { clock } = this.#cli.env;
     const { api } = await this.#cli.session();
     const { name, namespace } = this.#target;
@@ -145,11 +145,13 @@ export class LogPrinter {
     );
     for (const gap of page?.gaps.filter(isUnwritten) ?? []) {
       const { fromMs = 0, toMs = 0, node } = gap;
-      const notedMs = this.#notedUntilMs.get(node) ?? -1;
-      // A gap that still grows is noted when it is first seen, and once more when it has ended.
-      if (fromMs <= notedMs && (toMs <= notedMs || toMs > clock.now() - gapTimeoutMs)) continue;
-      await this.#cli.warn(gapText(gap));
-      this.#notedUntilMs.set(node, toMs);
+      const noted = this.#noted.get(node) ?? { toMs: -1, isOpen: false };
+      if (toMs <= noted.toMs) continue;
+      const isNoted = noted.isOpen && fromMs <= noted.toMs;
+      // A recent gap may still grow, because the node joins those that are less than a minute apart.
+      const isOpen = isNoted || (follows && toMs > clock.now() - 60_000);
+      this.#noted.set(node, { toMs, isOpen });
+      if (!isNoted) await this.#cli.warn(gapText({ ...gap, toMs: isOpen ? undefined : toMs }));
     }
   }
 
