@@ -52,12 +52,7 @@ export const releaseParts: readonly ReleasePart[] = [
   tests("pebble", [`${acme}/pebble`, `${acme}/real/lego_pebble`], ["pebble"]),
   tests("console-data", ["test/e2e/console_data"], ["micromamba", "chromium"], "CONSOLE_DATA_TEST=full"),
   {
-    ...tests(
-      "mariadb",
-      ["src/data/databases/mariadb"],
-      ["image builders"],
-      "MARIADB_IMAGE=localhost:5000/mariadb:10",
-    ),
+    ...tests("mariadb", ["src/data/databases/mariadb"], ["image builders"], "MARIADB_IMAGE=localhost:5000/mariadb:10"),
     needsServer: true,
   },
   ...earlierReleases.map(upgrade),

@@ -29,7 +29,10 @@ export function nodeCauses(observation: Observation): Cause[] {
     );
   return [
     ...removedNodeCauses,
-    ...relevantNodes.flatMap((node) => [...unavailableNodeCauses(node, terms), ...diskPressureCauses(node, observation)]),
+    ...relevantNodes.flatMap((node) => [
+      ...unavailableNodeCauses(node, terms),
+      ...diskPressureCauses(node, observation),
+    ]),
   ];
 }
 
