@@ -3,7 +3,7 @@
 import type { Clock } from "../env/clock.ts";
 import { type CheckTarget, notChecked, notServed, type ServedRoute } from "../ingress/checks/target.ts";
 import { displayedServiceName } from "../wherry_api/deploy/image_ports.ts";
-import { type DomainCheck, domainText } from "../wherry_api/networking/checks.ts";
+import { type DomainCheck, domainText, nonHttpPorts } from "../wherry_api/networking/checks.ts";
 import { agreedResult } from "./agreed_result.ts";
 import { describeForwardedPort } from "./port_holder.ts";
 import { type Probe, type ProbeResult, probeTimeoutMs, type RouteProbe } from "./probe.ts";
@@ -55,8 +55,6 @@ const concurrency = 32;
 /** No request starts after this time, so that apps that hang cannot delay the others' results for long. */
 const budgetMs = 12_000;
 export const domainChecksTimeoutMs = budgetMs + 2 * probeTimeoutMs;
-/** The ports of SSH, mail, brokers and databases. Such servers log an HTTP request as an attack. */
-const nonHttpPorts = [22, 25, 465, 587, 1883, 3306, 4222, 5432, 5672, 6379, 11211, 27017];
 
 interface CachedProbe {
   readonly result: Promise<ProbeResult>;

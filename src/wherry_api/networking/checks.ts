@@ -36,6 +36,9 @@ export function portProblemText({ port, result, listening }: PortCheck, subject 
     : `${subject} does not listen on port ${port}, but on ${otherPorts.length === 1 ? "port" : "ports"} ${otherPorts.join(", ")}`;
 }
 
+/** The ports of SSH, mail, brokers and databases. Such servers log an HTTP request as an attack. */
+export const nonHttpPorts = [22, 25, 465, 587, 1883, 3306, 4222, 5432, 5672, 6379, 11211, 27017];
+
 /** The API version of the kind that a check's `route` names. */
 export const routeApiVersion = (kind: string): string =>
   kind === "IngressRoute" ? "traefik.io/v1alpha1" : `${kind === "Ingress" ? "" : "gateway."}networking.k8s.io/v1`;

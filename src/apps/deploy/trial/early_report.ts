@@ -3,7 +3,7 @@ import { sleep } from "../../../env/clock.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { type PortCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
+import { nonHttpPorts, type PortCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
 import type { DeployContext } from "../context.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
 import { comparePorts, isStillOpening, noBaseline } from "../readiness/baseline.ts";
@@ -101,18 +101,20 @@ export class EarlyReport {
       const checks = pods
         .flatMap((pod) => pod.checks)
         .filter((one) => !isStillOpening(this.#options.baseline ?? noBaseline, ref, one));
+      const hasDomain = domains.some(({ workload }) => workload === ref);
       // A port that nothing waits for may be only a guess from the image's name.
-      const isAwaited =
-        pods.some(({ isReady, expected }) => !isReady || expected.length > 0) ||
-        domains.some(({ workload }) => workload === ref);
+      const isAwaited = hasDomain || pods.some(({ isReady, expected }) => !isReady || expected.length > 0);
+      // A site may open its SSH port first, as Gitea does.
+      const otherPorts = ({ listening }: PortCheck) =>
+        reachablePorts(listening).filter((port) => !(hasDomain && nonHttpPorts.includes(port)));
       const isOpen = checks.some(({ result }) => result === "open");
       const isLost = (check: PortCheck) =>
         comparePorts(this.#options.baseline ?? noBaseline, { workload: ref, checks: [check] })?.isNew === false;
       const closed = isOpen || !isAwaited ? checks.filter(isLost) : checks;
-      const wrong = closed.find(({ listening }) => reachablePorts(listening).length);
+      const wrong = closed.find((check) => otherPorts(check).length > 0);
       if (isOpen || wrong) for (const { metadata } of currentPods) this.#settledPods.add(metadata.uid);
       if (wrong === undefined) continue;
-      const [port, other] = new Set(reachablePorts(wrong.listening));
+      const [port, other] = new Set(otherPorts(wrong));
       const name = object.metadata?.labels?.[composeProjectLabel];
       const settings = name
         ? await readSettings(context.api, { namespace: ref.namespace ?? "", name }).catch(() => undefined)

@@ -42,9 +42,11 @@ scenario("a dependency's crash is shown at once, and ends the wait if it keeps c
 });
 
 scenario("a port that opens before the awaited one, as it did before, is not suggested", async (shop) => {
-  const version = (ms: number) => web(`sim listen 0.0.0.0:22 200 sleep ${ms} ${serves}`);
-  await deploy(shop, [version(0)], " --host web=shop.example.com");
-  expect(await deploy(shop, [version(6000)])).toMatchObject({ code: 0, stderr: expect.not.stringContaining("--port") });
+  const version = (ms: number, port = 2222) => web(`sim listen 0.0.0.0:${port} 200 sleep ${ms} ${serves}`);
+  const unadvised = { code: 0, stderr: expect.not.stringContaining("--port") };
+  expect(await deploy(shop, [version(6000, 22)], " --host web=shop.example.com"), "SSH").toMatchObject(unadvised);
+  await deploy(shop, [version(0)]);
+  expect(await deploy(shop, [version(6000)])).toMatchObject(unadvised);
 });
 
 scenario("a wrong port and a refused error are shown with their time limits", async (shop) => {
