@@ -8,6 +8,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DatabaseTarget } from "../../wherry_api/deploy/database_api.ts";
 import { type RunningDatabase, runningDatabases } from "../../wherry_api/deploy/database_clients.ts";
 import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
+import { reportedImageOf } from "../../wherry_api/deploy/postgres_image.ts";
 import { selectForChange } from "../apps/selection.ts";
 import type { Cli } from "../cli.ts";
 import { projectSelector } from "../compose/target.ts";
@@ -25,7 +26,8 @@ export async function selectDatabase(cli: Cli, argument: string, database: strin
   const { id, service } = await selectForChange(cli, argument);
   const { api } = await cli.session();
   const labelSelector = projectSelector(id.name);
-  const running = runningDatabases(await readList(api, podKind, id.namespace, { labelSelector }));
+  const pods = await readList(api, podKind, id.namespace, { labelSelector });
+  const running = runningDatabases(pods);
   const named = running.filter((one) => one.service === (service?.name ?? one.service));
   const servers = named.filter(({ isServer }) => isServer);
   const isSql = ({ engine }: RunningDatabase) => engine !== "redis";
@@ -38,7 +40,13 @@ export async function selectDatabase(cli: Cli, argument: string, database: strin
   if (first === undefined) {
     const status = service ? serviceCommand("status", id, service.name) : appCommand("status", id);
     const problem = `${argument} has no PostgreSQL, MariaDB, MySQL, Redis or Valkey that is running now`;
-    throw new Error(printable(`${problem}. To see its services: ${status}`));
+    const hasImage = pods.some((pod) =>
+      pod.spec.containers.some(
+        ({ name, image = "" }) => name === (service?.name ?? name) && reportedImageOf(pod, image),
+      ),
+    );
+    const hint = hasImage ? ". A PostgreSQL that a script starts counts only if its command is postgres" : "";
+    throw new Error(printable(`${problem}${hint}. To see its services: ${status}`));
   }
   if (second !== undefined) {
     const [names, example] = [candidates.map((one) => one.service).join(", "), quoted(`${id.name}/${first.service}`)];

@@ -76,6 +76,10 @@ export function serverCommandOf(
   return engine && serverCommandIn(ofImage ?? words, serverProgramsOf(engine));
 }
 
+/** Whether the command has a shell script that starts PostgreSQL. */
+export const hasServerScript = (container: ContainerView): boolean =>
+  wordsOf(container).some((script) => /(\bexec|docker-entrypoint\.sh) +postgres(\s|$)/.test(script));
+
 function runsPostgres(container: ContainerView, image: PostgresImage | undefined): boolean {
   const words = wordsOf(container);
   // Only a deploy that has recognized the server adds these.
@@ -83,8 +87,7 @@ function runsPostgres(container: ContainerView, image: PostgresImage | undefined
   if (image === undefined) return false;
   // An entrypoint of the owner's ends by running its arguments, but a client takes them for the name of a database.
   if (container.args?.[0] === "postgres") return !/(^|\/)(psql|pg_[a-z]+)$/.test(`${words[0]}`);
-  if (serverCommandIn(words, ["postgres"]) === undefined)
-    return words.some((script) => /(\bexec|docker-entrypoint\.sh) +postgres(\s|$)/.test(script));
+  if (serverCommandIn(words, ["postgres"]) === undefined) return hasServerScript(container);
   if (container.command?.length) return true;
   // Earlier releases did not read the image's command.
   return image.command ? image.command.length > 0 : looksLikePostgres(container);

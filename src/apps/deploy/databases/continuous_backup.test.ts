@@ -120,3 +120,15 @@ test("the setting is refused if backups leave the data out", async () => {
     expect.stringContaining("backups leave out its volume"),
   ]);
 });
+
+test.each([
+  ["entrypoint: [bash, /start.sh]", ["ContinuousBackupNeedsCommand"]],
+  ["command: postgres", []],
+])("a service with %s is not left out of the setting silently", async (fields, codes) => {
+  const cluster = new Cluster();
+  const version = compose(fields, "acme/store:17");
+  const description = { postgresImage: { major: 17, command: ["postgres"] } };
+  const services = (await cluster.bundle(version)).services.map((one) => ({ ...one, description }));
+  const { notes } = await plan(cluster, version, "on", { services });
+  expect(notes.map(({ code }) => code).filter((code) => code.startsWith("ContinuousBackup"))).toEqual(codes);
+});

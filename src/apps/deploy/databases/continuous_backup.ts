@@ -130,6 +130,16 @@ function obstacleOf({ objects }: ClusterSnapshot, database: Database): string | 
 export const continuousBackupRefusal = (service: string, cause: string): string =>
   `${service} cannot have continuous backups, because ${cause}. Change that, or deploy with --no-continuous-backup`;
 
+/** Whether a service writes to PostgreSQL's data directory, without a command that is known to start the server. */
+function mayRunInScript({ next }: ServiceChange): boolean {
+  const { postgresImage, isServer, isOneShot } = descriptionOf(next);
+  const hasData = next.mounts.some(
+    ({ path, isWritable, backing }) =>
+      isWritable && backing.type !== "imageVolume" && /^\/var\/lib\/postgresql(\/|$)/.test(path),
+  );
+  return postgresImage !== undefined && hasData && !isServer && !isOneShot;
+}
+
 /** `turnedOn` are the running databases that get the setting. Their configuration files are yet to be checked. */
 export function planContinuousBackup({ observed, bundle, changes, allChanges }: Comparison) {
   const databases = bundle.project === undefined ? [] : databasesAmong(observed, changes);
@@ -151,14 +161,21 @@ export function planContinuousBackup({ observed, bundle, changes, allChanges }: 
     );
   const how =
     bundle.owner?.type === "source" ? "turn the source's setting off and on" : "pass --continuous-backup again";
+  const unprotected = databases.filter((one) => !isOn(one)).map(({ next }) => next.name);
+  const scripted = changes.filter(mayRunInScript).map(({ next }) => next.name);
+  const lastingNotes = [
+    ...unprotected.map(
+      (name) =>
+        noteOf`ContinuousBackupAvailable: ${name} is PostgreSQL too, but has no continuous backups. To add them, which restarts it once, ${how}`,
+    ),
+    ...scripted.map(
+      (name) =>
+        noteOf`ContinuousBackupNeedsCommand: ${name} has no continuous backups, because its command is not postgres. If its script starts the server, make that the entrypoint, end it with exec "$@", and set the command to postgres`,
+    ),
+  ];
   return {
     problems,
-    lastingNotes: databases
-      .filter((one) => isRequested && !isOn(one))
-      .map(
-        ({ next: { name } }) =>
-          noteOf`ContinuousBackupAvailable: ${name} is PostgreSQL too, but has no continuous backups. To add them, which restarts it once, ${how}`,
-      ),
+    lastingNotes: isRequested ? lastingNotes : [],
     notes: switched.map((one) =>
       isOn(one)
         ? noteOf`ContinuousBackupOn: ${one.next.name} restarts once, to get continuous backups. They need a backup schedule, and begin with its next backup`

@@ -146,6 +146,19 @@ test.each(scripts)("the versions of a database with %s are compared", async (fie
   }
 });
 
+test.each([
+  ["id; exec docker-entrypoint.sh postgres", true],
+  ["while pg_dump -h db; do sleep 1d; done", false],
+])("without a volume of its own, the versions of %j are compared: %p", async (script, isCompared) => {
+  const version = (tag: string) => app(tag, "", `command: [bash, -c, "${script}"]`);
+  const { problems, hazards } = await planAfter([
+    version("16"),
+    (one) => one.addImageVolume("db", oldPath),
+    version("17"),
+  ]);
+  expect(problems.length + hazards.length > 0).toBe(isCompared);
+});
+
 test.each([":ro", ""])("a backup job that mounts another service's data%s is not compared", async (mode) => {
   const job = (tag: string) =>
     service("job", `volumes: ["data:${oldPath}${mode}"], command: backup`, `postgres:${tag}`);

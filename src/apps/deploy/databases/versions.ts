@@ -12,6 +12,7 @@ import {
   timescaleByHand,
 } from "../../../wherry_api/deploy/extensions.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { hasServerScript } from "../../../wherry_api/deploy/service_description.ts";
 import { databaseArgumentOf, isAddedDatabase, serviceOfDatabase } from "../../compose/databases.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
@@ -93,7 +94,8 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
     descriptionOf(one).isServer &&
     one.mounts.some(({ backing }) => isSameBacking(backing, old.backing));
   // A backup job mounts no data directory, or that of another service.
-  const hasOwnData = old.isWritable && old.backing.type !== "imageVolume" && !observed.record?.services.some(isOwner);
+  const hasData = old.backing.type !== "imageVolume" || hasServerScript(container);
+  const hasOwnData = old.isWritable && hasData && !observed.record?.services.some(isOwner);
   if (!to.isServer && !hasOwnData) return undefined;
   const data = postgresDataOf(next, container, to.major ?? 0, [...bundle.manifests, ...observed.objects]);
   const { namespace, name } = next;

@@ -112,6 +112,14 @@ test("a damaged segment ends only a period that needs it, and asks for a base", 
   expect(problem(), "a dropped log has no damage").toBeUndefined();
 });
 
+test("a problem is named before the base that it prevents", () => {
+  const { observe, waitsFor } = createDatabase();
+  observe(0);
+  expect(waitsFor()).toBe("its next base backup has finished");
+  observe(1, { problem: "it runs without the archive_command" });
+  expect(waitsFor()).toContain("without the archive_command");
+});
+
 test("a problem that the node reports ends the period at once, and the next reading continues it", () => {
   const { observe, backUp, periods, problem, waitsFor } = createDatabase();
   observe(0);

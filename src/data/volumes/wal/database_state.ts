@@ -180,9 +180,12 @@ export class DatabaseState {
 
   /** Completes "New writes are not protected until ...". */
   waitsFor(): string | undefined {
-    if (this.stored.withoutBaseSince !== undefined) return "its next base backup has finished";
-    const { isExpected, problem } = this.#seen ?? {};
-    if (isExpected && problem) return `its log is stored again (${problem.slice(0, maxCauseChars)})`;
+    const { isExpected, problem, needsRepository } = this.#seen ?? {};
+    const lacksBase = this.stored.withoutBaseSince !== undefined;
+    // A base does not help while the log cannot be stored, unless it creates the repository.
+    if (isExpected && problem && !(lacksBase && needsRepository))
+      return `its log is stored again (${problem.slice(0, maxCauseChars)})`;
+    if (lacksBase) return "its next base backup has finished";
     return this.isStarting ? "its log is stored again" : undefined;
   }
 
