@@ -107,14 +107,14 @@ export class NodeSeries {
     );
   }
 
-  /** Leaves out the failures of scanners. */
+  /** The failures of scanners are only in `scanErrors`, and not in the other two totals. */
   async recentRequests(namespace: string | undefined): Promise<Row[]> {
     await this.collect();
     return this.#recent
       .filter((row) => namespace === undefined || row.namespace === namespace)
       .map(({ totals: { requests = 0, serverErrors = 0, scanErrors = 0 }, ...key }) => ({
         ...key,
-        totals: { requests: requests - scanErrors, serverErrors: serverErrors - scanErrors },
+        totals: { requests: requests - scanErrors, serverErrors: serverErrors - scanErrors, scanErrors },
       }));
   }
 

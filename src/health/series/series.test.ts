@@ -9,12 +9,13 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import type { AppSeriesQuery } from "../../wherry_api/metrics/app_series.ts";
+import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
 import { readAppSeries, type SeriesSources } from "./cluster_series.ts";
 import { NodeSeries } from "./node_series.ts";
-import type { SeriesSelection } from "./operations.ts";
+import { recentRequestsOperation, type SeriesSelection } from "./operations.ts";
 import { dayMs, hourMs, minuteMs } from "./rows.ts";
 import { SeriesFiles } from "./series_files.ts";
-import { isUnusual, usualRateOf } from "./visitor_errors.ts";
+import { isUnusual, usualRateOf, VisitorErrors } from "./visitor_errors.ts";
 
 const podOf = (app: string, service: string, restartCount = 0, createdMs = 0) => ({
   metadata: {
@@ -58,9 +59,12 @@ class TestNode {
     };
   }
 
-  visit(requests: number, { serverErrors = 0, durationMs = 10, app = "shop", name = "web" } = {}): void {
+  visit(
+    requests: number,
+    { serverErrors = 0, scanErrors = 0, durationMs = 10, app = "shop", name = "web" } = {},
+  ): void {
     const counts = { requests, clientErrors: 0, serverErrors, durations: { [durationBucketOf(durationMs)]: requests } };
-    this.#requests.push({ namespace: "shop", app, name, atMs: this.#clock.now(), ...counts });
+    this.#requests.push({ namespace: "shop", app, name, atMs: this.#clock.now(), scanErrors, ...counts });
   }
 
   use(usage = () => ({ cpuMillis: 100, memoryBytes: 1 << 20 })): void {
@@ -80,12 +84,15 @@ function setUp() {
       metadata: { name },
       status: { conditions: [{ type: "Ready", status: "True" }] },
     })),
+    Service: [],
+    Pod: [],
     Namespace: [{ metadata: { ...record, name: "shop" } }],
     ConfigMap: [{ metadata: record }],
   };
-  const call = async (name: string, _: unknown, selection: SeriesSelection) => {
+  const call = async (name: string, operation: unknown, selection: SeriesSelection) => {
     const node = name === "a" ? a : b;
     if (node.isSilent) throw new Error("timeout");
+    if (operation === recentRequestsOperation) return { rows: await node.series.recentRequests(undefined) };
     return { steps: await node.series.steps(selection, new AbortController().signal) };
   };
   const client = { list: async ({ kind }: { kind: string }) => ({ items: objects[kind] }) };
@@ -96,7 +103,7 @@ function setUp() {
       readAppSeries(sources, { namespace: "shop", app: "shop", fromMs: startMs, toMs: startMs + lengthMs, ...query }),
       minuteMs,
     );
-  return { clock, a, b, record, read };
+  return { clock, a, b, record, read, sources };
 }
 
 test("the nodes' requests, errors and latencies are merged, and a node that does not answer is named", async () => {
@@ -234,6 +241,22 @@ test.each([
   [990, 1000, 0.5, true],
 ])("%d failures in %d requests, at a usual rate of %d, are unusual: %p", (failures, requests, usualRate, expected) => {
   expect(isUnusual({ requests, failures }, usualRate)).toBe(expected);
+});
+
+test("failures that looked like a scan raise no finding, but are in the counts of one", async () => {
+  const { clock, a, sources } = setUp();
+  const errors = new VisitorErrors({ ...sources, apps: { ...sources.apps, releases: async () => [] } });
+  const check = {
+    route: { namespace: "shop" },
+    service: { name: "web" },
+    result: "answered",
+  } as unknown as DomainCheck;
+  const judge = async () => (await clock.complete(errors.addTo([check], ["a"], undefined), minuteMs))[0]?.errors;
+  await clock.advance(minuteMs);
+  a.visit(180, { serverErrors: 153, scanErrors: 150 });
+  expect(await judge()).toBeUndefined();
+  a.visit(49, { serverErrors: 49 });
+  expect(await judge()).toMatchObject({ requests: 229, failures: 202 });
 });
 
 test("the usual rate ignores an earlier outage, and is unknown after a few requests", () => {

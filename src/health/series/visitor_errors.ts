@@ -89,7 +89,10 @@ export class VisitorErrors {
     const { usualRate, unusualSinceMs = firstFailureMs } = episode;
     episode.unusualSinceMs = isUnusual(counts, usualRate ?? 0) ? Math.max(unusualSinceMs, startMs) : undefined;
     if (episode.unusualSinceMs === undefined) return undefined;
-    return { ...counts, usualRate, release: await this.#releaseBefore(last, episode.unusualSinceMs) };
+    // An outage may begin like a scan, so the report has every failure, as the request log does.
+    const excused = counted.reduce((sum, { totals }) => sum + (totals.scanErrors ?? 0), 0);
+    const all = { requests: counts.requests + excused, failures: counts.failures + excused };
+    return { ...all, usualRate, release: await this.#releaseBefore(last, episode.unusualSinceMs) };
   }
 
   async #begin({ namespace, app, name }: Row, { requests, failures }: Counts): Promise<Episode> {

@@ -39,19 +39,39 @@ test("visitors who leave a path that has never answered have had a failure only 
   expect([200, 500, undefined].map(leave)).toEqual([0, 0, 504].map((status) => times(14, () => status)));
 });
 
-test.each([
-  ["one address", 3, () => "192.0.2.1"],
-  ["one address that asks seldom", 25, () => "192.0.2.1"],
-  ["an address that keeps changing", 3, (n: number) => `192.0.2.${Math.floor(n / 40)}`],
-])("lasting failures count although no path is known, from %s", (_, pause, addressOf) => {
+test("a path that visitors keep leaving, and that answers nobody, counts after a while", () => {
   const request = setUp();
-  const outcomes = times(300, (n) => request(`/post-${n}`, 500, { at: n * pause, address: addressOf(n) }));
+  const leave = (target: string, at: number) => request(target, 0, { seconds: 11, at, address: `192.0.2.${at % 3}` });
+  request("/poll", 200, { seconds: 25 });
+  const statuses = times(30, (n) => [leave(`/search?q=${n}`, n * 11).status, leave("/poll", n * 11).status]);
+  expect(statuses).toEqual(times(30, (n) => [n * 11 < 150 ? 0 : 504, 0]));
+  expect([leave("/new-poll", 330).status, leave("/search", 3600).status]).toEqual([0, 0]);
+});
+
+test.each([
+  ["often", 3],
+  ["seldom", 25],
+])("lasting failures count although no path is known, from one address that asks %s", (_, pause) => {
+  const request = setUp();
+  const outcomes = times(300, (n) => request(`/post-${n}`, 500, { at: n * pause }));
   const later = outcomes.slice(Math.ceil(240 / pause));
   expect(counted(later)).toBe(later.length);
 });
 
+test("the scans of several visitors do not add up", () => {
+  const request = setUp();
+  const scans = times(300, (n) => request(`/admin-${n}`, 500, { at: n, address: `192.0.2.${Math.floor(n / 100)}` }));
+  expect(counted(scans)).toBe(3 * 3);
+});
+
+test("a scan of files neither counts nor uses up the time for a scan of other paths", () => {
+  const request = setUp();
+  expect(counted(times(600, (n) => request(n % 200 ? `/old/f${n}.php?v=1` : `/old-${n}/`, 500, { at: n })))).toBe(3);
+});
+
 test.each([
   ["300 files in two minutes, every hour", 300, 120, 3600, 9],
+  ["1,000 files in an hour, without a break", 1000, 3600, 3600, 3],
   ["25 files, every three minutes", 25, 10, 180, 3],
 ])("a scan of %s does not count", (_, files, seconds, period, expected) => {
   const request = setUp();

@@ -8,6 +8,12 @@ interface PathRecord {
   slow: number;
 }
 
+/** For how long failures have gone on that may be harmless. */
+interface Streak {
+  readonly lastMs: number;
+  readonly lengthMs: number;
+}
+
 interface Ending {
   /** 0 if the client left before the response. */
   readonly status: number;
@@ -32,7 +38,8 @@ const [maxPaths, maxVisitors, maxScannedPaths, maxPathLength] = [500, 50, 200, 1
 const [maxBrokenPaths, minRepeats] = [3, 10];
 const visitMs = 5 * 60_000;
 /** Failures that go on for longer are an outage. A longer pause counts as `maxPauseMs`, so a scanner may come back. */
-const [maxScanMs, maxPauseMs] = [150_000, 30_000];
+const [maxExcusedMs, maxPauseMs] = [150_000, 30_000];
+const fileExtension = /\.[a-z]\w*$/i;
 const ids = /\/(?:\d+|[\da-f-]{16,})(?=\/|$)/g;
 /** Such as /orders/ORD-B1. These paths share their history, but a scanner may try several of them. */
 const prefixedIds = /(?<! )\/(?=[\w-]*\d)[\w-]+(?=\/|$)/g;
@@ -45,12 +52,22 @@ function remember<T>(map: Map<string, T>, key: string, value: T, maxSize: number
   return value;
 }
 
+/** Adds a failure to the key's streak, and returns whether the streak is still too short for an outage. */
+function isExcused(streaks: Map<string, Streak>, key: string, nowMs: number): boolean {
+  const last = streaks.get(key);
+  const lengthMs =
+    last && nowMs - last.lastMs < visitMs ? last.lengthMs + Math.min(nowMs - last.lastMs, maxPauseMs) : 0;
+  return remember(streaks, key, { lastMs: nowMs, lengthMs }, maxVisitors).lengthMs < maxExcusedMs;
+}
+
 export class PathHistory {
   readonly #paths = new Map<string, PathRecord>();
   /** Each visitor's failures on paths that have never worked. */
   readonly #visitors = new Map<string, { readonly lastMs: number; readonly failures: Map<string, number> }>();
-  /** For how long failures have looked like a scan. It covers all visitors, because a client's address may change. */
-  #scan = { lastMs: Number.NEGATIVE_INFINITY, lengthMs: 0 };
+  /** By visitor. */
+  readonly #scans = new Map<string, Streak>();
+  /** By path, for those that have never answered. Each is a new long poll, or has hung since the proxy started. */
+  readonly #abandoned = new Map<string, Streak>();
 
   judge(
     client: Pick<Client, "address">,
@@ -77,7 +94,7 @@ export class PathHistory {
     if (status === 500) return { status, isScan: responses === 0 && this.#isScan(visitor, key, nowMs) };
     // A long poll answers at once if it has news, so it need not be slow every time.
     if (responses > 0) return { status: path.slow * 10 >= responses ? status : 504 };
-    return { status: isAppDown ? 504 : status };
+    return { status: isExcused(this.#abandoned, pattern, nowMs) && !isAppDown ? status : 504 };
   }
 
   #isScan(visitor: string, key: string, nowMs: number): boolean {
@@ -86,9 +103,7 @@ export class PathHistory {
     remember(this.#visitors, visitor, { lastMs: nowMs, failures }, maxVisitors);
     const count = remember(failures, key, (failures.get(key) ?? 0) + 1, maxScannedPaths);
     if (failures.size <= maxBrokenPaths || count >= minRepeats) return false;
-    const pauseMs = nowMs - this.#scan.lastMs;
-    const lengthMs = pauseMs < visitMs ? this.#scan.lengthMs + Math.min(pauseMs, maxPauseMs) : 0;
-    this.#scan = { lastMs: nowMs, lengthMs };
-    return lengthMs < maxScanMs;
+    // An API's only client also asks for ever-new paths, but they name no files.
+    return fileExtension.test(key) || isExcused(this.#scans, visitor, nowMs);
   }
 }
