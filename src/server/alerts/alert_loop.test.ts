@@ -122,7 +122,16 @@ test("webhook payloads and the stored state keep the legacy key for the severity
     expect(harness.payloads).toMatchObject([{ version: 1, alerts: [{ severity: "high", gravity: "high" }] }]);
     const { data } = await harness.cluster.client.get(configMapKind, alertsObjectRef);
     const [alert] = JSON.parse(data?.["state.json"] ?? "{}").alerts;
-    expect(Object.keys(alert).sort()).toEqual(["command", "finding", "gravity", "key", "risk", "sinceMs", "told"]);
+    expect(Object.keys(alert).sort()).toEqual([
+      "command",
+      "finding",
+      "gravity",
+      "id",
+      "key",
+      "risk",
+      "sinceMs",
+      "told",
+    ]);
     // `told` records when each target was last notified.
     expect(Object.values(alert.told)[0]).toEqual({ atMs: expect.any(Number), gravity: "high" });
   }));

@@ -81,9 +81,7 @@ test("a first deploy's continuous backups wait for the image", async () => {
   expect((await first()).problems).toEqual([]);
   expect(archivedOf(await first(postgres(17)))).toEqual(["db"]);
   expect((await first(null)).problems).toEqual([expect.stringContaining("no service runs")]);
-  expect((await first({ ...postgres(17), command: ["postgres", "-c", "x=y"] })).problems).toEqual([
-    expect.stringContaining("a command of its own"),
-  ]);
+  expect(archivedOf(await first({ ...postgres(17), command: ["postgres", "-c", "x=y"] }))).toEqual(["db"]);
 });
 
 test("a running service that newly counts gets a saved setting only when the flag is passed again", async () => {
