@@ -1,7 +1,8 @@
 /** Applies a named set of manifests for `wherry deploy`. Unlike `wherry apply`, this records a release. */
 
 import { readInThisProcess } from "../../apps/deploy/bundle.ts";
-import { currentUser, fieldManagerForUser } from "../../apps/deploy/change_author.ts";
+import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
+import { currentUser } from "../../apps/deploy/current_user.ts";
 import { deployApp } from "../../apps/deploy/deploy_app.ts";
 import { loadApp } from "../../apps/deploy/load/load_app.ts";
 import { type Preview, preview, withEdits } from "../../apps/deploy/preview.ts";

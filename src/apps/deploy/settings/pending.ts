@@ -5,8 +5,8 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { currentUser } from "../change_author.ts";
 import type { DeployContext } from "../context.ts";
+import { currentUser } from "../current_user.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { readPendingSettings, writePendingSettings } from "../releases/content.ts";
