@@ -37,4 +37,9 @@ export function describePathHold({ path, reason, finish, cancel }: PathHold): st
 
 /** On a FailedMount Event: the hold, for users who are allowed to read Events, but not the ConfigMap. */
 export const pathHoldAnnotation = "wherry.io/path-hold";
-export const ShownPathHold = z.pick(PathHold, { path: true, reason: true, finish: true, cancel: true });
+export const ShownPathHold = z.object({
+  path: z.string(),
+  reason: z.string(),
+  finish: z.string(),
+  cancel: z.optional(z.string()),
+});
