@@ -2,6 +2,7 @@
 
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import { type PortCheck, portProblemText } from "../../wherry_api/networking/checks.ts";
 import { wherryCommand } from "./command_text.ts";
 import type { Remedy } from "./diagnosis.ts";
@@ -52,7 +53,8 @@ export function awaitedPort(pod: Observed<Pod>, portChecks: readonly PortCheck[]
     if (status?.state?.running === undefined || status.ready) continue;
     const probe = status.started === false ? (startupProbe ?? readinessProbe) : readinessProbe;
     const port = (probe?.tcpSocket ?? probe?.httpGet ?? probe?.grpc)?.port;
-    const number = typeof port === "string" ? ports.find((one) => one.name === port)?.containerPort : port;
+    const named = [...ports, ...imagePortsOf(pod)];
+    const number = typeof port === "string" ? named.find((one) => one.name === port)?.containerPort : port;
     const check = closedInAll([pod], number, portChecks);
     if (check !== undefined)
       return { container: name, check, isAdded: isAddedStartupProbe(probe), text: portProblemText(check) ?? "" };

@@ -140,7 +140,8 @@ const keyOf = ({ route, host, path, service }: DomainCheck) => JSON.stringify([r
 const isTcp = ({ protocol = "TCP" }: { readonly protocol?: string | undefined }) => protocol === "TCP";
 
 /** The TCP ports that something expects the pod to listen on. */
-function portsOf({ metadata, spec }: Observed<Pod>, services: readonly Observed<Service>[]): number[] {
+function portsOf(pod: Observed<Pod>, services: readonly Observed<Service>[]): number[] {
+  const { metadata, spec } = pod;
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const declared = containers.flatMap(({ ports = [] }) => ports).filter(isTcp);
   const targeted = services
@@ -150,8 +151,9 @@ function portsOf({ metadata, spec }: Observed<Pod>, services: readonly Observed<
     .flatMap(({ startupProbe, readinessProbe, livenessProbe }) => [startupProbe, readinessProbe, livenessProbe])
     .flatMap((probe) => (probe?.tcpSocket ?? probe?.httpGet ?? probe?.grpc)?.port ?? []);
   const published = declared.filter(({ hostPort }) => hostPort).map(({ containerPort }) => containerPort);
+  const named = [...declared, ...imagePortsOf(pod)];
   const numbers = [...probed, ...published, ...targeted].flatMap((port) =>
-    typeof port === "number" ? port : (declared.find(({ name }) => name === port)?.containerPort ?? []),
+    typeof port === "number" ? port : (named.find(({ name }) => name === port)?.containerPort ?? []),
   );
   return [...new Set(numbers)].slice(0, maxPortsPerPod);
 }

@@ -98,7 +98,8 @@ export class SimDocker implements SimDaemon {
     const origin = isPulled ? { sources: [repository], digests: [`${repository}@${id}`] } : { sources: [] };
     const tags = this.image(id)?.tags.filter(isExactName) ?? [];
     const postgres = this.postgresImages.get(id);
-    const facts = { user, ...(architecture && { architecture }), ...(postgres && { postgres }) };
+    const exposed = this.exposedPorts.has(tag) && { exposedPorts: this.exposedPorts.get(tag) ?? [] };
+    const facts = { user, ...(architecture && { architecture }), ...(postgres && { postgres }), ...exposed };
     this.#setTags({ id, tags, sizeBytes: 1_000_000, ...origin, ...facts }, [...new Set([tag, ...tags])]);
   }
 
@@ -106,6 +107,8 @@ export class SimDocker implements SimDaemon {
   readonly movedTags = new Map<string, string>();
   /** The versions of PostgreSQL's images, by ID. */
   readonly postgresImages = new Map<string, ObservedImage["postgres"]>();
+  /** The ports that images declare with EXPOSE, by tag. */
+  readonly exposedPorts = new Map<string, readonly number[]>();
   /** The tags of the registry that have only an image for one architecture. */
   readonly registryPlatforms = new Map<string, { readonly architecture: string }>();
   /** Returns the path that an image declares as a VOLUME. */

@@ -11,6 +11,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { imagePortsOf } from "../../../wherry_api/deploy/image_ports.ts";
 import { type DomainCheck, type PortCheck, routeApiVersion } from "../../../wherry_api/networking/checks.ts";
 import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
@@ -145,7 +146,9 @@ function needsLostNode({ currentPods = [], health }: LiveWorkload, ports: readon
 
 const containerPortsOf = ({ spec }: Observed<Pod>) => spec.containers.flatMap(({ ports }) => ports ?? []);
 const portNumber = (pod: Observed<Pod>, port: string | number | undefined) =>
-  typeof port === "string" ? containerPortsOf(pod).find(({ name }) => name === port)?.containerPort : port;
+  typeof port === "string"
+    ? [...containerPortsOf(pod), ...imagePortsOf(pod)].find(({ name }) => name === port)?.containerPort
+    : port;
 
 function publishedPorts(pod: Observed<Pod>, services: readonly Observed<Service>[]): unknown[] {
   const targets = services

@@ -57,6 +57,23 @@ scenario("a wrong port and a refused error are shown with their time limits", as
   expect((await deploy(shop, [web("sim listen 0.0.0.0:80 500")], flags)).stderr).toMatch(/500.*waits for up to 45s/);
 });
 
+scenario("a wrong port is named if only the image exposes it, and unused ports are no fault", async (shop, cluster) => {
+  cluster.node.docker.addRegistryImage("api:1");
+  cluster.node.docker.exposedPorts.set("api:1", [8000, 9000]);
+  const version = (port: number, flags: string, limitMs?: number) => {
+    const site = service("web", { image: "api:1", command: `sim listen 0.0.0.0:${port} 200` });
+    const worker = service("worker", { image: "api:1", command: `sim print v${port} sleep 9000000` });
+    return deploy(shop, [site, worker], ` --host web=shop.example.com ${flags}`, limitMs);
+  };
+  const first = await version(5000, "--timeout 20s");
+  expect(first.stderr).toMatch(/port 8000, but on port 5000.*--port 5000.*up to 20s.*error: .*on port 5000/s);
+  expect(first.stderr).not.toMatch(/waiting for worker: it does not listen/);
+  expect((await shop.run("why shop")).stdout).toMatch(/port 8000, but on port 5000/);
+  expect(await version(8000, "--wait")).toMatchObject({ code: 0, stderr: expect.not.stringContaining("warning") });
+  expect((await shop.run("why shop")).stdout).not.toMatch(/worker|not listen/);
+  expect((await version(5000, "--wait", 8000)).stderr).toMatch(/port 8000, but on port 5000.*--port 5000.*up to 5m/);
+});
+
 scenario(
   "--port moves a domain although the old port is still exposed, and a lost port shows at once",
   async (shop) => {
