@@ -1,5 +1,6 @@
 /** Ends an apply's wait for a service that a trial would fail at once. */
-import { hasUnfinishedSetup, unfinishedSetupText } from "../../../wherry_api/deploy/database_setup.ts";
+import { unfinishedSetupFailure } from "../../../health/diagnosis/unfinished_setup.ts";
+import { hasUnfinishedSetup } from "../../../wherry_api/deploy/database_setup.ts";
 import type { DeployContext } from "../context.ts";
 import { keyOf, type ObjectRef, refOf } from "../manifest.ts";
 import { CrashCount } from "../readiness/crashes.ts";
@@ -17,7 +18,8 @@ export function faultFinder(context: DeployContext, applied: () => ObjectRef[], 
   return async (workload) => {
     const ref = refOf(workload);
     const [live] = await readWorkloads(api, [ref], clock.now()).catch(() => []);
-    if (!acceptsData && live?.currentPods?.some(hasUnfinishedSetup)) return unfinishedSetupText;
+    const unfinished = acceptsData ? undefined : live?.currentPods?.find(hasUnfinishedSetup);
+    if (unfinished) return unfinishedSetupFailure(unfinished);
     const { failure } = live ? readinessOf(live, clock.now()) : {};
     // The other services are read only now, because most waits see no crash.
     if (live === undefined || failure?.type !== "exited") return undefined;

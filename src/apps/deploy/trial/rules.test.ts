@@ -1,5 +1,8 @@
 import { expect, test } from "bun:test";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { databaseSetupCondition } from "../../../wherry_api/deploy/database_setup.ts";
 import type { DomainCheck, PortCheck } from "../../../wherry_api/networking/checks.ts";
+import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { withLastApplied } from "../patch/last_applied.ts";
 import type { Answer } from "../readiness/baseline.ts";
 import { noSite } from "../readiness/site.ts";
@@ -270,4 +273,21 @@ test.each<[PodState, Partial<Observation>, string]>([
   const timing = { nowMs, appliedAtMs: nowMs - 599_000, timeoutMs: 600_000 };
   const { own } = judgeTrial({ startedAt: "", workloads: [webRef] }, observation, timing);
   expect(own).toMatchObject([{ isFailing: true, message: expect.stringContaining(cause) }]);
+});
+
+test.each<[string, object, RegExp]>([
+  ["a volume", { persistentVolumeClaim: {} }, /trash.*wherry remove shop\/db --volumes/],
+  ["a host directory", { hostPath: {} }, /empty the directory.* \/data .*wherry remove shop\/db(?! --volumes)/],
+])("an unfinished setup in %s fails with the advice that fits", (_, volume, expected) => {
+  const workload = deploymentWith([ready(10)]);
+  const [pod] = workload.currentPods ?? [];
+  const condition = { type: databaseSetupCondition, reason: "Unfinished", message: "/data" };
+  Object.assign(pod ?? {}, {
+    metadata: { namespace: "shop", labels: { [composeProjectLabel]: "shop", [composeServiceLabel]: "db" } },
+    spec: { containers: [{ volumeMounts: [{ name: "v", mountPath: "/data" }] }], volumes: [{ name: "v", ...volume }] },
+    status: { ...pod?.status, conditions: [...(pod?.status.conditions ?? []), condition] },
+  });
+  const observation = { workloads: [workload], issues: [], ...noSite };
+  const timing = { nowMs, appliedAtMs: nowMs - 10_000, timeoutMs: 300_000 };
+  expect(JSON.stringify(judgeTrial({ startedAt: "", workloads: [webRef] }, observation, timing))).toMatch(expected);
 });

@@ -1,9 +1,10 @@
 /** How a trial opens, and how it is decided. See DESIGN.md. */
 
 import { hasProblem } from "../../../health/diagnosis/diagnosis.ts";
+import { unfinishedSetupFailure } from "../../../health/diagnosis/unfinished_setup.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
-import { databaseSetupOf, unfinishedSetupText } from "../../../wherry_api/deploy/database_setup.ts";
+import { databaseSetupOf, hasUnfinishedSetup } from "../../../wherry_api/deploy/database_setup.ts";
 import { isStopped } from "../execute/stopped.ts";
 import type { FailureCode } from "../failure_code.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
@@ -224,11 +225,9 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
       found.lost.push({ object, isFailing: false, message: "its server is not responding" });
 
     const issues = isWatched(object) ? found.own : found.others;
-    const [setup] = observation.acceptsData
-      ? []
-      : (workload.currentPods ?? []).flatMap((pod) => databaseSetupOf(pod) ?? []);
-    if (setup?.state === "Unfinished")
-      issues.push({ object, isFailing: true, code: "UnfinishedSetup", message: unfinishedSetupText });
+    const setup = observation.acceptsData ? undefined : workload.currentPods?.find(databaseSetupOf);
+    const unfinished = setup && hasUnfinishedSetup(setup) && unfinishedSetupFailure(setup);
+    if (unfinished) issues.push({ object, isFailing: true, code: "UnfinishedSetup", message: unfinished });
     // Without a health check, or with one that the temporary server passes, it is ready during its setup.
     else if (setup && stage === "ready" && isWatched(object) && !rules.isLate)
       issues.push({ object, isFailing: false, message: "it is setting up its new database" });

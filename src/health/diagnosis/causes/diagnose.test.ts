@@ -2,6 +2,9 @@ import { describe, expect, test } from "bun:test";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { databaseSetupCondition } from "../../../wherry_api/deploy/database_setup.ts";
+import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import type { Observation } from "../observation.ts";
 import { kubernetesTerms } from "../terms.ts";
 import { diagnose } from "./diagnose.ts";
@@ -389,4 +392,11 @@ test("a rollback is advised only if there is a release to go back to", () => {
   const advice = (canRollBack: boolean) => diagnose({ ...seen, workload, canRollBack }).causes[0]?.remedy.command;
   expect(advice(true)).toStartWith("wherry rollout undo");
   expect(advice(false)).toStartWith("wherry logs");
+});
+
+test("an unfinished setup names the command that starts afresh", () => {
+  const observation = observeShop({ status: { conditions: [{ type: databaseSetupCondition, reason: "Unfinished" }] } });
+  const labels = { [composeProjectLabel]: "shop", [composeServiceLabel]: "db" };
+  Object.assign(observation.pods[0]?.metadata.labels ?? {}, labels);
+  expect(diagnose(observation).causes[0]?.remedy.command).toBe("wherry remove shop/db --volumes -n default");
 });

@@ -14,6 +14,7 @@ import { heldVolumeCauses } from "../storage/held_volumes.ts";
 import { volumeReplicaCauses } from "../storage/replica_problems.ts";
 import { volumeCauses } from "../storage/volume_problems.ts";
 import { stuckPodCauses } from "../stuck_pods.ts";
+import { startAfreshRemedy } from "../unfinished_setup.ts";
 import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
 import { pastLogLines } from "./event_history.ts";
@@ -67,7 +68,7 @@ export function diagnose(fullObservation: Observation): Diagnosis {
           // Skip scheduling causes if a volume is unavailable, for example on a lost node. The scheduler would only
           // report a node affinity conflict, which no change to the workload can fix.
           ...(isVolumeUnavailable ? [] : schedulingCauses(observation)),
-          ...(activePods.some(hasUnfinishedSetup) ? [unfinishedSetupCause] : []),
+          ...activePods.filter(hasUnfinishedSetup).slice(0, 1).map(unfinishedSetupCause),
           ...firstNonEmpty(commandProblems, containerCauses(observation)),
           ...(isReplacementBlocked ? [] : stuckPodProblems),
           ...(creationProblems.length > 0 ? [] : rolloutCauses(health?.rollout, workload, activePods)),
@@ -99,14 +100,11 @@ export function diagnose(fullObservation: Observation): Diagnosis {
   };
 }
 
-const unfinishedSetupCause: Cause = {
+const unfinishedSetupCause = (pod: Observed<Pod>): Cause => ({
   id: "UnfinishedSetup",
   summary: unfinishedSetupText,
-  remedy: {
-    text: "If an init script has failed, correct it. A deploy shows how to start afresh",
-    command: "wherry deploy",
-  },
-};
+  remedy: startAfreshRemedy(pod),
+});
 
 function healthOf(observation: Observation): Health | undefined {
   const { subject, workload } = observation;
