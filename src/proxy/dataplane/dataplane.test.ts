@@ -391,7 +391,11 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       const port = network.privatePortOf("10.43.0.1 . tcp . 80");
       await proxy.apply(stateOf(serviceWithRelay([podEndpoint], undefined)));
       expect(network.privatePortOf("10.43.0.1 . tcp . 80")).toBeUndefined();
-      (await connect(port)).destroy();
+      // The endpoint does not exist, so the proxy may reset the connection before the client has seen it open.
+      await connect(port).then(
+        (socket) => socket.destroy(),
+        (error) => expect(error.code).toBe("ECONNRESET"),
+      );
       await clock.advance(101);
       // The worker thread executes commands in order, so the socket has closed by the time `abort` returns.
       await proxy.abort();
