@@ -331,7 +331,7 @@ test("an in-place restore of a PVC survives a failure and a power cut", async ()
       volumeProblemsOf({ nowMs: sim.clock.now(), nodes: [], pods: [], volumes: volumesNow, claims: [] } as never),
     ).toContainEqual(
       expect.objectContaining({
-        finding: "a restore of the volume shop/data-db-0 is unfinished",
+        finding: expect.stringContaining("a restore of the volume shop/data-db-0 is unfinished"),
         command: expect.stringContaining("--volume data-db-0 --in-place"),
       }),
     );

@@ -278,7 +278,7 @@ test("if the volume's record is reverted to a former holder, no pod starts until
       await evict();
       await wait(20_000);
       expect(ledger.writers()).toEqual([]);
-      expect(await promote().catch((error) => error.message)).toContain(`wherry volume promote ${ledger.volume} --to`);
+      expect(await promote().catch((error) => error.message)).toContain("choose one with --to");
       expect(holder.pool.read(ledger.volume)).toBeUndefined();
       await promote({ to: standby.name });
       await untilWritingOn(standby);

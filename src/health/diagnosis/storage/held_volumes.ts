@@ -26,7 +26,7 @@ function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volume
     const about = `${namespace}/${name}`;
     const summary =
       hold.operation === "restore"
-        ? `a restore of the volume ${about} is unfinished`
+        ? `a restore of the volume ${about} is unfinished: ${hold.reason}`
         : `the volume ${about} is held because ${hold.reason}`;
     return [
       {

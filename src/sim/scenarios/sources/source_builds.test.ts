@@ -186,7 +186,8 @@ scenario(
     await shop.mustRun(`source add ${await push()} --interval 5s`);
     const password = atob(await shop.mustRun("get secret wherry-generated-shop -n shop -o jsonpath={.data.*}"));
     const url = await push(`CMD sim print rejected-${password} exit 1`);
-    await cluster.sleep(40_000);
+    // Its third crash would roll it back.
+    await cluster.sleep(15_000);
     for (const command of ["status", "why web -n shop"])
       expect((await shop.run(command)).stdout).toMatch(/(degraded: a container|in shop: a pod) is failing during the/);
     cluster.git.remove(url);

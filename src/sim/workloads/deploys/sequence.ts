@@ -200,7 +200,10 @@ class Sequence {
     if (this.#versionsByRelease === undefined) return;
     const [newest] = appliedReleases(await this.#model.user.releases());
     if (newest === undefined) return;
-    if (newest.outcome !== "deployed")
+    // `compose up` and `apply` return before the release has served.
+    const isOnTrial = newest.outcome === "unfinished" && newest.onTrial?.length && newest.failure === undefined;
+    const isAwaited = /(up|apply)$/.test(version.entryPoint) && isOnTrial;
+    if (newest.outcome !== "deployed" && !isAwaited)
       this.#model.violations.report("command-fails", `the deploy succeeded, but its release is ${newest.outcome}`);
     this.#versionsByRelease.set(newest.number, version);
   }
