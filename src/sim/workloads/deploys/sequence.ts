@@ -200,9 +200,9 @@ class Sequence {
     if (this.#versionsByRelease === undefined) return;
     const [newest] = appliedReleases(await this.#model.user.releases());
     if (newest === undefined) return;
-    // `compose up` and `apply` return before the release has served.
+    // `compose up`, `apply` and `rollback --timeout 0` return before the release has served.
     const isOnTrial = newest.outcome === "unfinished" && newest.onTrial?.length && newest.failure === undefined;
-    const isAwaited = /(up|apply)$/.test(version.entryPoint) && isOnTrial;
+    const isAwaited = isOnTrial && (/(up|apply)$/.test(version.entryPoint) || newest.restores !== undefined);
     if (newest.outcome !== "deployed" && !isAwaited)
       this.#model.violations.report("command-fails", `the deploy succeeded, but its release is ${newest.outcome}`);
     this.#versionsByRelease.set(newest.number, version);
