@@ -42,6 +42,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   sources: ["builds", "client", "compose", "deploy", "diagnosis", "kinds", "env"],
   forks: ["backup", "client", "compose", "deploy", "inventory", "rpc", "volumes", "kinds", "env"],
   databases: ["deploy", "diagnosis", "kinds", "env"],
+  files: ["client", "deploy", "inventory", "node", "rpc", "volumes", "kinds", "env"],
   templates: ["client", "compose", "deploy", "sources", "kinds", "env"],
   upgrade: ["client", "installation", "kinds", "env"],
   volumes: ["backup", "client", "control", "deploy", "inventory", "node", "rpc", "kinds", "env"],

@@ -7,7 +7,7 @@ import { DockerInNamespace } from "../../e2e/support/docker_in_namespace.ts";
 
 const registries = [
   ...["registry.npmjs.org", "registry.yarnpkg.com", "pypi.org", "files.pythonhosted.org"],
-  ...["proxy.golang.org", "sum.golang.org"],
+  ...["proxy.golang.org", "sum.golang.org", "repo.maven.apache.org", "repo1.maven.org"],
 ];
 
 /** The server joins the bridge of this machine's Docker, as a container would, so no rule of this machine changes. */

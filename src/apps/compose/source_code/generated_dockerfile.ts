@@ -20,6 +20,9 @@ export function recipesOf(text = ""): string[] {
   return bases.flatMap(([, image = ""]) => (Object.hasOwn(languages, image) && languages[image]) || []).reverse();
 }
 
+/** `jdbc` is any other Java app. */
+export type Framework = "laravel" | "symfony" | "spring" | "quarkus" | "jdbc";
+
 /** Precedes a CMD that comes from --start-command. */
 export const startCommandComment = "# From --start-command ";
 

@@ -12,7 +12,9 @@ import { parseProcfile, processArguments } from "../../compose/source_code/procf
 import { DeployError } from "../context.ts";
 import type { ConversionSettings, Detected } from "../settings/schema.ts";
 import { goRecipe } from "./go.ts";
+import { javaRecipe } from "./java/java.ts";
 import { nodeRecipe } from "./node.ts";
+import { phpRecipe } from "./php/php.ts";
 import { pythonRecipe } from "./python.ts";
 import { jsonArray, NothingToStartError, type Project, type Recipe } from "./recipe.ts";
 import { type Language, languageByMarker, languages, localEnvFiles, type SourceTree } from "./source_tree.ts";
@@ -113,7 +115,14 @@ function procfileOf(tree: SourceTree): Map<string, string> {
   }
 }
 
-const recipes = { node: nodeRecipe, python: pythonRecipe, go: goRecipe, static: staticRecipe };
+const recipes = {
+  node: nodeRecipe,
+  python: pythonRecipe,
+  go: goRecipe,
+  php: phpRecipe,
+  java: javaRecipe,
+  static: staticRecipe,
+};
 
 const programs: Partial<Record<Language, RegExp>> = {
   node: /(^|\s)(node|np[mx]|pnpm|yarn|bun|tsx|next)\s/,

@@ -4,7 +4,7 @@ import { parse as parseToml } from "smol-toml";
 import type { z } from "zod";
 import { describeError } from "../../../env/log.ts";
 import type { Note } from "../../../wherry_api/deploy/note.ts";
-import { secretFiles } from "../../compose/source_code/generated_dockerfile.ts";
+import { type Framework, secretFiles } from "../../compose/source_code/generated_dockerfile.ts";
 import { DeployError } from "../context.ts";
 import type { ConversionSettings, Detected } from "../settings/schema.ts";
 import type { SourceTree } from "./source_tree.ts";
@@ -30,6 +30,8 @@ export interface Recipe {
   /** The instructions up to the last stage's PORT, USER and CMD. */
   readonly lines: Lines;
   readonly user: string;
+  /** Decides which variables the app gets for its databases, and which keys are generated for it. */
+  readonly framework?: Framework | undefined;
   readonly notes?: readonly (Note | false)[];
 }
 

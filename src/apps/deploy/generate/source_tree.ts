@@ -6,8 +6,10 @@ import { BuildFailed } from "../../builds/protocol.ts";
 import { DeployError } from "../context.ts";
 import type { DeployInput } from "../read/input.ts";
 import { decodeText } from "../read/text.ts";
+import { javaFiles } from "./java/files.ts";
+import { phpFiles } from "./php/files.ts";
 
-export const languages = ["node", "python", "go", "static"] as const;
+export const languages = ["node", "python", "go", "php", "java", "static"] as const;
 export type Language = (typeof languages)[number];
 
 /** The files that make a directory a project. With -f, each one chooses its language. */
@@ -17,6 +19,11 @@ export const languageByMarker: ReadonlyMap<string, Language> = new Map([
   ["requirements.txt", "python"],
   ["Pipfile", "python"],
   ["go.mod", "go"],
+  ["composer.json", "php"],
+  ["index.php", "php"],
+  ["pom.xml", "java"],
+  ["build.gradle.kts", "java"],
+  ["build.gradle", "java"],
   ["index.html", "static"],
 ]);
 
@@ -28,10 +35,8 @@ const otherProjects: readonly (readonly [file: RegExp, name: string, advice: str
     "Ruby",
     `${writeDockerfile}. Rails writes one: bundle add dockerfile-rails && bin/rails generate dockerfile`,
   ],
-  [/^(composer\.json|index\.php)$/, "PHP", `${writeDockerfile}, for example on the image php:apache`],
   [/^mix\.exs$/, "Elixir", `${writeDockerfile}. Phoenix writes one: mix phx.gen.release --docker`],
   [/^Cargo\.toml$/, "Rust", `${writeDockerfile}. docker init writes one`],
-  [/^(pom\.xml|build\.gradle(\.kts)?)$/, "Java", `${writeDockerfile}. docker init writes one`],
   [/\.(csproj|fsproj|sln)$/, ".NET", `${writeDockerfile}. docker init writes one`],
   [/^deno\.jsonc?$/, "Deno", `${writeDockerfile}, for example on the image denoland/deno`],
   [/^hugo\.(toml|ya?ml)$/, "Hugo", "Run hugo, and deploy its output: wherry deploy public --name NAME"],
@@ -61,6 +66,8 @@ const readPatterns = [
   /^((src|bin|server)\/)?[\w.-]+\.[cm]?[jt]s$|^bin\/www$/,
   /^(?!(.*\/)?(tests?|migrations|docs|examples?|scripts|site-packages)\/)(\w+\/){0,3}\w+\.py$/,
   /^(cmd\/([\w.-]+\/)?)?[\w.-]+\.go$/,
+  ...phpFiles,
+  ...javaFiles,
 ];
 
 /** Whether the generator may read the file's content. Of any other file it sees only the path. */

@@ -1,0 +1,2 @@
+/** The files whose content the recipe reads. */
+export const phpFiles: readonly RegExp[] = [/^composer\.(json|lock)$/];

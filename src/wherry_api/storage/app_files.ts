@@ -1,0 +1,68 @@
+/** The files that an app's containers have written outside their volumes. See data/files/DESIGN.md. */
+import * as z from "zod/mini";
+
+/** What a file's content shows it to be. A journal counts as a `database`. */
+export const DataKind = z.enum(["database", "picture", "document", "media", "archive"]);
+export type DataKind = z.infer<typeof DataKind>;
+
+/** A regular file. */
+export const WrittenFile = z.object({
+  /** Absolute and normalized, as the container sees it. */
+  path: z.string(),
+  bytes: z.number(),
+  modifiedMs: z.number(),
+  mode: z.number(),
+  uid: z.number(),
+  gid: z.number(),
+  /** Absent if the file is not data. */
+  kind: z.optional(DataKind),
+  /** For a journal, the path of its database. They are kept, chosen and restored together. */
+  journalOf: z.optional(z.string()),
+  /** The SHA-256 of a saved file, in hex. */
+  digest: z.optional(z.string()),
+});
+export type WrittenFile = z.infer<typeof WrittenFile>;
+
+/** The data in one place: a directory with its subdirectories, or one database. */
+export const DataPlace = z.object({
+  path: z.string(),
+  isDatabase: z.boolean(),
+  /** Whether the directory also has the image's own files, which a volume would hide. For a database, its directory. */
+  isBesideCode: z.boolean(),
+  kinds: z.array(DataKind),
+  count: z.number(),
+  bytes: z.number(),
+});
+export type DataPlace = z.infer<typeof DataPlace>;
+
+/** What could not be looked at, or was not kept. */
+export const FilesGap = z.object({
+  reason: z.enum(["unsupported", "size", "entries", "time", "diskPressure", "unreadable"]),
+  /** Whether data may be among it. */
+  isData: z.boolean(),
+  count: z.optional(z.number()),
+  message: z.string(),
+});
+export type FilesGap = z.infer<typeof FilesGap>;
+
+/** One container's files. */
+export const FileSet = z.object({
+  /** The first 12 digits of the container's ID. */
+  id: z.string(),
+  node: z.string(),
+  namespace: z.string(),
+  app: z.string(),
+  service: z.string(),
+  /** `saving` has stopped, and is not saved yet. */
+  state: z.enum(["running", "saving", "saved"]),
+  startedMs: z.number(),
+  stoppedMs: z.optional(z.number()),
+  expiresMs: z.optional(z.number()),
+  /** The paths that `--restore` has copied into a volume. They are no longer part of `places`. */
+  restoredCount: z.optional(z.number()),
+  places: z.array(DataPlace),
+  gaps: z.array(FilesGap),
+  /** Sorted by path. Absent in a summary. */
+  files: z.optional(z.array(WrittenFile)),
+});
+export type FileSet = z.infer<typeof FileSet>;
