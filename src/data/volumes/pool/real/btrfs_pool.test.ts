@@ -124,12 +124,19 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     const [sizeBytes, data] = [50 * mebibyte, pool.dataPath("table")];
     await pool.create("table", sizeBytes);
     await shell(data, "head -c 32M /dev/urandom >file; sync file");
+    // A node repeats the adjustment too. After a slow du, the next ones measure nothing.
+    const adjustUntilMeasured = async () => {
+      const deadlineMs = performance.now() + 60_000;
+      do await pool.adjustQuota("table", sizeBytes);
+      while ((await pool.usage("table")).usedBytes > 33 * mebibyte && performance.now() < deadlineMs);
+      expect((await pool.usage("table")).usedBytes).toBeLessThanOrEqual(33 * mebibyte);
+    };
     for (const blocks of [255, 254]) {
-      await pool.adjustQuota("table", sizeBytes);
+      await adjustUntilMeasured();
       const overwrite = `dd if=/dev/urandom of=file bs=4k count=${blocks} seek=$((i * 256)) conv=notrunc`;
       await shell(data, `for i in $(seq 0 23); do ${overwrite}; done; sync -f .`);
     }
-    await pool.adjustQuota("table", sizeBytes);
+    await adjustUntilMeasured();
     expect((await pool.usage("table")).limitBytes).toBe(sizeBytes);
     // A node does this regularly. Without it, the pool can be full before the volume is.
     await pool.ensureHeadroom();
