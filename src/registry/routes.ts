@@ -119,6 +119,9 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/databases/flush", "users", execInPods, "Stores PostgreSQL's write-ahead log up to now"],
     ["POST /wherry/v1/databases/replicate", "users", "The rights to stop the app", "Waits until the standby has the volumes of an upgrade's pod"],
 
+    ["POST /wherry/v1/files/list", "users", execInPods, "Lists an app's files outside volumes, running and saved"],
+    ["POST /wherry/v1/files/read", "users", execInPods, "Streams one container's files"],
+
     ["POST /wherry/v1/builds/:namespace", "builders", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],
     ["POST /wherry/v1/builds/:namespace/context", "builders", "The same, as the user who started the build", "Uploads a piece of a build's context"],
     ["POST /wherry/v1/builds/:namespace/lookup", "users", "`create` on `builds.wherry` or on Deployments in the namespace", "Finds the image that was built from the same inputs"],
@@ -275,6 +278,12 @@ export const dispatchers: readonly Dispatcher[] = [
     file: "src/server/databases/route.ts",
     cases: /^ {4}\["(?<path>\w+)", \w+\],$/gm,
     prefix: "/wherry/v1/databases/",
+  },
+  {
+    mount: "/wherry/v1/files/:action",
+    file: "src/server/files/route.ts",
+    cases: /^ {4}\["(?<path>[\w-]+)", \w+\],$/gm,
+    prefix: "/wherry/v1/files/",
   },
   {
     mount: "/wherry/v1/sources/:name/:action",

@@ -26,6 +26,7 @@ import { openEmbeddedDatastore } from "./datastore/embedded_datastore.ts";
 import { serveEtcd } from "./datastore/etcd_port.ts";
 import { openExternalEtcd } from "./datastore/external_etcd.ts";
 import { openDrills } from "./drills/open_drills.ts";
+import { filesRoute } from "./files/lazy_route.ts";
 import { forkRoute, startForkExpiry } from "./forks/open_forks.ts";
 import { recordAgentCrashLogs } from "./history/agent_crash_logs.ts";
 import { recordCrashLogs } from "./history/crash_logs.ts";
@@ -155,6 +156,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
         forkRoute(api, env, lifecycle),
         ...drills.routes,
         databaseRoute({ core: api.core, client: api.admin, kubelets, nodeRpc: rpc.nodeRpc, env, stopSignal }),
+        filesRoute({ core: api.core, client: api.admin, nodeRpc: rpc.nodeRpc, env, stopSignal }),
         holdRoute({
           client: api.admin,
           authorizer: api.core.authorizer,

@@ -38,6 +38,12 @@ export const appsCommands: readonly CommandEntry[] = [
     ],
   },
   {
+    name: "files",
+    summary: "List, copy or restore the files outside an app's volumes",
+    completesApps: "names",
+    load: () => import("../commands/apps/files.ts"),
+  },
+  {
     name: "restart",
     summary: "Restart an app or one of its services",
     completesApps: "services",

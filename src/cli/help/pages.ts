@@ -17,7 +17,7 @@ export const commandsOutsideTable = [
 ];
 
 const sectionCommandNames = {
-  Apps: "deploy apps logs env exec run db restart stop start releases rollback remove compose template source console",
+  Apps: "deploy apps logs env exec run db files restart stop start releases rollback remove compose template source console",
   Data: "backup restore volume fork undelete",
   Health: "status why doctor alerts",
   "People and jobs": "invite login access",

@@ -3,7 +3,6 @@ import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
-import { describeIssues } from "../../api/http/wherry/json_body.ts";
 import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
 import { withEventLoopYield } from "../../apps/deploy/route/event_loop.ts";
 import type { ApplyEvent } from "../../apps/deploy/route/protocol.ts";
@@ -19,6 +18,7 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
+import { parametersOf } from "../api/query_parameters.ts";
 import { eventStream } from "../forks/event_stream.ts";
 import { type DatabaseRouteOptions, openDatabase } from "./open_database.ts";
 import { replicatePod } from "./replicate.ts";
@@ -44,12 +44,6 @@ const answerMs = 55_000;
 const flushSeconds = 20;
 /** Each holds a few pieces in memory. */
 const maxLoads = 4;
-
-function parametersOf<T>(request: Request, schema: z.ZodType<T>): T {
-  const { data, error } = schema.safeParse(Object.fromEntries(new URL(request.url).searchParams));
-  if (data === undefined) throw badRequest(`the query is invalid: ${describeIssues(error?.issues ?? [])}`);
-  return data;
-}
 
 export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["handle"] {
   const { core, env, stopSignal } = options;

@@ -157,6 +157,12 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
       return perNamespace((namespace) => ({ query: `namespace=${namespace}&app=absent&service=db&id=0123456789ab` }));
     case "databases/replicate":
       return perNamespace((namespace) => ({ query: `namespace=${namespace}&pod=absent` }));
+    case "files/list":
+    case "files/read":
+      return perNamespace((namespace) => ({
+        setup: projectSetupRequests(namespace, false),
+        query: `namespace=${namespace}&app=project&node=absent&id=0123456789ab`,
+      }));
     case "deploy/saved":
       return perNamespace((namespace) => ({
         setup: [{ method: "POST", path: "/wherry/v1/deploy/apply", body: { files, namespace, name: "released" } }],
