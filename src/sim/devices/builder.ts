@@ -4,7 +4,7 @@
  *
  * - `FROM` fails if the image's name contains "missing".
  * - `RUN` supports `echo TEXT`, `cat /run/secrets/ID`, `sleep SECONDS`, `exit CODE`, `hang`, `allocate` (runs out of
- *   memory) and `crash` (the builder dies). Other commands succeed without doing anything.
+ *   memory) and `crash` (the builder dies). Other commands do nothing, and fail only if the context has `PROGRAM.fails`.
  * - `CMD` is a script for the simulated Docker daemon, such as `sim print oops exit 1`.
  * - `ARG`, `ENV`, `COPY`, `EXPOSE` and `VOLUME` work as in Docker, without quoting or patterns.
  */
@@ -181,6 +181,7 @@ class SimBuilder implements Builder {
     else if (program === "sleep") await this.#simulateWork(1000 * Number(argument));
     else if (program === "hang") await this.#simulateWork(hangMs);
     else if (program === "exit" && argument !== "0") throw exitError(argument);
+    else if (this.#files.has(`context/${program}.fails`)) throw exitError("1");
     else if (program === "crash") throw new Error("the builder's daemon has exited");
     else if (program === "allocate") {
       this.#wasOomKilled = true;

@@ -6,9 +6,11 @@ import { isAlreadyExists, isNotFound, StatusError } from "../../../kinds/meta/st
 import { type BuildRequest, buildImage, findBuiltImage } from "../../builds/client.ts";
 import { type BuildEvent, BuildFailed, type BuiltImage } from "../../builds/protocol.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
+import { hasGeneratedHeading } from "../../compose/source_code/generated_dockerfile.ts";
 import { type Bundle, implicitNamespace } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
 import { createObject } from "../objects.ts";
+import { settingsAmong } from "../settings/saved.ts";
 import type { BuildFiles } from "./build_files.ts";
 import { inBuildOrder, type PreparedService } from "./order.ts";
 import { prepareBuild } from "./prepare.ts";
@@ -118,11 +120,30 @@ export async function buildServices(context: DeployContext, options: BuildServic
     const key = `${bundle.project}/${spec.name}`;
     const build = { ...buildWithoutBases, spec: { ...spec, key, contexts: [...spec.contexts, ...bases] } };
     const buildSectionKey = JSON.stringify([build.build, bases]);
-    const image = imagesBySection.get(buildSectionKey) ?? (await run(build).catch(rethrowFor(service)));
+    const image =
+      imagesBySection.get(buildSectionKey) ??
+      (await run(build).catch(explainGenerated(bundle, build)).catch(rethrowFor(service)));
     imagesBySection.set(buildSectionKey, image);
     images.set(service, image);
   }
   return { images: Object.fromEntries(images), log };
+}
+
+/** The owner has never seen a generated Dockerfile, so the error shows its line, and any version that Wherry chose. */
+function explainGenerated({ manifests, projectName: name = "", namespace }: Bundle, { build }: ServiceBuild) {
+  return (error: unknown): never => {
+    const text = build.dockerfile_inline ?? "";
+    if (!(error instanceof BuildFailed) || !hasGeneratedHeading(text)) throw error;
+    const { reason, line, message } = error.failure;
+    const objects = manifests.map(({ object }) => object);
+    const isOfVersion = reason === "StepFailed" || reason === "BaseImageUnavailable";
+    const lines = [
+      message.replace(`Dockerfile line ${line}: `, ""),
+      line && `The step is in the Dockerfile that Wherry generated: ${text.split("\n")[line - 1]}`,
+      isOfVersion && settingsAmong(objects, { name, namespace })?.detected?.versionAdvice,
+    ];
+    throw new BuildFailed({ ...error.failure, message: lines.filter(Boolean).join("\n") });
+  };
 }
 
 async function imageWithoutBuilding(

@@ -126,7 +126,8 @@ test.each<[string, Files]>([
   ["poetry install", { ...flask, "pyproject.toml": "", "poetry.lock": "" }],
   ["RUN python manage.py collectstatic", django("")],
   ['ENTRYPOINT ["/bin/sh", "-c", "python manage.py collectstatic', django('KEY = os.environ["KEY"]')],
-  ["FROM golang:1.25-trixie", { "go.mod": "module a\n\ngo 1.25.0\n", "main.go": main }],
+  ["FROM golang:1.26-trixie", { "go.mod": "module a\n\ngo 1.22\ntoolchain go1.23.4\n", "main.go": main }],
+  ["FROM golang:1.27-trixie", { "go.mod": "module a\n\ngo 1.27.1\n", "main.go": main }],
 ])("the Dockerfile has %j", (expected, files) => expect(generate(files).dockerfile).toContain(expected));
 
 test.each<[string, Files]>([
@@ -177,7 +178,7 @@ test("a Compose file for development raises a question, except beside a static s
 test("what an earlier version has detected stays until the project contradicts it", () => {
   const basis = generate(flask).detected.start?.basis ?? "";
   const detected = { language: "python", version: "3.10", start: { basis, command: "gunicorn app:app --old" } };
-  expect(generate({ ...flask, ...server() }, { detected }).detected).toEqual(detected);
+  expect(generate({ ...flask, ...server() }, { detected }).detected).toMatchObject(detected);
   const changed = generate({ ...flask, ".python-version": "3.12", "app.py": "app = FastAPI()" }, { detected });
   expect(changed.detected).toMatchObject({ version: "3.12", start: { command: expect.stringContaining("uvicorn") } });
 });

@@ -47,7 +47,7 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
     earlier: undefined,
   };
   const { language, recipe, skipped } = chooseRecipe(project, languageByMarker.get(marker ?? ""));
-  const { version, start, site, user } = recipe;
+  const { version, versionAdvice, start, site, user } = recipe;
   const others = [...procfile.keys()].filter((name) => name !== "web");
   if (start === undefined && others.length > 0)
     throw new DeployError(
@@ -71,7 +71,12 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
   const runs = start ? `Starts with: ${start.command}` : `nginx serves ${site === "." ? "the directory" : site}`;
   return {
     dockerfile: `${lines.filter((line) => typeof line === "string").join("\n")}\n`,
-    detected: { language, version, ...(start?.basis && { start: { basis: start.basis, command: start.command } }) },
+    detected: {
+      language,
+      version,
+      ...(start?.basis && { start: { basis: start.basis, command: start.command } }),
+      ...(versionAdvice && { versionAdvice }),
+    },
     summary: [
       noteOf`Detected: Detected ${recipe.title}. wherry deploy --print-dockerfile shows how it is built`,
       noteOf`StartCommand: ${runs}${others.length > 0 ? ` (the Procfile adds ${others.join(", ")})` : ""}`,

@@ -16,15 +16,18 @@ import {
   type Recipe,
   runWithSecrets,
 } from "./recipe.ts";
-import { chooseVersion } from "./versions.ts";
+import { chooseVersion, versionAdviceOf } from "./versions.ts";
 
 export function goRecipe(project: Project): Recipe {
   const goMod = project.read("go.mod") ?? "";
   const module = /^module\s+"?([^\s"]+)/m.exec(goMod)?.[1] ?? "";
   const moduleName = posix.basename(module.replace(/\/v\d+$/, ""));
   const minor = Number((/^toolchain\s+go1\.(\d+)/m.exec(goMod) ?? /^go\s+1\.(\d+)/m.exec(goMod))?.[1]);
-  // Before Go 1.21, the line named only the version of the language, which every later compiler supports.
-  const version = chooseVersion(project, ["1.26"], [["go.mod", minor >= 21 ? `1.${minor}` : undefined]]);
+  // Both lines are minimums, and only the latest two series get security fixes.
+  const requirements = [["go.mod", `>=1.${minor || 0}`]] as const;
+  const version = chooseVersion(project, ["1.26"], requirements);
+  const file = "go.mod, or an earlier one in a Dockerfile of your own";
+  const versionAdvice = versionAdviceOf("Go", version, requirements, file);
 
   const mainFiles = project.paths.filter((path) => {
     const text = (/(?<!_test)\.go$/.test(path) && isPlainPath(path) && project.read(path)) || "";
@@ -71,5 +74,5 @@ export function goRecipe(project: Project): Recipe {
   ];
   const started = mainFiles.filter((path) => posix.dirname(path) === (start.basis ?? packages[0]));
   const port = fixedPortIn([start.command, started.map(project.read).join("\n")]) ?? 8080;
-  return { title: `Go ${version}`, version, start, port, lines, user: "app" };
+  return { title: `Go ${version}`, version, versionAdvice, start, port, lines, user: "app" };
 }

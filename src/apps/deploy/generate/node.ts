@@ -25,7 +25,7 @@ import {
   type Start,
 } from "./recipe.ts";
 import { serverFilesOf, siteStage } from "./static_site.ts";
-import { chooseVersion, type Requirement, toolVersions, versionFile } from "./versions.ts";
+import { chooseVersion, type Requirement, toolVersions, versionAdviceOf, versionFile } from "./versions.ts";
 
 /** What a framework's build leaves: a server to start, or a directory to serve. */
 interface Framework {
@@ -49,7 +49,7 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
   const manifest = readPackageJson(project);
   const { scripts } = manifest;
   const manager = managerOf(project, manifest);
-  const version = nodeVersion(project, manifest);
+  const { version, versionAdvice } = nodeVersion(project, manifest);
   const uses = (name: string) => Object.hasOwn({ ...manifest.dependencies, ...manifest.devDependencies }, name);
   const framework = frameworkOf(project, manifest, uses);
   const scriptName = uses("@nestjs/core") && scripts["start:prod"] ? "start:prod" : "start";
@@ -89,7 +89,12 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
       throw new DeployError(
         `the build's output directory ${JSON.stringify(site)} cannot be served. Use one such as dist`,
       );
-    return { title, version, ...siteStage(project, { directory: site, isSinglePage, base }, buildLines) };
+    return {
+      title,
+      version,
+      versionAdvice,
+      ...siteStage(project, { directory: site, isSinglePage, base }, buildLines),
+    };
   }
   const [member] = membersOf(project, manifest).filter((path) => /"start"\s*:/.test(project.read(path) ?? ""));
   if (start === undefined && member !== undefined)
@@ -130,12 +135,12 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
       noteOf`UnbuiltFrontEnd: ${unbuilt} is not built. If the app serves it, add a build script to package.json: cd ${posix.dirname(unbuilt)} && npm install && npm run build`,
   ];
   const port = fixedPortIn([start.command, ...entry]) ?? 3000;
-  return { title, version, start, port, lines, notes, user: "node" };
+  return { title, version, versionAdvice, start, port, lines, notes, user: "node" };
 }
 
 const ltsVersions = { gallium: "16", hydrogen: "18", iron: "20", jod: "22", krypton: "24" };
 
-function nodeVersion(project: Project, { engines, volta }: PackageJson): string {
+function nodeVersion(project: Project, { engines, volta }: PackageJson) {
   const majorOf = ([source, text]: Requirement): Requirement => [
     source,
     Object.entries(ltsVersions).find(([name]) => text?.toLowerCase() === `lts/${name}`)?.[1] ??
@@ -147,7 +152,8 @@ function nodeVersion(project: Project, { engines, volta }: PackageJson): string 
     ["volta.node in package.json", volta.node],
     ["engines.node in package.json", engines.node],
   ];
-  return chooseVersion(project, ["24", "22", "26", "20", "18", "16"], requirements.map(majorOf));
+  const version = chooseVersion(project, ["24", "22", "26", "20", "18", "16"], requirements.map(majorOf));
+  return { version, versionAdvice: versionAdviceOf("Node.js", version, requirements.map(majorOf), ".nvmrc") };
 }
 
 function frameworkOf(project: Project, manifest: PackageJson, uses: (name: string) => boolean): Framework | undefined {

@@ -16,7 +16,7 @@ import {
   type Recipe,
   type Start,
 } from "./recipe.ts";
-import { chooseVersion, type Requirement, toolVersions, versionFile } from "./versions.ts";
+import { chooseVersion, type Requirement, toolVersions, versionAdviceOf, versionFile } from "./versions.ts";
 
 const needsCompilerPattern =
   /^(psycopg2|mysqlclient|mariadb|uwsgi|pycairo|netifaces)(?![\w-])|^psycopg\[[\w,]*\bc\b|\bgit\+|"git"/m;
@@ -24,7 +24,7 @@ const needsCompilerPattern =
 export function pythonRecipe(project: Project): Recipe {
   const packages = packagesOf(project);
   const { manager, uses } = packages;
-  const version = pythonVersion(project, packages);
+  const { version, versionAdvice } = pythonVersion(project, packages);
   const django = djangoOf(project);
   const applications = django ? [] : findApplications(project);
   const scripts = ["main.py", "app.py", "server.py", "streamlit_app.py"].filter(project.has);
@@ -84,11 +84,11 @@ export function pythonRecipe(project: Project): Recipe {
   return {
     title: `Python ${version} with ${manager}${framework ? ` and ${framework}` : ""}`,
     port: fixedPortIn([start.command, project.read(script ?? "gunicorn.conf.py")]) ?? 8000,
-    ...{ version, start, lines, user: "app", notes: django?.notes ?? [] },
+    ...{ version, versionAdvice, start, lines, user: "app", notes: django?.notes ?? [] },
   };
 }
 
-function pythonVersion(project: Project, { python: [source, specifiers] }: Packages): string {
+function pythonVersion(project: Project, { python: [source, specifiers] }: Packages) {
   // uv and Poetry refuse any other patch than the one that the project insists on.
   const exact = /^(?:== *)?(3\.\d+\.\d+)$/.exec(specifiers?.trim() ?? "")?.[1];
   const range = specifiers
@@ -103,7 +103,9 @@ function pythonVersion(project: Project, { python: [source, specifiers] }: Packa
   ];
   const files = [".python-version", "runtime.txt"].map((path) => numberIn(versionFile(project, path)));
   const requirements: Requirement[] = [...files, ...toolVersions(project, "python"), [source, range]];
-  return exact ?? chooseVersion(project, ["3.13", "3.12", "3.14", "3.11", "3.10", "3.9"], requirements);
+  if (exact !== undefined) return { version: exact };
+  const version = chooseVersion(project, ["3.13", "3.12", "3.14", "3.11", "3.10", "3.9"], requirements);
+  return { version, versionAdvice: versionAdviceOf("Python", version, requirements, ".python-version") };
 }
 
 interface Application extends Required<Start> {

@@ -22,6 +22,8 @@ export interface Recipe {
   /** Such as "Node.js 24 with npm and Next.js". */
   readonly title: string;
   readonly version: string;
+  /** From `versionAdviceOf`. */
+  readonly versionAdvice?: string | undefined;
   /** Absent for a site that nginx serves. */
   readonly start?: Start;
   /** The directory that nginx serves. */

@@ -1,6 +1,7 @@
 /** Chooses the version of a language. */
 import intersects from "semver/ranges/intersects.js";
 import minVersion from "semver/ranges/min-version.js";
+import subset from "semver/ranges/subset.js";
 import validRange from "semver/ranges/valid.js";
 import { DeployError } from "../context.ts";
 import type { Project } from "./recipe.ts";
@@ -22,6 +23,16 @@ export function chooseVersion(project: Project, preferred: readonly string[], re
   const candidates = [project.earlier?.version ?? [], ...preferred].flat();
   const parts = preferred[0]?.split(".").length;
   return candidates.find((one) => intersects(range, one)) ?? [lowest.major, lowest.minor].slice(0, parts).join(".");
+}
+
+/**
+ * Returns what to tell the owner after a failure, unless the project allows only `version`. `name` is the language's,
+ * and `file` is where an owner sets the version.
+ */
+export function versionAdviceOf(name: string, version: string, requirements: readonly Requirement[], file: string) {
+  const range = requirements.find(([, text]) => text?.trim())?.[1] ?? "*";
+  if (subset(range, version)) return undefined;
+  return `Wherry chose ${name} ${version}. If the app needs another version, set it in ${file}`;
 }
 
 /** Reads a file such as .nvmrc. */

@@ -79,6 +79,8 @@ export const Detected = z.object({
   language: z.string(),
   version: z.string().regex(/^\d+(\.\d+)*$/),
   start: z.object({ basis: z.string(), command: z.string() }).optional(),
+  /** Follows the error of a build or of a first start. */
+  versionAdvice: z.string().optional(),
 });
 export type Detected = z.infer<typeof Detected>;
 

@@ -24,6 +24,7 @@ import {
 import { findInactive } from "./driver.ts";
 import { EarlyReport } from "./early_report.ts";
 import { describePossibleMigration } from "./evidence.ts";
+import { firstStartAdvice } from "./first_start.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import { TrialLoop, withRetries } from "./loop.ts";
 import { noFallback, readAppliedReleases, rollBackTrial } from "./rollback.ts";
@@ -186,7 +187,7 @@ class TrialRun {
       const noRollbackReason = includesRef(trial.workloads, other.object)
         ? "the domain did not answer before this deploy either"
         : `this deploy did not change ${other.object.name}`;
-      return { conclusion: { ...(await this.#describe({ ...other, message })), noRollbackReason }, finish };
+      return { conclusion: { ...(await this.#describe(trial, { ...other, message })), noRollbackReason }, finish };
     }
     const waitsFor = own[0] ?? other;
     if (waitsFor !== undefined) return this.#loop.reportWait(waitsFor);
@@ -224,7 +225,7 @@ class TrialRun {
   }
 
   /** Reads the log before any rollback deletes the pod. */
-  async #describe(issue: RolloutIssue | undefined) {
+  async #describe(trial: Trial, issue: RolloutIssue | undefined) {
     if (issue === undefined) {
       const [code, message] = this.#wasKilled
         ? (["Interrupted", interruptedApplyText] as const)
@@ -232,12 +233,14 @@ class TrialRun {
       return { outcome: "failed", code, message, logLines: [], cause: "incomplete" } as const;
     }
     const logLines = await lastLogLines(this.#context, issue.object, this.#options.variables ?? {});
-    return { outcome: "failed", code: issue.code, message: failureText(issue, this.#request.id), logLines } as const;
+    const { id } = this.#request;
+    const message = failureText(issue, id) + (await firstStartAdvice(this.#context, id, trial, issue));
+    return { outcome: "failed", code: issue.code, message, logLines } as const;
   }
 
   /** An incomplete apply is rolled back even if its pods run, because it may have left a port or a domain closed. */
   async #fail(trial: Trial, releases: readonly Release[], issue: RolloutIssue | undefined): Promise<TrialResult> {
-    const failure = await this.#describe(issue);
+    const failure = await this.#describe(trial, issue);
     const { id, rollsBack } = this.#request;
     if (!rollsBack) return { conclusion: failure };
     if (id === undefined) return { conclusion: { ...failure, noRollbackReason: noFallback.obstacle } };

@@ -14,6 +14,7 @@ import { preview } from "../../deploy/preview.ts";
 import type { LiveWorkload } from "../../deploy/readiness/workloads.ts";
 import { savedLogsHint } from "../../deploy/releases/release.ts";
 import { advanceTrial, unattendedTimeoutMs } from "../../deploy/trial/driver.ts";
+import { firstStartAdvice } from "../../deploy/trial/first_start.ts";
 import { lastLogLines } from "../../deploy/trial/last_log_lines.ts";
 import { rollBackTrial } from "../../deploy/trial/rollback.ts";
 import { graceText } from "../../deploy/trial/rules.ts";
@@ -51,14 +52,16 @@ export async function checkWorkloads(
     },
   });
   const { own, others, closedPorts, workloads } = judgement;
+  const [issue] = own;
+  const advice =
+    trial && issue?.isFailing ? await firstStartAdvice(attempt, state.status.deployment, trial, issue) : "";
   // A sync does not wait for a published port. The trial does.
   const issues = [...own.filter((one) => one.isFailing || !closedPorts.includes(one)), ...others]
     .slice(0, 100)
-    .map((one) => ({ ...one, message: one.message + graceText(one) }));
+    .map((one) => ({ ...one, message: one.message + graceText(one) + (one === issue ? advice : "") }));
   state.update({ rollouts: issues.length === 0 ? undefined : issues });
   if (trial === undefined) return workloads;
   state.update({ warnings: judgement.warnings.length === 0 ? undefined : judgement.warnings.slice(0, 10) });
-  const [issue] = own;
   const report = (event: DeployEvent) => void ("text" in event && appendToSourceLog(state, `${event.text}\n`));
   if (issue?.isFailing === false) await state.earlyReport?.look({ ...attempt, report }, workloads);
   if (issue?.isFailing && trial.failure === undefined) {

@@ -93,3 +93,33 @@ scenario("a project in a subdirectory obeys the .gitignore above it", async (sho
   const contexts = cluster.node.builder.builds.map((build) => [...build.files.keys()]);
   expect(contexts).toEqual([["context/package.json"], ["context/package.json"]]);
 });
+
+const advice = "Wherry chose Node.js 24. If the app needs another version, set it in .nvmrc";
+
+scenario("a failed build shows its step, and the version that Wherry chose", async (shop, cluster) => {
+  const broken = { "package.json": files["package.json"], "npm.fails": "" };
+  await cluster.writeProjectFiles(projectDir, broken);
+  await shop.run(`source add ${await cluster.push("site", broken)} --name site`);
+  const inConsole = await shop.deploy(broken, { name: "web" }).catch(String);
+  for (const text of [(await shop.run("deploy")).stderr, (await shop.run("source show site")).stdout, inConsole]) {
+    expect(text).toMatch(/the Dockerfile that Wherry generated: RUN .*npm install/);
+    expect(text).toContain(advice);
+    expect(text).not.toContain("Dockerfile line");
+  }
+  await cluster.writeProjectFiles(projectDir, { ...broken, ".nvmrc": "22.3" });
+  expect((await shop.run("deploy")).stderr).not.toContain("Wherry chose");
+});
+
+scenario("only a first start that fails names the version that Wherry chose", async (shop, cluster) => {
+  const crashing = { ...files, Procfile: "web: sim print oops exit 1\n" };
+  await cluster.writeProjectFiles(projectDir, crashing);
+  expect((await shop.run("deploy")).stderr).toContain(advice);
+  await shop.run(`source add ${await cluster.push("site", crashing)} --name site`);
+  await cluster.sleep(120_000);
+  expect((await shop.run("source show site")).stdout).toContain(advice);
+  await cluster.writeProjectFiles(projectDir, { ...files, Procfile: "" });
+  await shop.mustRun("deploy");
+  await cluster.sleep(120_000);
+  await cluster.writeProjectFiles(projectDir, crashing);
+  expect((await shop.run("deploy")).stderr).toMatch(/^(?!.*Wherry chose).*has failed/s);
+});
