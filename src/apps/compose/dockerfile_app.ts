@@ -13,7 +13,9 @@ import { normalisedProjectName } from "./namespace.ts";
 import { type Project, readProject, type Source } from "./project.ts";
 import { likelyHttpPort } from "./route_port.ts";
 import { schedulesKey } from "./schedules.ts";
+import { frameworkNotes, keyVariables, providedVariables } from "./source_code/frameworks.ts";
 import {
+  frameworkOf,
   hasGeneratedHeading,
   isGeneratedPath,
   isPublicVariable,
@@ -101,7 +103,12 @@ export function dockerfileComposeFile(app: DockerfileApp) {
       "a volume at /app would hide the code of every later release. Keep the data in a directory of its own, as with --volume data:/data",
     );
   const volumes = mounts.length > 0 && { volumes: escaped(mounts) };
-  const environment = environmentOf(app, port);
+  const added = databases.map(([service, database, key]) => {
+    const earlier = { image: app.earlier?.databaseImages?.[service], distribution: app.earlier?.postgresDistribution };
+    return [service, databaseService(key, database, app.databases?.[key] ?? "", earlier)] as const;
+  });
+  const tagOf = (service: string) => new Map(added).get(service)?.image.replace(/.*:(pg)?/, "") ?? "";
+  const environment = environmentOf(app, port, providedVariables(app, tagOf));
   const healthy = Object.fromEntries(databases.map(([service]) => [service, { condition: "service_healthy" }]));
   const afterDatabases = databases.length > 0 && { depends_on: healthy };
   const build = escaped({
@@ -149,13 +156,6 @@ export function dockerfileComposeFile(app: DockerfileApp) {
         ...afterRelease,
       },
     ]);
-  const added = databases.map(([service, database, key]) => [
-    service,
-    databaseService(key, database, app.databases?.[key] ?? "", {
-      image: app.earlier?.databaseImages?.[service],
-      distribution: app.earlier?.postgresDistribution,
-    }),
-  ]);
   const volumeNames = [
     ...mounts.flatMap(({ type, source }) => (type === "volume" && source ? source : [])),
     ...databases.map(([service]) => databaseVolume(service)),
@@ -233,17 +233,23 @@ function checkImageSettings({ buildArgs = {}, buildContext, target, volumes = {}
       );
 }
 
-function environmentOf(app: DockerfileApp, port: number | undefined) {
-  const databases = databasesOf(app.databases);
-  // The generated passwords arrive among the variables, but the app needs only the URLs.
-  const names = Object.keys(app.variables ?? {}).filter((one) => !databases.length || !passwordVariables.includes(one));
+const isGeneratedVariable = (name: string) => passwordVariables.includes(name) || keyVariables.includes(name);
+
+function environmentOf(app: DockerfileApp, port: number | undefined, provided: Values) {
+  const { variables = {} } = app;
+  const usesGenerated = Object.keys(provided).length > 0 || frameworkOf(app.dockerfile.text).name !== undefined;
+  // The generated values arrive among the variables, but the app needs only what is made of them. An empty variable,
+  // as in a stock .env, is one to fill in.
+  const names = Object.keys(variables).filter(
+    (one) => !(usesGenerated && isGeneratedVariable(one)) && (variables[one] || !Object.hasOwn(provided, one)),
+  );
   // A null value is taken from the project's variables, and stored in a Secret. In a file with a generated password,
   // some names without a value would declare a domain.
   const valueFor = (one: string) =>
-    databases.length > 0 && /^SERVICE_(URL|FQDN)_\w+$/.test(one) ? `\${${one}}` : null;
+    Object.keys(provided).length > 0 && /^SERVICE_(URL|FQDN)_\w+$/.test(one) ? `\${${one}}` : null;
   return {
     ...(port !== undefined && needsPortVariable(app) && { PORT: `${port}` }),
-    ...Object.fromEntries(databases.map(([, { urlVariable, url }]) => [urlVariable, url])),
+    ...provided,
     ...Object.fromEntries(names.map((one) => [one, valueFor(one)])),
   };
 }
@@ -278,6 +284,7 @@ function notesOn(app: DockerfileApp): Note[] {
   const [unshared] = app.images?.web?.volumes?.filter((path) => !(path in volumes)) ?? [];
   return [
     ...(app.notes ?? []),
+    ...frameworkNotes(app),
     app.procfileText !== undefined &&
       !usesProcfile(app.dockerfile.path, app) &&
       noteOf`UnusedProcfile: the Procfile is not used, because there is a Dockerfile. To run its lines as services, add --procfile`,
@@ -287,7 +294,8 @@ function notesOn(app: DockerfileApp): Note[] {
       noteOf`NoDomain: the app has no domain, so visitors cannot reach it. Add one with --host, in "wherry deploy" or "wherry source set"`,
     app.hasEnvFile === true &&
       recipesOf(app.dockerfile.text).join() !== "static" &&
-      Object.keys(variables).every((one) => passwordVariables.includes(one)) &&
+      frameworkOf(app.dockerfile.text).name !== "symfony" &&
+      Object.keys(variables).every(isGeneratedVariable) &&
       noteOf`UnreadDotEnv: .env is not read without a Compose file. Give the app its variables, for example with --env-file .env`,
     unsetArgs.length > 0 &&
       noteOf`UnsetBuildArguments: variables do not reach the build. To set ARG ${unsetArgs.join(", ")} too, use --build-arg ${unsetArgs[0]}=VALUE`,

@@ -236,10 +236,18 @@ function dependenciesOf(
   return conditions;
 }
 
-/** Warns about a Dockerfile app that has nowhere to keep files. A Compose file's author has chosen what to keep. */
-function noteLostFiles({ note, project }: ConversionContext, { description, imageVolumes, mounts }: ServiceInfo) {
-  if (project.dockerfile === undefined || imageVolumes?.length || mounts.some(({ isWritable }) => isWritable)) return;
-  if (description?.recipe === "static" || project.notes?.some(({ code }) => code === "SqliteOutsideVolume")) return;
+/** Says what a Dockerfile app keeps. The author of a Compose file, or of a Dockerfile with a volume, has chosen that. */
+function noteLostFiles({ note, project }: ConversionContext, service: ServiceInfo) {
+  const { description: { recipe } = {}, imageVolumes = [], mounts } = service;
+  if (project.dockerfile === undefined || !service.isDockerfileService || recipe === "static") return;
+  const kept = [...new Set([...mounts.flatMap(({ isWritable, path }) => (isWritable ? path : [])), ...imageVolumes])];
+  const lost =
+    kept.length === 0
+      ? "the app has no volume, so SQLite files and uploads"
+      : `only the ${kept.length > 1 ? "volumes" : "volume"} at ${kept.join(", ")} ${kept.length > 1 ? "are" : "is"} kept. SQLite files and uploads elsewhere`;
+  if (recipe !== undefined)
+    return note`KeptVolumes: ${lost} are lost at each restart. To keep a directory, add --volume PATH`;
+  if (kept.length > 0) return;
   // Only a built image's VOLUME paths are known here.
   const where = imageOfDockerfile(project.dockerfile.text) ? " outside the image's VOLUME paths" : "";
   note`NoVolume: the app has no volume, so the files that it writes${where} are lost when it restarts. To keep a directory, add --volume PATH`;

@@ -10,7 +10,7 @@ import {
 import { DeployError } from "../../apps/deploy/context.ts";
 import { loadOrGenerateValues } from "../../apps/deploy/generated_values.ts";
 import { mainHostOf } from "../../apps/deploy/read/app_project.ts";
-import { databaseVariables } from "../../apps/deploy/read/generated.ts";
+import { dockerfileAppVariables } from "../../apps/deploy/read/generated.ts";
 import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
 import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
@@ -150,11 +150,10 @@ export async function warnAboutOverriddenVariables(
 /** Sets generated variables such as SERVICE_PASSWORD_DB to their stored values, or generates new values. */
 export async function withGeneratedValues(cli: Cli, target: TargetWithFiles): Promise<TargetWithFiles> {
   const { name, namespace, definition } = target;
-  const passwords = definition.fullProject.dockerfile ? databaseVariables(definition.settings?.databases) : [];
+  const { dockerfile } = definition.fullProject;
+  const passwords = dockerfile ? dockerfileAppVariables({ ...definition.settings, dockerfile }) : [];
   const isYaml = (path: string) => definition.paths.includes(path) || /\.ya?ml$/.test(path);
-  const texts = [...definition.readTexts].flatMap(([path, text]) =>
-    !definition.fullProject.dockerfile && isYaml(path) ? text : [],
-  );
+  const texts = [...definition.readTexts].flatMap(([path, text]) => (!dockerfile && isYaml(path) ? text : []));
   if (passwords.length === 0 && !texts.some((text) => text.includes("SERVICE_"))) return target;
   const { variablesIn } = await import("../../apps/deploy/read/variables.ts");
   const { api } = await cli.session();

@@ -12,7 +12,10 @@ export const generatedHeading = `${mark} While this line is first, Wherry leaves
 /** Also true for a copy that the owner has saved and edited. */
 export const hasGeneratedHeading = (text: string): boolean => text.replace(/^\uFEFF/, "").startsWith(mark);
 
-const languages: Readonly<Record<string, string>> = { nginx: "static", python: "python", golang: "go", node: "node" };
+const languages: Readonly<Record<string, string>> = {
+  ...{ nginx: "static", python: "python", golang: "go", node: "node", php: "php", composer: "php" },
+  ...{ maven: "java", gradle: "java", "eclipse-temurin": "java" },
+};
 
 /** The languages of a generated Dockerfile's stages, with the app's own first. Empty for any other Dockerfile. */
 export function recipesOf(text = ""): string[] {
@@ -21,14 +24,24 @@ export function recipesOf(text = ""): string[] {
 }
 
 /** `jdbc` is any other Java app. */
-export type Framework = "laravel" | "symfony" | "spring" | "quarkus" | "jdbc";
+const frameworks = ["laravel", "symfony", "spring", "quarkus", "jdbc"] as const;
+export type Framework = (typeof frameworks)[number];
+
+/** A rollback, a fork and a saved copy have only the Dockerfile, so this line tells them which variables to give. */
+export const frameworkComment = (name: Framework, hasMysqlDriver: boolean): string =>
+  `# Framework: ${name}${hasMysqlDriver ? " mysql" : ""} (Wherry gives it the variables that it reads)`;
+
+export function frameworkOf(text: string): { name: Framework | undefined; hasMysqlDriver: boolean } {
+  const [, word, mysql] = (hasGeneratedHeading(text) && /^# Framework: (\w+)( mysql)?/m.exec(text)) || [];
+  return { name: frameworks.find((one) => one === word), hasMysqlDriver: mysql !== undefined };
+}
 
 /** Precedes a CMD that comes from --start-command. */
 export const startCommandComment = "# From --start-command ";
 
 /** Whether front-end tools copy the variable into the files that they build. */
 export const isPublicVariable = (name: string): boolean =>
-  /^(VITE|PUBLIC|NEXT_PUBLIC|NUXT_PUBLIC|REACT_APP|VUE_APP)_\w+$/.test(name);
+  /^(VITE|PUBLIC|NEXT_PUBLIC|NUXT_PUBLIC|REACT_APP|VUE_APP|GATSBY|EXPO_PUBLIC|NG_APP|MIX)_\w+$/.test(name);
 
 /** The project's files with credentials, by the ID of their secret mount. */
 export const secretFiles = { npmrc: ".npmrc", yarnrc: ".yarnrc.yml", netrc: ".netrc" };

@@ -132,7 +132,8 @@ test.each<[string, Files]>([
 
 test.each<[string, Files]>([
   ["bin/rails generate dockerfile", server({}, { Gemfile: "" })],
-  ["PHP project", { "index.html": "", "index.php": "" }],
+  ["may belong to a Hugo site", { "config.toml": "", "layouts/index.html": "" }],
+  ["may belong to a Hugo site", node({}, { "config.toml": "", "content/a.md": "" })],
   ["could then download api/login.php", { "index.html": "", "api/login.php": "" }],
   ["could then download app.js", { "index.html": "", "app.js": 'require("express")' }],
   ["could then download serviceAccountKey.json", { "index.html": "", "serviceAccountKey.json": "" }],
@@ -209,18 +210,6 @@ test("no text of a project becomes an instruction", () => {
       for (const line of dockerfile.split(/[\r\n]/).filter((one) => one.includes("injected")))
         expect(line).toMatch(/^(CMD \[|RUN \["install"|# From).*[\]"]$/);
     }
-});
-
-test("SQLite and DEBUG are warned of until they are fixed", () => {
-  const files = django("DEBUG = True\nDATABASES = {'ENGINE': 'sqlite3', 'NAME': BASE_DIR / 'data/db.sqlite3'}");
-  const notesWith = (path: string) => textsOf(generate(files, { volumes: { [path]: "data" } }).notes).join();
-  expect(notesWith("/app/media")).toMatch(/SQLite \(data\/db.sqlite3\) outside a volume.*DEBUG = True/);
-  expect(notesWith("/app/data")).not.toContain("SQLite");
-  expect(textsOf(generate(files, { databases: { postgres: "" } }).notes)[0]).toContain("does not read DATABASE_URL");
-  const moved = django("NAME = Path('/data') / 'db.sqlite3'");
-  expect(textsOf(generate(moved, { volumes: { "/data": "data" } }).notes).join()).not.toContain("SQLite");
-  const alchemy = { ...flask, "db.py": "import flask_sqlalchemy\nURI = 'sqlite:///site.db'" };
-  expect(generate(alchemy, { volumes: { "/app/instance": "data" } }).notes).toEqual([]);
 });
 
 test("uploads that nothing serves, published keys and variables in the image are warned of", () => {
@@ -311,13 +300,6 @@ test.each([
   expect(textsOf(notes).join().includes("Turn it off")).toBe(isOn);
 });
 
-test("a volume does not silence the warning of SQLite if the database's file is unknown", () => {
-  const files = server({ dependencies: { "better-sqlite3": "12" } }, { "lib/db.js": "open('app.db')" });
-  const volumes = { "/app/uploads": "uploads" };
-  expect(textsOf(generate(files, { volumes }).notes).join()).toContain("must be in /app/uploads");
-  expect(generate(files, { volumes, variables: { DB: "/app/uploads/app.db" } }).notes).toEqual([]);
-});
-
 test("DEBUG that is off is not warned of", () => {
   for (const settings of ['DEBUG = os.environ.get("DEBUG") == "True"', "from .base import *\nDEBUG = False"])
     expect(textsOf(generate({ ...django(settings), "shop/base.py": "DEBUG = True" }).notes).join()).not.toContain(
@@ -325,10 +307,10 @@ test("DEBUG that is off is not warned of", () => {
     );
 });
 
-test("a volume over code or named like the database is warned of", () => {
-  const files = server({}, { "db/index.js": "", "a.js": "sqlite('a.db')" });
-  const { notes } = generate(files, { volumes: { "/app/db": "a", "/app/a.db": "b" } });
-  expect(textsOf(notes).join()).toMatch(/SQLite.*db\/index.js is inside a volume/);
+test("a volume over code is warned of", () => {
+  const files = server({}, { "db/index.js": "" });
+  const { notes } = generate(files, { volumes: { "/app/db": "a" } });
+  expect(textsOf(notes).join()).toMatch(/db\/index.js is inside a volume/);
 });
 
 test("a static site may have a script that .dockerignore names", () => {

@@ -4,6 +4,7 @@ import { posix } from "node:path";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
 import {
+  frameworkComment,
   generatedHeading,
   isPublicVariable,
   startCommandComment,
@@ -17,8 +18,15 @@ import { nodeRecipe } from "./node.ts";
 import { phpRecipe } from "./php/php.ts";
 import { pythonRecipe } from "./python.ts";
 import { jsonArray, NothingToStartError, type Project, type Recipe } from "./recipe.ts";
-import { type Language, languageByMarker, languages, localEnvFiles, type SourceTree } from "./source_tree.ts";
-import { sqliteNote } from "./sqlite.ts";
+import {
+  hugoAdvice,
+  type Language,
+  languageByMarker,
+  languages,
+  localEnvFiles,
+  ownsFrontEnd,
+  type SourceTree,
+} from "./source_tree.ts";
 import { nginxCommand, staticRecipe } from "./static_site.ts";
 
 export interface Generated {
@@ -56,6 +64,7 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
   const port = settings.port ?? recipe.port;
   const lines = [
     generatedHeading,
+    recipe.framework && frameworkComment(recipe.framework, hasOnlyMysqlDriver(tree)),
     ...recipe.lines,
     `ENV PORT=${port}`,
     `EXPOSE ${port}`,
@@ -65,8 +74,11 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
   ];
   const envFile = tree.paths.find((path) => /(^|\/)\.env\.(prod|production|staging)$/.test(path));
   const volumes = Object.keys(settings.volumes ?? {}).map((path) => posix.join(path, "/"));
+  // What Laravel has in storage/ is its own output, and the index.php of a directory for uploads only hides its list.
+  const isCode = (path: string) =>
+    /\.([cm]?[jt]s|py|prisma)$|^(?!storage\/|var\/|.*uploads?\/index\.php).*\.php$/.test(path);
   const hiddenCode = tree.paths.find(
-    (path) => /\.([cm]?[jt]s|py|prisma)$/.test(path) && volumes.some((volume) => `/app/${path}`.startsWith(volume)),
+    (path) => isCode(path) && volumes.some((volume) => `/app/${path}`.startsWith(volume)),
   );
   const runs = start ? `Starts with: ${start.command}` : `nginx serves ${site === "." ? "the directory" : site}`;
   return {
@@ -82,10 +94,9 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
       noteOf`StartCommand: ${runs}${others.length > 0 ? ` (the Procfile adds ${others.join(", ")})` : ""}`,
     ],
     notes: [
-      start !== undefined && sqliteNote(project),
       start !== undefined &&
         envFile !== undefined &&
-        noteOf`EnvFileInImage: ${envFile} is copied into the image. If it has secrets, list it in .gitignore, and pass it with --env-file`,
+        noteOf`EnvFileInImage: ${envFile} is copied into the image. If it has secrets, list it in .dockerignore, and pass it with --env-file`,
       hiddenCode !== undefined &&
         noteOf`CodeInVolume: ${hiddenCode} is inside a volume, so later releases do not update it. Keep the data in a directory of its own, such as /data`,
       ...missingBuildVariables(project),
@@ -94,6 +105,16 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
         noteOf`UnbuiltLanguage: ${skipped} is not built, because the image has one language. If the app needs both, add a Dockerfile`,
     ].filter((note) => note !== false),
   };
+}
+
+/** MariaDB's drivers and MySQL's each answer only to their own scheme. */
+function hasOnlyMysqlDriver({ paths, read }: SourceTree): boolean {
+  const text = paths
+    .flatMap((path) => (/(pom\.xml|\.gradle(\.kts)?|versions\.toml)$/.test(path) ? read(path) : []))
+    .join();
+  return (
+    /mysql-connector|(jdbc|r2dbc|reactive)-mysql/.test(text) && !/mariadb-java-client|(jdbc|r2dbc)-mariadb/.test(text)
+  );
 }
 
 /** Returns a note for each env file that stays out of the build, and has variables that a front end needs there. */
@@ -133,6 +154,8 @@ const programs: Partial<Record<Language, RegExp>> = {
   node: /(^|\s)(node|np[mx]|pnpm|yarn|bun|tsx|next)\s/,
   python: /(^|\s)(python3?|gunicorn|uvicorn|daphne|hypercorn|waitress-serve|flask|fastapi|uv|poetry)(\s|$)/,
   go: /^(\.\/)?bin\/[\w-]+(\s|$)/,
+  php: /(^|[\s/])(php|composer|heroku-php-\w+|apache2-foreground)(\s|$)/,
+  java: /(^|[\s/])(java|mvnw?|gradlew?)\s/,
 };
 
 function chooseRecipe(project: Project, chosen: Language | undefined) {
@@ -142,10 +165,11 @@ function chooseRecipe(project: Project, chosen: Language | undefined) {
   const coded = present.filter((language) => language !== "static");
   const { detected } = project.settings;
   // A site that has gained a package.json may now be the source of a build.
-  const kept = (coded.length > 0 ? coded : present).find((language) => language === detected?.language);
+  const kept = (coded.every(ownsFrontEnd) ? present : coded).find((language) => language === detected?.language);
   const named = coded.filter((language) => programs[language]?.test(project.givenCommand ?? ""));
+  const apps = coded.some(ownsFrontEnd) ? coded.filter((language) => language !== "node") : coded;
   const only = chosen ?? kept ?? (named.length === 1 ? named[0] : undefined);
-  const candidates = only ? [only] : coded.length > 0 ? coded : present;
+  const candidates = only ? [only] : apps.length > 0 ? apps : present;
   const problems: string[] = [];
   const found = candidates.flatMap((language): { language: Language; recipe: Recipe } | [] => {
     try {
@@ -163,12 +187,17 @@ function chooseRecipe(project: Project, chosen: Language | undefined) {
       `${found.map(({ language }) => markerOf(language)).join(" and ")} could each be the app. Choose one with -f, or as a Git source's path`,
     );
   if (first === undefined) {
-    const site = present.includes("static") ? ["If the files are a finished site, choose index.html with -f"] : [];
+    const advice = [
+      present.includes("static") && "If the files are a finished site, choose index.html with -f",
+      !only && apps.length < coded.length && "If package.json is the app, choose it with -f",
+      project.has("config.toml") && project.paths.some((path) => path.startsWith("content/")) && hugoAdvice,
+    ];
     throw new DeployError(
-      [...problems, ...site].join(". ") ||
+      [...problems, ...advice].filter(Boolean).join(". ") ||
         "the project's files are listed in .gitignore or .dockerignore. Remove them there",
     );
   }
-  const skipped = coded.find((language) => language !== first.language);
+  const isTooling = (language: Language) => ownsFrontEnd(first.language) && ["node", "python"].includes(language);
+  const skipped = coded.find((language) => language !== first.language && !isTooling(language));
   return { ...first, skipped: chosen === undefined && skipped !== undefined ? markerOf(skipped) : undefined };
 }

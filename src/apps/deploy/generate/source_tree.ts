@@ -12,20 +12,34 @@ import { phpFiles } from "./php/files.ts";
 export const languages = ["node", "python", "go", "php", "java", "static"] as const;
 export type Language = (typeof languages)[number];
 
-/** The files that make a directory a project. With -f, each one chooses its language. */
+/** The files that make a directory a project, with the surest first. With -f, each one chooses its language. */
 export const languageByMarker: ReadonlyMap<string, Language> = new Map([
+  ["composer.json", "php"],
+  ["pom.xml", "java"],
+  ["build.gradle.kts", "java"],
+  ["build.gradle", "java"],
+  ["index.php", "php"],
+  ["public/index.php", "php"],
+  ["public_html/index.php", "php"],
+  ["web/index.php", "php"],
   ["package.json", "node"],
   ["pyproject.toml", "python"],
   ["requirements.txt", "python"],
   ["Pipfile", "python"],
   ["go.mod", "go"],
-  ["composer.json", "php"],
-  ["index.php", "php"],
-  ["pom.xml", "java"],
-  ["build.gradle.kts", "java"],
-  ["build.gradle", "java"],
   ["index.html", "static"],
 ]);
+
+/** Returns the marker that a file's path ends in. The project's directory is what precedes it. */
+export const markerAtEndOf = (path: string): string | undefined =>
+  [...languageByMarker.keys()].findLast((marker) => `/${path}`.endsWith(`/${marker}`));
+
+/** Beside these languages, a package.json only builds assets, and an index.html is one of the app's pages. */
+export const ownsFrontEnd = (language: Language | undefined): boolean => language === "php" || language === "java";
+
+const runHugo = "Run hugo, and deploy its output: wherry deploy public --name NAME";
+/** Other tools have a file of that name too, so it stops no build. */
+export const hugoAdvice = `config.toml may belong to a Hugo site. ${runHugo}`;
 
 const writeDockerfile = "Add a Dockerfile";
 /** Such a project often has a package.json or an index.html too, which is not the app. */
@@ -39,7 +53,7 @@ const otherProjects: readonly (readonly [file: RegExp, name: string, advice: str
   [/^Cargo\.toml$/, "Rust", `${writeDockerfile}. docker init writes one`],
   [/\.(csproj|fsproj|sln)$/, ".NET", `${writeDockerfile}. docker init writes one`],
   [/^deno\.jsonc?$/, "Deno", `${writeDockerfile}, for example on the image denoland/deno`],
-  [/^hugo\.(toml|ya?ml)$/, "Hugo", "Run hugo, and deploy its output: wherry deploy public --name NAME"],
+  [/^hugo\.(toml|ya?ml)$/, "Hugo", runHugo],
 ];
 
 /** `names` are the files directly in the directory. Returns what was found and what to do. */

@@ -29,7 +29,7 @@ export function staticRecipe(project: Project, isChosen: boolean): Recipe {
   const doubtful = [...new Set([...data, ...serverFilesOf(project), ...code])];
   if (doubtful.length > 0 && !isChosen)
     throw new DeployError(
-      `index.html is not served, because visitors could then download ${listOf(doubtful)}. To leave a file out, list it in .dockerignore. If a server runs this code, put its package.json, requirements.txt or go.mod beside index.html, or choose its directory with -f. If every file is meant to be public, choose index.html with -f`,
+      `index.html is not served, because visitors could then download ${listOf(doubtful)}. To leave a file out, list it in .dockerignore. If a server runs this code, put its package.json, requirements.txt, go.mod or composer.json beside index.html, or choose its directory with -f. If every file is meant to be public, choose index.html with -f`,
     );
   if (project.givenCommand !== undefined)
     throw new DeployError("a static site has no start command, because nginx serves it. Remove the command");

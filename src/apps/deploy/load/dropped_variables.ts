@@ -1,5 +1,6 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { databasesOf, passwordVariables } from "../../compose/databases.ts";
+import { keyVariables, mayBeProvided } from "../../compose/source_code/frameworks.ts";
 import type { Bundle } from "../bundle.ts";
 import { readRecord } from "../record/store.ts";
 
@@ -17,11 +18,13 @@ export async function withDroppedVariables(
   // Adding or removing a database is a change of its own.
   const names = [...bundle.declared, ...deployed.flatMap(({ name, isRemoved }) => (isRemoved ? [] : name))];
   const databases = databasesOf(Object.fromEntries(names.map((name) => [name, ""])));
-  const ofDatabases = [...passwordVariables, ...databases.map(([, { urlVariable }]) => urlVariable)];
+  const ofDatabases = [...passwordVariables, ...keyVariables, ...databases.map(([, { urlVariable }]) => urlVariable)];
   const services = bundle.services.map((service) => {
-    const { interpolated = [], variables = [] } = deployed.find(({ name }) => name === service.name) ?? {};
+    const { interpolated = [], variables = [], description } = deployed.find(({ name }) => name === service.name) ?? {};
+    const hadFramework = description?.recipe === "php" || description?.recipe === "java";
     // If the app had a Compose file, that may have set variables of web itself.
-    const literal = service.name === "web" ? variables.filter((name) => name !== "PORT") : [];
+    const isOfWherry = (name: string) => name === "PORT" || (hadFramework && mayBeProvided(name));
+    const literal = service.name === "web" ? variables.filter((name) => !isOfWherry(name)) : [];
     const had = [...interpolated, ...literal].filter((name) => !ofDatabases.includes(name) && !isRemoved(name));
     return { ...service, variables: { ...Object.fromEntries(had.map((name) => [name, false])), ...service.variables } };
   });

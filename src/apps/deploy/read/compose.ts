@@ -10,7 +10,7 @@ import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
 import { type AppFiles, mainHostOf, readAppProject } from "./app_project.ts";
 import { convertApp, readResultOf } from "./convert.ts";
-import { databaseVariables } from "./generated.ts";
+import { dockerfileAppVariables } from "./generated.ts";
 import { type DeployInput, failedRead, type ReadResult, type SourceCode } from "./input.ts";
 import { fieldLines } from "./lines.ts";
 import { imagesOrPlaceholders, withProjectRelativePaths } from "./project_relative_paths.ts";
@@ -68,21 +68,22 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
 export async function readDockerfileApp(input: DeployInput, path: string, code?: SourceCode): Promise<ReadResult> {
   const files = new TreeFiles(input.files, input.origin);
   const name = input.project || input.defaultProject;
-  const known = {
-    variables: databaseVariables(input.databases),
+  let text = new TextDecoder().decode(input.files.get(path)?.bytes);
+  const known = () => ({
+    variables: dockerfileAppVariables({ ...input, dockerfile: { text } }),
     code: code && { ...code, app: normalisedProjectName(name ?? "") },
-  };
+  });
   try {
     const generated = code && generateFor(input, code);
-    const texts = new Map([[path, generated?.dockerfile ?? new TextDecoder().decode(input.files.get(path)?.bytes)]]);
-    const project = await readAppProject(appFilesOf(input, texts, files, true), name, input);
+    text = generated?.dockerfile ?? text;
+    const project = await readAppProject(appFilesOf(input, new Map([[path, text]]), files, true), name, input);
     const result = await convert(input, project, path, files);
     const notes = [...(generated ? [...generated.summary, ...generated.notes] : []), ...result.notes];
     const procfile = usesProcfile(path, input) ? [posix.join(path, "../Procfile")] : [];
-    return { ...result, ...known, generated, notes, requestedPaths: [...files.requestedPaths, ...procfile] };
+    return { ...result, ...known(), generated, notes, requestedPaths: [...files.requestedPaths, ...procfile] };
   } catch (error) {
     if (error instanceof ComposeError || error instanceof DeployError)
-      return { ...failedRead(error.message), ...known };
+      return { ...failedRead(error.message), ...known() };
     throw error;
   }
 }

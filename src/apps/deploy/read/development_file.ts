@@ -22,8 +22,11 @@ export function developmentSignOf(
   if (database !== undefined) return `it would publish a database's port (${database}) on the server`;
   if (files.some((file) => fieldOf(file, "include")) || services.some((one) => fieldOf(one, "extends", "file")))
     return "it takes services from other files, which may publish a database's port";
+  if (services.some((one) => fieldOf(one, "environment", "LARAVEL_SAIL"))) return "it belongs to Laravel Sail";
   const mayBuild = services.some((service) => fieldOf(service, "build") ?? fieldOf(service, "extends"));
-  const wouldPublish = services.length > 0 && (hasDomain || ports.length > 0);
+  // The files of Symfony and Spring leave the server's port to Docker.
+  const hasRandomPort = services.some((one) => listAt(one, "ports").some((port) => /^\d+$/.test(`${port}`)));
+  const wouldPublish = services.length > 0 && (hasDomain || ports.length > 0 || hasRandomPort);
   return wouldPublish && !mayBuild ? `none of its services builds ${app}` : undefined;
 }
 

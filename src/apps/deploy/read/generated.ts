@@ -7,6 +7,7 @@ import { nameSuffix, type Random } from "../../../env/random.ts";
 import { urlOfHost } from "../../../wherry_api/networking/apps_domain.ts";
 import { canonicalVariableName, coolifyGeneratorOf, type ValueGenerator } from "../../compose/coolify.ts";
 import { databasesOf } from "../../compose/databases.ts";
+import { type FrameworkApp, generatedKeyOf } from "../../compose/source_code/frameworks.ts";
 import type { Variable } from "./input.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
@@ -25,12 +26,11 @@ export interface GenerateOptions {
   readonly domain?: string | undefined;
 }
 
-/** Returns the variables to generate for the `databases` setting of a Dockerfile app. */
-export const databaseVariables = (databases: Values | undefined): Variable[] =>
-  databasesOf(databases).map(([, { passwordVariable: name }]) => ({
-    ...{ name, isNeeded: false, isInEnvFile: false },
-    generate: "secret",
-  }));
+/** Returns the variables to generate for a Dockerfile app: the passwords of its databases, and its framework's key. */
+export const dockerfileAppVariables = (app: FrameworkApp): Variable[] =>
+  [...databasesOf(app.databases).map(([, one]) => one.passwordVariable), generatedKeyOf(app)?.generated].flatMap(
+    (name) => (name === undefined ? [] : { name, isNeeded: false, isInEnvFile: false, generate: "secret" }),
+  );
 
 /**
  * Returns the stored values plus newly generated ones. The caller must store them before deploying. A stored secret is

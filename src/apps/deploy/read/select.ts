@@ -5,6 +5,7 @@ import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { composeFileNames, overrideFileNames } from "../../compose/file_names.ts";
 import { generatedDockerfileName } from "../../compose/source_code/generated_dockerfile.ts";
 import { DeployError } from "../context.ts";
+import { languageByMarker, markerAtEndOf, ownsFrontEnd } from "../generate/source_tree.ts";
 import { developmentSignOf } from "./development_file.ts";
 import type { DeployInput, FileTree, InputType, SourceCode } from "./input.ts";
 import { adviceFor, findSourceCode } from "./source_code.ts";
@@ -42,6 +43,10 @@ const looksLikeManifest = (text: string) => /\bapiVersion\b|^["']?kind["']?\s*:/
 const looksLikeComposeInAnyFormat = (text: string) =>
   looksLikeComposeFile(text) || (/(^|[{,])[ \t]*["']?services["']?[ \t]*:/m.test(text) && !looksLikeManifest(text));
 
+/** The libraries, settings and resources of PHP and Java. Many look like a Compose file or a manifest. */
+const frameworkFile =
+  /(^|\/)(vendor|var\/cache|src\/\w+\/resources|target\/(test-)?classes|build\/resources)\/|(^|\/)config\/(services|routes|packages\/)/;
+
 export function selectInput(input: DeployInput): Selection {
   const { files, paths = [], type, isDockerfileApp, host } = input;
   const path = posix.normalize(paths[0] ?? "");
@@ -77,10 +82,13 @@ export function selectInput(input: DeployInput): Selection {
   if (pathIsDockerfile || isDockerfileApp || code?.isChosen)
     return selectDockerfile(composeFileNames.map((name) => posix.join(path, name)).find((name) => files.has(name)));
   try {
+    const hasFrameworkFiles = ownsFrontEnd(languageByMarker.get(markerAtEndOf(code?.marker ?? "") ?? ""));
+    const isCandidate = (one: string) => !frameworkFile.test(posix.relative(`/${code?.directory}`, `/${one}`));
+    const ownFiles = hasFrameworkFiles ? new Map([...files].filter(([one]) => isCandidate(one))) : files;
     // The tree may have none of the source code's files.
-    if (code && ![...files.keys()].some((one) => code.directory === "." || one.startsWith(`${code.directory}/`)))
+    if (code && ![...ownFiles.keys()].some((one) => code.directory === "." || one.startsWith(`${code.directory}/`)))
       return selectDockerfile();
-    const selection = { ...selectFiles(files, paths), alternative: dockerfile };
+    const selection = { ...selectFiles(ownFiles, paths), alternative: dockerfile };
     const [first = ""] = selection.paths;
     // The user gave a domain (`host`), which manifests do not support. Assume that they want to deploy the Dockerfile.
     if (selection.type === "manifests" && host) return selectDockerfile(first);

@@ -1,7 +1,13 @@
 /** Finds source code that can be built without a Dockerfile, and generates one for it. */
 import { posix } from "node:path";
 import { type Generated, generateDockerfile } from "../generate/generate.ts";
-import { describeOtherProject, languageByMarker, sourceTreeOf } from "../generate/source_tree.ts";
+import {
+  describeOtherProject,
+  hugoAdvice,
+  languageByMarker,
+  markerAtEndOf,
+  sourceTreeOf,
+} from "../generate/source_tree.ts";
 import type { DeployInput, SourceCode } from "./input.ts";
 
 type Files = Pick<DeployInput, "files" | "unloadedPaths">;
@@ -13,13 +19,14 @@ const namesIn = (input: Files, directory: string) =>
 
 /** `path` is a directory, or the file that chooses a language. */
 export function findSourceCode(input: Files, path: string): SourceCode | undefined {
-  if (input.files.has(path))
-    return languageByMarker.has(posix.basename(path))
-      ? { directory: posix.dirname(path), marker: path, isChosen: true }
-      : undefined;
-  const names = namesIn(input, path);
-  const marker = [...languageByMarker.keys()].find((name) => names.includes(name));
-  if (marker === undefined || describeOtherProject(names) !== undefined) return undefined;
+  if (input.files.has(path)) {
+    const chosen = markerAtEndOf(path);
+    if (chosen === undefined) return undefined;
+    return { directory: posix.join(path.slice(0, -chosen.length), "./."), marker: path, isChosen: true };
+  }
+  const paths = new Set(pathsOf(input));
+  const marker = [...languageByMarker.keys()].find((name) => paths.has(posix.join(path, name)));
+  if (marker === undefined || describeOtherProject(namesIn(input, path)) !== undefined) return undefined;
   return { directory: posix.join(path, "./."), marker: posix.join(path, marker), isChosen: false };
 }
 
@@ -28,6 +35,7 @@ export function adviceFor(input: Files, directory: string): string {
   const names = namesIn(input, directory);
   const other = describeOtherProject(names);
   if (other !== undefined) return other;
+  if (names.includes("config.toml")) return hugoAdvice;
   const inner = pathsOf(input)
     .map((path) => posix.relative(posix.join("/", directory), `/${path}`))
     .filter((path) => /^[^./][^/]*\/[^/]+$/.test(path) && languageByMarker.has(posix.basename(path)))
@@ -38,11 +46,11 @@ export function adviceFor(input: Files, directory: string): string {
     return "To build its Python code, add a requirements.txt, even an empty one";
   const found =
     names.length === 0 ? "" : `It has ${names.slice(0, 5).join(", ")}${names.length > 5 ? " and more" : ""}. `;
-  return `${found}Add a Dockerfile, or one of ${[...languageByMarker.keys()].join(", ")}`;
+  return `${found}Add a Dockerfile, or one of ${[...languageByMarker.keys()].filter((name) => !name.includes("/")).join(", ")}`;
 }
 
 /** Throws DeployError if the code cannot be built. */
 export function generateFor(input: Omit<DeployInput, "paths">, { directory, marker, isChosen }: SourceCode): Generated {
   const { files: _, ...settings } = input;
-  return generateDockerfile(sourceTreeOf(input, directory), settings, isChosen ? posix.basename(marker) : undefined);
+  return generateDockerfile(sourceTreeOf(input, directory), settings, isChosen ? markerAtEndOf(marker) : undefined);
 }

@@ -4,7 +4,7 @@
  * reader runs again.
  */
 
-import { isReadByGenerator, languageByMarker } from "../../deploy/generate/source_tree.ts";
+import { isReadByGenerator, languageByMarker, markerAtEndOf } from "../../deploy/generate/source_tree.ts";
 import type { DeployInput, Reader, ReadResult, TreeFile } from "../../deploy/read/input.ts";
 import { type StoredFile, toStoredFiles } from "../../deploy/settings/definition.ts";
 import { SourceError } from "../source_error.ts";
@@ -57,11 +57,13 @@ export class CommitFiles {
     this.#tree = tree;
     this.#limits = limits;
     this.#path = path;
-    this.#directory = tree.isDirectory(resolvedPath) ? path : parentOf(path);
+    const marker = markerAtEndOf(path);
+    const projectOfFile = parentOf(marker?.includes("/") ? parentOf(path) : path);
+    this.#directory = tree.isDirectory(resolvedPath) ? path : projectOfFile;
     const has = (name: string) => typeof tree.resolve("", `${this.#directory}/${name}`) === "string";
     this.#mayGenerate = tree.isDirectory(resolvedPath)
       ? [...languageByMarker.keys()].some(has) && !has("Dockerfile")
-      : languageByMarker.has(path.slice(path.lastIndexOf("/") + 1));
+      : marker !== undefined;
   }
 
   #isReadByGenerator(path: string): boolean {
