@@ -37,3 +37,47 @@ export type SilentNode = z.infer<typeof SilentNode>;
 /** The answer to `list`. */
 export const FileListing = z.object({ sets: z.array(FileSet), silentNodes: z.array(SilentNode) });
 export type FileListing = z.infer<typeof FileListing>;
+
+/** One place of a service, in its running containers and in its saved files. The sizes are those of the largest copy. */
+export const OutsideData = z.extend(DataPlace, { service: z.string(), isRunning: z.boolean(), isSaved: z.boolean() });
+export type OutsideData = z.infer<typeof OutsideData>;
+
+/** What an owner is told. The texts contain names that a container chose, without control characters. */
+export const DataNotice = z.object({
+  code: z.enum(["DataOutsideVolumes", "DataBesideCode", "DataToRestore", "DataNotSaved"]),
+  /** The paths whose dismissal ends the notice. */
+  paths: z.array(z.string()),
+  text: z.string(),
+  /** A sentence that introduces `command`. */
+  advice: z.string(),
+  /** One command, or the lines for a Compose file. */
+  command: z.string(),
+});
+export type DataNotice = z.infer<typeof DataNotice>;
+
+export const AppData = z.object({
+  name: z.string(),
+  namespace: z.string(),
+  isDockerfileApp: z.boolean(),
+  /** Whether only the cluster has the app's files, as for a template. */
+  hasOnlySavedFiles: z.boolean(),
+  /** Without what is dismissed or restored. */
+  data: z.array(OutsideData),
+  notices: z.array(DataNotice),
+});
+export type AppData = z.infer<typeof AppData>;
+
+/** The answer to `summary`. It has only the apps with a notice. */
+export const FilesSummary = z.object({
+  apps: z.array(AppData),
+  /** The nodes whose storage driver lets Wherry keep nothing. */
+  unsupported: z.array(z.object({ node: z.string(), message: z.string() })),
+  silentNodes: z.array(SilentNode),
+  /** The answering server's `--trash-retention`. */
+  retentionMs: z.number(),
+});
+export type FilesSummary = z.infer<typeof FilesSummary>;
+
+/** Whether `path` is `directory`, or lies in it. */
+export const isWithin = (path: string, directory: string): boolean =>
+  path === directory || path.startsWith(directory.replace(/\/?$/, "/"));

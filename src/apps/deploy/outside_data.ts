@@ -1,0 +1,59 @@
+/** A deploy's notes on the data outside an app's volumes. See "Asking" in data/files/DESIGN.md. */
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { adviseOn } from "../../data/files/advice.ts";
+import { type AppRef, appCommand } from "../../health/diagnosis/command_text.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import type { Note } from "../../wherry_api/deploy/note.ts";
+import { type DataNotice, FilesSummary, filesRequest } from "../../wherry_api/storage/app_files_api.ts";
+import type { Bundle } from "./bundle.ts";
+import type { Preview } from "./preview_types.ts";
+
+/** Has a new look taken. Undefined if that fails, as on a server of an earlier release, or if `app` is. */
+export async function askForData(
+  api: RestClient,
+  app: AppRef | undefined,
+  waitMs: number,
+): Promise<FilesSummary | undefined> {
+  if (app === undefined) return undefined;
+  const request = filesRequest("summary", { namespace: app.namespace, app: app.name }, { maxAgeMs: 0, waitMs });
+  return FilesSummary.safeParse(await api.json(request).catch(() => undefined)).data;
+}
+
+export const appOf = ({ project: name, namespace }: Bundle): AppRef | undefined =>
+  name === undefined ? undefined : { name, namespace };
+
+/** Returns one note on the data that will be lost, and one on the data that a volume can take afterwards. */
+export function dataNotes({ apps: [app], retentionMs }: FilesSummary, notices: readonly DataNotice[]): Note[] {
+  const textOf = ({ text, advice, command }: DataNotice) =>
+    `${text}. ${advice}${command.includes("\n") ? `\n${command}`.replaceAll("\n", "\n    ") : ` ${command}`}`;
+  const lost = notices.filter(({ code }) => code === "DataOutsideVolumes" || code === "DataBesideCode");
+  const restorable = notices.find(({ code }) => code === "DataToRestore");
+  const notes: Note[] = [];
+  if (app !== undefined && lost.length > 0) {
+    const fate =
+      retentionMs === 0
+        ? "It is not saved, because --trash-retention is 0"
+        : `It is saved for ${humanDuration(retentionMs)} when its container stops, if there is room. To list it, run: ${appCommand("files", app)}`;
+    notes.push({ type: "note", code: "DataOutsideVolumes", text: [...lost.map(textOf), fate].join("\n  ") });
+  }
+  if (restorable !== undefined && retentionMs > 0) {
+    const advice = "To copy it into the volume when the app has started, run:";
+    notes.push({ type: "note", code: "DataToRestore", text: textOf({ ...restorable, advice }) });
+  }
+  return notes;
+}
+
+/** Covers the services whose containers the plan replaces. With `mayBuild`, a build may replace the others too. */
+export function plannedDataNotes(
+  summary: FilesSummary | undefined,
+  bundle: Bundle,
+  { services = [] }: Preview,
+  mayBuild = false,
+): Note[] {
+  const [app] = summary?.apps ?? [];
+  if (summary === undefined || app === undefined) return [];
+  const replaced = services.flatMap(({ name, keepsRunning }) => (keepsRunning && !mayBuild ? [] : name.split(", ")));
+  const data = app.data.filter(({ service }) => replaced.includes(service));
+  const planned = { ...app, owner: bundle.owner, services: bundle.services };
+  return dataNotes(summary, adviseOn(planned, data));
+}

@@ -1,0 +1,40 @@
+/** Formats the list of `wherry files`. */
+import { visibleText } from "../../data/files/advice.ts";
+import { formatBytes } from "../../lib/byte_size.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import type { FileSet, WrittenFile } from "../../wherry_api/storage/app_files.ts";
+
+const maxRows = { data: 20, other: 5 };
+
+export const sizeText = (files: readonly Pick<WrittenFile, "bytes">[]): string =>
+  `${files.length} file${files.length === 1 ? "" : "s"}, ${formatBytes(files.reduce((sum, one) => sum + one.bytes, 0))}`;
+
+/** Such as "web on n1, container 0123456789ab, saved 5m ago, expires in 6d23h". */
+export function setTitle({ service, node, id, state, startedMs, stoppedMs, expiresMs }: FileSet, nowMs: number) {
+  const ago = (ms: number) => humanDuration(Math.max(0, nowMs - ms));
+  const stopped = `stopped ${ago(stoppedMs ?? nowMs)} ago, ${state === "saved" ? "saved" : "being saved"}`;
+  const expiry = expiresMs === undefined ? "" : ` for another ${humanDuration(Math.max(0, expiresMs - nowMs))}`;
+  const status = state === "running" ? `running for ${ago(startedMs)}` : stopped + expiry;
+  return visibleText(`${service} on ${node}, container ${id}, ${status}`);
+}
+
+function rows(files: readonly WrittenFile[], max: number, noun: string): string[] {
+  const shown = files.slice(0, max).map(({ path, bytes, kind = "other", journalOf }) => {
+    return `  ${(journalOf ? "journal" : kind).padEnd(8)}  ${formatBytes(bytes).padStart(7)}  ${visibleText(path)}`;
+  });
+  return files.length > max ? [...shown, `  and more ${noun}: ${sizeText(files.slice(max))} (-o json lists all)`] : shown;
+}
+
+/** Databases come first, and then other data. */
+export function setLines(set: FileSet, nowMs: number): string[] {
+  const { files = [], gaps, restoredCount } = set;
+  const databases = files.filter(({ kind }) => kind === "database");
+  const uploads = files.filter(({ kind }) => kind !== undefined && kind !== "database");
+  const others = files.filter(({ kind }) => kind === undefined);
+  return [
+    `${setTitle(set, nowMs)}: ${sizeText(files)}${restoredCount ? `, ${restoredCount} restored` : ""}`,
+    ...rows([...databases, ...uploads], maxRows.data, "data"),
+    ...rows(others, maxRows.other, "that is not data"),
+    ...gaps.map(({ message }) => `  not kept: ${visibleText(message)}`),
+  ];
+}

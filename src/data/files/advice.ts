@@ -1,0 +1,117 @@
+/** Words what an owner is told about data outside volumes. See "Asking" in DESIGN.md. This module does no I/O. */
+import { posix } from "node:path";
+import type { ServiceInfo } from "../../apps/compose/mounts.ts";
+import type { Owner } from "../../apps/deploy/record/record.ts";
+import { appCommand } from "../../health/diagnosis/command_text.ts";
+import { settingCommand } from "../../health/diagnosis/redeploy_advice.ts";
+import { formatBytes } from "../../lib/byte_size.ts";
+import type { DataKind, DataPlace } from "../../wherry_api/storage/app_files.ts";
+import { type AppData, type DataNotice, isWithin, type OutsideData } from "../../wherry_api/storage/app_files_api.ts";
+
+/** An app as it is, or as a deploy will leave it. */
+export interface AdvisedApp extends Pick<AppData, "name" | "namespace" | "isDockerfileApp" | "hasOnlySavedFiles"> {
+  readonly owner?: Owner | undefined;
+  readonly services: readonly Pick<ServiceInfo, "name" | "mounts" | "imageVolumes">[];
+}
+
+const maxNamed = 5;
+
+/** Shows the characters that could control a terminal, or reorder its text, as escapes. */
+export const visibleText = (text: string): string =>
+  text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)?.toString(16)}}`);
+
+const nouns: Readonly<Record<DataKind, string>> = {
+  ...{ database: "SQLite database", picture: "picture", document: "document" },
+  ...{ media: "media file", archive: "archive" },
+};
+
+/** Such as "/app/uploads (12 pictures, 3.1 MB)". */
+export function placeText({ path, isDatabase, kinds: [kind, other], count, bytes }: DataPlace): string {
+  const noun = kind === undefined || other !== undefined ? "file" : nouns[kind];
+  const content = isDatabase ? nouns.database : `${count} ${noun}${count === 1 ? "" : "s"}`;
+  return `${visibleText(path)} (${content}, ${formatBytes(bytes)})`;
+}
+
+const directoryOf = ({ path, isDatabase }: DataPlace) => (isDatabase ? posix.dirname(path) : path);
+
+/** Other characters have a meaning in `--volume`, in YAML or in Compose's interpolation. */
+const canBeMounted = (one: DataPlace) => !one.isBesideCode && /^\/[\p{L}\p{N}_./@+ -]+$/u.test(directoryOf(one));
+
+function isInVolume({ services }: AdvisedApp, { service, path }: OutsideData): boolean {
+  const { mounts = [], imageVolumes = [] } = services.find(({ name }) => name === service) ?? {};
+  const kept = mounts.filter(({ isWritable, backing }) => isWritable && !/^(copy|none)$/.test(backing.type));
+  return [...kept.map((one) => one.path), ...imageVolumes].some((directory) => isWithin(path, directory));
+}
+
+/** Each outermost directory gets a name that no volume has, because two paths must not share their files. */
+function newVolumes({ services, isDockerfileApp }: AdvisedApp, data: readonly OutsideData[]) {
+  const taken = services.flatMap(({ mounts }) =>
+    mounts.flatMap(({ identity }) => (identity?.type === "volume" ? identity.name : [])),
+  );
+  const volumes: { readonly service: string; readonly name: string; readonly path: string }[] = [];
+  for (const one of data.toSorted((a, b) => directoryOf(a).length - directoryOf(b).length)) {
+    // All services of a Dockerfile app get its volumes.
+    const [service, path] = [isDockerfileApp ? "" : one.service, directoryOf(one)];
+    if (volumes.some((other) => other.service === service && isWithin(path, other.path))) continue;
+    const stem = /[a-z][a-z0-9]{0,29}/.exec(posix.basename(path).toLowerCase())?.[0] ?? "files";
+    let name = stem;
+    for (let number = 2; taken.some((other) => `_${other}`.endsWith(`_${name}`)); number++) name = `${stem}${number}`;
+    taken.push(name);
+    volumes.push({ service, name, path });
+  }
+  return volumes;
+}
+
+function keepAdvice(app: AdvisedApp, data: readonly OutsideData[]): Pick<DataNotice, "advice" | "command"> {
+  const volumes = newVolumes(app, data);
+  const source = app.owner?.type === "source" ? app.owner.name : undefined;
+  if (app.isDockerfileApp) {
+    const origin = source === undefined ? ({ type: "saved" } as const) : ({ type: "git", source } as const);
+    const flags = volumes.flatMap(({ name, path }) => ["--volume", `${name}:${path}`]);
+    return { advice: "To keep it, run:", command: settingCommand({ ...app, origin }, ...flags) };
+  }
+  const mounts = [...Map.groupBy(volumes, ({ service }) => service)].flatMap(([service, own]) => [
+    ...[`  ${service}:`, "    volumes:"],
+    ...own.map(({ name, path }) => `      - ${name}:${path}`),
+  ]);
+  const then = app.hasOnlySavedFiles ? "with Edit files in the app's Settings in the console" : "and deploy again";
+  return {
+    advice: `To keep it, add these lines to the Compose file, ${source === undefined ? then : "and push the change"}:`,
+    command: ["services:", ...mounts, "volumes:", ...volumes.map(({ name }) => `  ${name}:`)].join("\n"),
+  };
+}
+
+function listText({ services }: AdvisedApp, data: readonly OutsideData[]): string {
+  const named = data.slice(0, maxNamed).map((one) => {
+    const where = services.length > 1 ? ` in ${one.service}` : "";
+    return `${placeText(one)}${where}${one.isRunning ? "" : ", saved from a stopped container"}`;
+  });
+  return [...named, ...(data.length > maxNamed ? [`${data.length - maxNamed} more`] : [])].join("; ");
+}
+
+/** Returns at most one notice for each next step. */
+export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNotice[] {
+  const notice = (
+    code: DataNotice["code"],
+    own: readonly OutsideData[],
+    text: string,
+    step: Pick<DataNotice, "advice" | "command">,
+  ): DataNotice[] =>
+    own.length === 0 ? [] : [{ code, paths: own.map(({ path }) => path), text: `${text}: ${listText(app, own)}`, ...step }];
+  const inVolumes = data.filter((one) => isInVolume(app, one));
+  const outside = data.filter((one) => !inVolumes.includes(one));
+  const [mountable, besideCode] = [outside.filter(canBeMounted), outside.filter((one) => !canBeMounted(one))];
+  const loses = `${app.name} has data outside its volumes, which it loses at each restart`;
+  return [
+    ...notice("DataOutsideVolumes", mountable, loses, keepAdvice(app, mountable)),
+    ...notice("DataBesideCode", besideCode, loses, {
+      advice:
+        'A volume there could hide the code, so move it into a volume such as /data: see "Files outside volumes" in the manual (guides/files-outside-volumes.md). To get a copy, run:',
+      command: appCommand("files", app, "--to", `${app.name}-files`),
+    }),
+    ...notice("DataToRestore", inVolumes, `${app.name} has data from before its volume, which is not in it yet`, {
+      advice: "To copy it into the volume, run:",
+      command: appCommand("files", app, "--restore"),
+    }),
+  ];
+}

@@ -1,0 +1,46 @@
+/** The paths whose data an owner does not want to be told about. */
+import { posix } from "node:path";
+import { z } from "zod";
+import { dismissedKey } from "../../apps/deploy/record/keys.ts";
+import { recordPath } from "../../apps/deploy/record/store.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { findObject } from "../../client/rest/object.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
+import { badRequest } from "../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../lib/record.ts";
+import type { FilesTarget } from "../../wherry_api/storage/app_files_api.ts";
+
+/** The record must stay far below the size limit of a ConfigMap. */
+const maxBytes = 32_000;
+
+/** `record` is the app's ConfigMap. */
+export function dismissedPathsOf(record: unknown): string[] {
+  try {
+    return z.array(z.string()).parse(JSON.parse(String(fieldOf(record, "data", dismissedKey))));
+  } catch {
+    return [];
+  }
+}
+
+/** Dismisses the path, or ends that, with the rights of `api`. */
+export async function setDismissed(
+  api: RestClient,
+  { namespace, app }: FilesTarget,
+  given: string,
+  isDismissed: boolean,
+): Promise<void> {
+  if (!given.startsWith("/"))
+    throw badRequest(`${JSON.stringify(given)} is not an absolute path in the container, such as /app/previews`);
+  const [wanted, path] = [posix.resolve(given), recordPath({ type: "compose", name: app, namespace })];
+  await retryOnConflict(async () => {
+    const record = await findObject(api, path);
+    if (record === undefined) throw badRequest(`there is no app named ${app}`);
+    const before = dismissedPathsOf(record);
+    if (!isDismissed && !before.includes(wanted))
+      throw badRequest(`${wanted} is not dismissed. The dismissed paths are: ${before.join(", ") || "none"}`);
+    const text = JSON.stringify([...before.filter((one) => one !== wanted), ...(isDismissed ? [wanted] : [])]);
+    if (text.length > maxBytes) throw badRequest("too many paths are dismissed. Dismiss a directory above them");
+    const body = { metadata: { resourceVersion: record.metadata?.resourceVersion }, data: { [dismissedKey]: text } };
+    await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
+  });
+}

@@ -1,0 +1,82 @@
+/** Tells `status`, the console and a deploy which data lies outside the apps' volumes. */
+import { objectName } from "../../apps/compose/names.ts";
+import { savedSettingsSecretName } from "../../apps/deploy/route/protocol.ts";
+import { parseSettingsSecret, settingsLabel } from "../../apps/deploy/settings/saved.ts";
+import type { Client } from "../../client/client.ts";
+import { adviseOn, visibleText } from "../../data/files/advice.ts";
+import { dismissedPathsOf } from "../../data/files/dismissed.ts";
+import type { ListRequest } from "../../data/files/operations.ts";
+import { appCommand } from "../../health/diagnosis/command_text.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import type { FileSet } from "../../wherry_api/storage/app_files.ts";
+import {
+  type AppData,
+  type DataNotice,
+  type FilesSummary,
+  isWithin,
+  type OutsideData,
+} from "../../wherry_api/storage/app_files_api.ts";
+import { type CurrentApp, cachedRead, type FilesRouteOptions } from "./access.ts";
+import { askNodes } from "./ask_nodes.ts";
+
+/** Merges the places that several containers of a service have. Databases come first, and then the largest. */
+function dataOf(sets: readonly FileSet[]): OutsideData[] {
+  const copies = sets.flatMap(({ service, state, places }) => places.map((place) => ({ ...place, service, state })));
+  return [...Map.groupBy(copies, ({ service, path }) => `${service} ${path}`).values()]
+    .map((same) => {
+      const { state: _, ...largest } = same.reduce((a, b) => (b.bytes > a.bytes ? b : a));
+      return {
+        ...largest,
+        isBesideCode: same.some((one) => one.isBesideCode),
+        isRunning: same.some(({ state }) => state === "running"),
+        isSaved: same.some(({ state }) => state !== "running"),
+      };
+    })
+    .sort((a, b) => Number(b.isDatabase) - Number(a.isDatabase) || b.bytes - a.bytes);
+}
+
+function gapNotices({ record: { id } }: CurrentApp, sets: readonly FileSet[]): DataNotice[] {
+  const [gap] = sets.flatMap(({ gaps }) => gaps.filter(({ isData, reason }) => isData && reason !== "unsupported"));
+  if (gap === undefined) return [];
+  const text = `${id.name} may have data outside its volumes that is not saved: ${visibleText(gap.message)}`;
+  return [{ code: "DataNotSaved", paths: [], text, advice: "For details, run:", command: appCommand("files", id) }];
+}
+
+async function describeApp(client: Client, current: CurrentApp, all: readonly FileSet[]): Promise<AppData[]> {
+  const { scope, record, configMap } = current;
+  const { name, namespace } = record.id;
+  const services = record.services.filter(({ isRemoved }) => !isRemoved);
+  const sets = all.filter(
+    (set) => set.namespace === namespace && set.app === scope.app && services.some((one) => one.name === set.service),
+  );
+  const dismissed = dismissedPathsOf(configMap);
+  const data = dataOf(sets).filter(({ path }) => !dismissed.some((directory) => isWithin(path, directory)));
+  const gaps = dismissed.includes("/") ? [] : gapNotices(current, sets);
+  if (data.length + gaps.length === 0) return [];
+  const { items } = await client.list(secretKind, { ...cachedRead, namespace, labelSelector: settingsLabel });
+  const secret = items.find(({ metadata }) => metadata.name === savedSettingsSecretName(objectName(name)));
+  const { isDockerfileApp = false, directories } = parseSettingsSecret(secret) ?? {};
+  const app = { name, namespace, isDockerfileApp, hasOnlySavedFiles: directories?.length === 0 };
+  return [{ ...app, data, notices: [...adviseOn({ ...app, owner: record.owner, services }, data), ...gaps] }];
+}
+
+/** Answers soon after `waitMs`, whatever the nodes do. */
+export async function summarize(
+  options: FilesRouteOptions,
+  apps: readonly CurrentApp[],
+  { maxAgeMs, waitMs }: Pick<ListRequest, "maxAgeMs" | "waitMs">,
+  signal: AbortSignal,
+): Promise<FilesSummary> {
+  const { client, retentionMs } = options;
+  if (apps.length === 0) return { apps: [], unsupported: [], silentNodes: [], retentionMs };
+  const request = { apps: apps.map(({ scope }) => scope), withFiles: false, maxAgeMs, waitMs, timeoutMs: 2 * waitMs };
+  const { sets, silentNodes } = await askNodes(options, request, signal);
+  const unsupported = sets.flatMap(({ node, gaps }) =>
+    gaps.flatMap(({ reason, message }) => (reason === "unsupported" ? { node, message } : [])),
+  );
+  return {
+    apps: (await Promise.all(apps.map((app) => describeApp(client, app, sets)))).flat(),
+    unsupported: [...new Map(unsupported.map((one) => [one.node, one])).values()],
+    ...{ silentNodes, retentionMs },
+  };
+}
