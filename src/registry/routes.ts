@@ -119,6 +119,8 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/databases/flush", "users", execInPods, "Stores PostgreSQL's write-ahead log up to now"],
     ["POST /wherry/v1/databases/replicate", "users", "The rights to stop the app", "Waits until the standby has the volumes of an upgrade's pod"],
 
+    ["GET /wherry/v1/files/summary", "users", "`list` on pods in each app's namespace", "Names the places with data outside volumes"],
+    ["POST /wherry/v1/files/dismiss", "users", callerRights, "Ends the notices about a path, or brings them back"],
     ["POST /wherry/v1/files/list", "users", execInPods, "Lists an app's files outside volumes, running and saved"],
     ["POST /wherry/v1/files/read", "users", execInPods, "Streams one container's files"],
 

@@ -156,7 +156,14 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
         forkRoute(api, env, lifecycle),
         ...drills.routes,
         databaseRoute({ core: api.core, client: api.admin, kubelets, nodeRpc: rpc.nodeRpc, env, stopSignal }),
-        filesRoute({ core: api.core, client: api.admin, nodeRpc: rpc.nodeRpc, env, stopSignal }),
+        filesRoute({
+          core: api.core,
+          retentionMs: config.trashRetentionMs,
+          client: api.admin,
+          nodeRpc: rpc.nodeRpc,
+          env,
+          stopSignal,
+        }),
         holdRoute({
           client: api.admin,
           authorizer: api.core.authorizer,

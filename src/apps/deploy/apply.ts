@@ -10,6 +10,7 @@ import { isAlreadyExists, isForbidden } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
 import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
+import type { FilesSummary } from "../../wherry_api/storage/app_files_api.ts";
 import { type Bundle, implicitNamespace } from "./bundle.ts";
 import { type DeployContext, DeployError, type DeployEvent, type ErrorEvent, HazardError } from "./context.ts";
 import { endPauses } from "./databases/pause.ts";
@@ -24,6 +25,7 @@ import { errorEventOf } from "./failure_text.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
+import { appOf, askInBackground, plannedDataNotes } from "./outside_data/notes.ts";
 import { usesRollingUpdate } from "./plan/rolling_updates.ts";
 import { type BundlePlan, checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
@@ -150,8 +152,11 @@ export async function applyPlan(
   given: DeployContext,
   plan: ApprovedPlan,
   listener?: ReleaseListener,
+  earlierData?: Promise<FilesSummary | undefined>,
 ): Promise<ApplyResult> {
   const { options, conversionEvents = [] } = plan;
+  const mayLoseData = !plan.isNoOp && plan.observed.record !== undefined;
+  const readData = askInBackground(given, mayLoseData ? appOf(plan.bundle) : undefined, earlierData);
   const recorder = options.release && new ReleaseRecorder(given, plan.inputs.bundle, options.release, options.only);
   recorder?.events.push(...conversionEvents);
   const recording: DeployContext = {
@@ -167,6 +172,8 @@ export async function applyPlan(
   const untouched = withErrorCollection(recording);
   try {
     const { checked, preview, record } = await withConfirmedPlan(context, plan, async (locked, confirmed) => {
+      for (const note of plannedDataNotes(await readData(), plan.bundle, confirmed.checked.preview))
+        await locked.report(note);
       const executed = await executePlan(locked, plan, confirmed, recorder, listener);
       if (errors.length === 0) await recorder?.markApplied();
       return executed;

@@ -23,6 +23,7 @@ import { LockExpiredError } from "./execute/lock.ts";
 import { isStopped } from "./execute/stopped.ts";
 import { type ImageOptions, resolveImages } from "./images/resolve.ts";
 import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
+import { appOf, askForData } from "./outside_data/notes.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { type BundlePlan, checkBundle, type Preview } from "./preview.ts";
 import { readinessOf } from "./readiness/judge.ts";
@@ -76,6 +77,8 @@ export interface DeployResult extends ApplyResult {
 
 /** Throws, and changes no workload, if the plan is rejected, or a build or a rehearsal fails. */
 export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
+  // The apply cannot wait for a slow look at the containers, so one starts now.
+  const data = askForData(context.api, appOf(app.bundle), 2000);
   const policy = await resolvePolicy(context, app.bundle, app.policy, app.options.only);
   const rehearsed = await prepare(context, app, policy).catch(async (error: unknown) => {
     // The owner fixes the app and deploys again, perhaps without the flags.
@@ -87,7 +90,7 @@ export async function deployApp(context: DeployContext, app: App): Promise<Deplo
   const applied: ObjectEvent[] = [];
   const trial = prepareTrial(context, app, converted, applied);
   try {
-    const result = await apply(context, app, converted, trial, applied);
+    const result = await apply(context, app, converted, trial, applied, data);
     await policy.save();
     const verdict = await trial.conclude(result);
     const conclusion = await withUnreplaced(context, deploymentIdOf(app.bundle), verdict, result, applied);
@@ -180,6 +183,7 @@ async function apply(
   plan: ApprovedPlan,
   trial: ReleaseListener,
   applied: ObjectEvent[],
+  data: ReturnType<typeof askForData>,
 ) {
   const report: DeployContext["report"] = (event) => {
     if (event.type === "object") applied.push(event);
@@ -188,7 +192,7 @@ async function apply(
     return context.report(isRepeated ? { type: "progress", text: event.text } : event);
   };
   const attempt = (signal = context.signal, current = plan): Promise<ApplyResult> =>
-    applyPlan({ ...context, report, signal }, current, trial).catch(async (error: unknown) => {
+    applyPlan({ ...context, report, signal }, current, trial, data).catch(async (error: unknown) => {
       if (!(error instanceof LockExpiredError)) throw error;
       await context.report({ type: "progress", text: `${error.message}. Repeating the deploy` });
       // The first attempt has passed these checks, and they would reject its own changes.

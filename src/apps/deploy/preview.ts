@@ -13,6 +13,7 @@ import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { requestConversion } from "./execute/failover.ts";
 import { findEndedFork } from "./fork/ended.ts";
 import { fitToFork } from "./fork/fit_bundle.ts";
+import { appOf, askForData, briefWaitMs, plannedDataNotes } from "./outside_data/notes.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { planDeploy } from "./plan/deploy.ts";
 import type { ClusterSnapshot } from "./plan/plan.ts";
@@ -33,13 +34,20 @@ export async function preview(context: DeployContext, bundle: Bundle, options: P
   return (await checkBundle(context, bundle, options)).preview;
 }
 
-/** Adds the changed lines for a person to read. A caller who may not read the newest release gets none. */
+/** Adds the changed lines and more notes, for a person to read. Not if the caller may not read the newest release. */
 export async function withEdits(api: RestClient, bundle: Bundle, result: Preview): Promise<Preview> {
   const [id, { definition }] = [deploymentIdOf(bundle), bundle];
-  const current = id && definition && (await readDefinition(api, id));
+  const [current, data] = await Promise.all([
+    id && definition && readDefinition(api, id),
+    askForData(api, appOf(bundle), briefWaitMs),
+  ]);
   if (!current || !definition) return result;
   const served = bundle.manifests.flatMap(({ object }) => domainsOf(object));
-  const notes = [...(result.codedNotes ?? []), ...keptDomainNotes(current, definition, served)];
+  const notes = [
+    ...(result.codedNotes ?? []),
+    ...keptDomainNotes(current, definition, served),
+    ...plannedDataNotes(data, bundle, result, Boolean(bundle.builtTags?.length)),
+  ];
   return { ...result, notes: textsOf(notes), codedNotes: notes, edits: editsOf(current, definition) };
 }
 

@@ -12,6 +12,7 @@ import { runStopsThenStarts } from "./execute/run_groups.ts";
 import { patchWorkload, startWorkload, stopWorkload } from "./execute/run_steps.ts";
 import { startPatch, stepsThatStopped, stopPatch, withoutDeployMarks } from "./execute/stopped.ts";
 import { refOf } from "./manifest.ts";
+import { askInBackground, dataNotes } from "./outside_data/notes.ts";
 import { hazardText } from "./plan/hazard.ts";
 import type { LiveObject } from "./plan/plan.ts";
 import { planRunState, type RunPlan, type RunRequest, type RunStep } from "./plan/run_state.ts";
@@ -61,11 +62,16 @@ export function changeRunState(
 ): Promise<LiveObject[]> {
   const { namespace, project: name, graceSeconds } = request;
   const isStop = request.action === "stop";
+  const readData = askInBackground(baseContext, request.action === "start" ? undefined : { namespace, name });
   const work = async (context: DeployContext) => {
     await endPauses(context, { namespace, name });
     if (!isStop) await requireNoDataRollback(context, { type: "compose", name, namespace }, request.allow);
     const { groups, awaitableWorkloads, schedules, notes } = await planRunStateOrThrow(context, request);
     for (const note of notes) await context.report(note);
+    const data = await readData();
+    const [app] = data?.apps ?? [];
+    if (data && app?.data.some(({ service }) => groups.flat().some(({ target }) => target.name === service)))
+      for (const note of dataNotes(data, app.notices)) await context.report(note);
     if (isStop) await recordPodStates(context, { type: "compose", name, namespace });
     const workloadsToStart = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
     const images = (await imagesFor?.(workloadsToStart)) ?? new Map<string, string>();

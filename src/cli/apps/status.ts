@@ -15,6 +15,7 @@ import { printable } from "../output/table.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { findingLines, workloadStateOf } from "../status/apps.ts";
 import { readMembers } from "../status/members.ts";
+import { outsideDataLines, outsideDataReport, readOutsideData } from "../status/outside_data.ts";
 import { sourceNameOf } from "./find_app.ts";
 import { select } from "./selection.ts";
 import { type AppState, currentRelease, pauseText, readAppState, stateToJson } from "./state.ts";
@@ -25,11 +26,18 @@ export async function printAppStatus(
   argument: string,
   { isJson, isFresh }: { readonly isJson: boolean; readonly isFresh: boolean },
 ): Promise<void> {
-  const state = await readAppState(cli, await select(cli, argument), { isFresh });
+  const selection = await select(cli, argument);
+  const { type, name: app, namespace } = selection.id;
+  const [state, data] = await Promise.all([
+    readAppState(cli, selection, { isFresh }),
+    type === "compose" ? readOutsideData(cli, { namespace, app }, { isFresh }) : undefined,
+  ]);
   const healthy = state.workloads.length > 0 && !state.findings.some(({ severity }) => severity === "high");
   const promise = await readPromise(cli, state);
-  const report = { healthy, ...stateToJson(state), promise };
-  await cli.print(isJson ? JSON.stringify(report, null, 4) : await statusText(cli, state, promise));
+  const report = { healthy, ...stateToJson(state), promise, ...outsideDataReport(data) };
+  await cli.print(
+    isJson ? JSON.stringify(report, null, 4) : await statusText(cli, state, promise, outsideDataLines(data)),
+  );
   if (!healthy) throw new ExitError(1);
 }
 
@@ -52,7 +60,12 @@ async function readPromise(cli: Cli, { id, workloads }: AppState): Promise<Failo
   return marks.includes(undefined) ? "manual" : "lastSeconds";
 }
 
-async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | undefined): Promise<string> {
+async function statusText(
+  cli: Cli,
+  state: AppState,
+  promise: FailoverPromise | undefined,
+  dataLines: readonly string[],
+): Promise<string> {
   const nowMs = cli.env.clock.now();
   const source = sourceNameOf(state);
   const isPaused = source && (await listSourcesOrEmpty(cli)).some((one) => one.name === source && one.pausedBy);
@@ -97,5 +110,5 @@ async function statusText(cli: Cli, state: AppState, promise: FailoverPromise | 
     texts.map((text, at) => `${at === 0 ? `${title}:` : ""}\t${printable(text)}`),
   );
   const problems = findingLines(findings);
-  return alignTabs([...lines, ...problems].join("\n"), kubectlDescribeTabStops);
+  return alignTabs([...lines, ...problems, ...dataLines].join("\n"), kubectlDescribeTabStops);
 }

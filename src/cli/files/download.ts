@@ -1,6 +1,7 @@
-/** `wherry files --to`. The names in an archive are a container's choice, so only new files in a new folder are written. */
+/** `wherry files --to`. A container chooses the names, so only new files in a new directory are written. */
+import { createHash } from "node:crypto";
 import { deserializeError } from "../../cluster/rpc/wire.ts";
-import { visibleText } from "../../data/files/advice.ts";
+import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";
@@ -14,16 +15,16 @@ import { sizeText } from "./listing.ts";
 import { rethrowPlainly } from "./select.ts";
 
 /** Sorts by service and time, such as "web_2027-01-05T035350Z_0123456789ab_saved". */
-const folderOf = ({ service, startedMs, id, state }: FileSet) =>
+const copyNameOf = ({ service, startedMs, id, state }: FileSet) =>
   [service, rfc3339(startedMs), id, state === "running" ? state : "saved"].join("_").replace(/[^\w-]/g, "");
 
 /** Never replaces a file, as one would on a file system that ignores case. Only its owner can read it. */
-async function writeEntry(disk: Disk, folder: string, { path, type, content }: StreamedTarEntry) {
+async function writeEntry(disk: Disk, directory: string, { path, type, content }: StreamedTarEntry) {
   if (type !== "file" || path.split("/").some((part) => /^\.{0,2}$/.test(part))) throw new Error("it is not allowed");
-  await disk.makeDirectory(directoryOf(`${folder}/${path}`));
-  const file = await disk.open(`${folder}/${path}`, { create: "new" });
+  await disk.makeDirectory(directoryOf(`${directory}/${path}`));
+  const file = await disk.open(`${directory}/${path}`, { create: "new" });
   try {
-    const hash = new Bun.CryptoHasher("sha256");
+    const hash = createHash("sha256");
     let bytes = 0;
     for await (const chunk of content) {
       await file.write(bytes, chunk);
@@ -37,15 +38,17 @@ async function writeEntry(disk: Disk, folder: string, { path, type, content }: S
 }
 
 /** Returns the written files, and why others are missing. */
-async function downloadSet(cli: Cli, target: FilesTarget, { node, id, state, files = [] }: FileSet, folder: string) {
+async function downloadSet(cli: Cli, target: FilesTarget, { node, id, state, files = [] }: FileSet, directory: string) {
   const { api } = await cli.session();
   const written = new Map<string, Awaited<ReturnType<typeof writeEntry>>>();
   const problems: string[] = [];
   try {
     const frames = await api.stream(filesRequest("read", target, { node, id })).catch(rethrowPlainly);
-    const archive = downloadedData(frames, (error) => (error ? deserializeError(error) : new Error("the connection was lost")));
+    const archive = downloadedData(frames, (error) =>
+      error ? deserializeError(error) : new Error("the connection was lost"),
+    );
     for await (const entry of readTar(archive))
-      await writeEntry(cli.env.disk, folder, entry).then(
+      await writeEntry(cli.env.disk, directory, entry).then(
         (file) => written.set(`/${entry.path}`, file),
         (error: unknown) => problems.push(`cannot write ${entry.path}: ${describeError(error)}`),
       );
@@ -62,33 +65,42 @@ async function downloadSet(cli: Cli, target: FilesTarget, { node, id, state, fil
   return { written: [...written.values()], problems };
 }
 
-/** Returns whether every copy is complete. An incomplete folder's name says so. */
-export async function downloadFiles(cli: Cli, target: FilesTarget, all: readonly FileSet[], to: string): Promise<boolean> {
+/** Returns whether every copy is complete. An incomplete copy's name says so. */
+export async function downloadFiles(
+  cli: Cli,
+  target: FilesTarget,
+  all: readonly FileSet[],
+  to: string,
+): Promise<boolean> {
   const { disk, workingDirectory, random } = cli.env;
   const directory = absolutePath(workingDirectory, to);
   const sets = all.filter(({ files }) => files?.length);
   if (sets.length > 0) await disk.makeDirectory(directory);
   const present = sets.length > 0 ? await disk.list(directory) : [];
-  const taken = sets.map(folderOf).find((name) => present.includes(name));
-  if (taken !== undefined) throw new Error(`nothing was written, because ${to}/${taken} exists. Name another directory`);
+  const taken = sets.map(copyNameOf).find((name) => present.includes(name));
+  if (taken !== undefined)
+    throw new Error(`nothing was written, because ${to}/${taken} exists. Name another directory`);
   let isComplete = true;
   for (const set of sets) {
     // Nobody can prepare a link under this name.
-    const partial = `${folderOf(set)}.incomplete-${random.bytes(6).toHex()}`;
+    const partial = `${copyNameOf(set)}.incomplete-${random.bytes(6).toHex()}`;
     await disk.makeDirectory(`${directory}/${partial}`);
     const { written, problems } = await downloadSet(cli, target, set, `${directory}/${partial}`);
-    const name = problems.length === 0 ? folderOf(set) : partial;
+    const name = problems.length === 0 ? copyNameOf(set) : partial;
     if (name !== partial) await disk.rename(`${directory}/${partial}`, `${directory}/${name}`);
     await cli.print(`${to.replace(/\/+$/, "")}/${name}: ${sizeText(written)}`);
     for (const problem of problems.slice(0, 5)) await cli.warn(`error: ${visibleText(problem)}`);
     if (problems.length > 5) await cli.warn(`error: and ${problems.length - 5} more`);
-    for (const { message } of set.gaps) await cli.warn(`warning: not kept: ${visibleText(message)}`);
     isComplete &&= problems.length === 0;
   }
+  for (const { id, gaps } of all)
+    for (const { message } of gaps) await cli.warn(visibleText(`warning: not kept of ${id}: ${message}`));
   const withDatabase = sets.filter(({ files }) => files?.some(({ kind }) => kind === "database"));
   if (withDatabase.some(({ state }) => state === "running"))
-    await cli.warn("note: a running container's database may have changed during the copy. For an exact one, stop the app first");
+    await cli.warn(
+      "note: a running container's database may have changed during the copy. For an exact one, stop the app first",
+    );
   if (withDatabase.length > 1)
-    await cli.warn("note: several folders have a database. After a restart, the newest one may be empty");
+    await cli.warn("note: several containers have a database. After a restart, the newest one may be empty");
   return isComplete;
 }

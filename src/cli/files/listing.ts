@@ -1,5 +1,5 @@
 /** Formats the list of `wherry files`. */
-import { visibleText } from "../../data/files/advice.ts";
+import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import type { FileSet, WrittenFile } from "../../wherry_api/storage/app_files.ts";
@@ -22,7 +22,9 @@ function rows(files: readonly WrittenFile[], max: number, noun: string): string[
   const shown = files.slice(0, max).map(({ path, bytes, kind = "other", journalOf }) => {
     return `  ${(journalOf ? "journal" : kind).padEnd(8)}  ${formatBytes(bytes).padStart(7)}  ${visibleText(path)}`;
   });
-  return files.length > max ? [...shown, `  and more ${noun}: ${sizeText(files.slice(max))} (-o json lists all)`] : shown;
+  return files.length > max
+    ? [...shown, `  and more ${noun}: ${sizeText(files.slice(max))} (-o json lists all)`]
+    : shown;
 }
 
 /** Databases come first, and then other data. */

@@ -1,6 +1,5 @@
 /** The lines of `wherry status` on data outside volumes. They never change its verdict. */
-import { visibleText } from "../../data/files/advice.ts";
-import { withinTime } from "../../env/clock.ts";
+import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { FilesSummary, type FilesTarget, filesRequest } from "../../wherry_api/storage/app_files_api.ts";
 import type { Cli } from "../cli.ts";
@@ -8,16 +7,22 @@ import type { Cli } from "../cli.ts";
 const maxAppsShown = 5;
 
 /** Returns undefined if the server does not say. The live view accepts an earlier look. */
-export async function readOutsideData(cli: Cli, target: Partial<FilesTarget>, { isFresh }: { readonly isFresh: boolean }) {
+export async function readOutsideData(
+  cli: Cli,
+  target: Partial<FilesTarget>,
+  { isFresh }: { readonly isFresh: boolean },
+) {
   const { api } = await cli.session();
   const request = filesRequest("summary", target, { maxAgeMs: isFresh ? (target.app ? 0 : 5000) : 60_000 });
-  const answer = api.json(request).catch(() => undefined);
-  return FilesSummary.safeParse(await withinTime(cli.env.clock, 3000, answer)).data;
+  return FilesSummary.safeParse(await api.json(request).catch(() => undefined)).data;
 }
 
 export function outsideDataReport(summary: FilesSummary | undefined) {
   const { apps = [], unsupported = [] } = summary ?? {};
-  return { ...(apps.length > 0 && { outsideData: apps }), ...(unsupported.length > 0 && { savesNoFiles: unsupported }) };
+  return {
+    ...(apps.length > 0 && { outsideData: apps }),
+    ...(unsupported.length > 0 && { savesNoFiles: unsupported }),
+  };
 }
 
 export function outsideDataLines(summary: FilesSummary | undefined): string[] {

@@ -22,6 +22,7 @@ export interface FilesRouteOptions {
   readonly client: Client;
   readonly nodeRpc: NodeRpcClient;
   readonly env: Pick<ServerEnv, "clock" | "random" | "log" | "collectTransferGarbage">;
+  readonly retentionMs: number;
   readonly stopSignal: AbortSignal;
 }
 

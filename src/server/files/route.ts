@@ -1,23 +1,50 @@
 /** Serves `/wherry/v1/files/ACTION`. See "Asking" in data/files/DESIGN.md. */
+
 import { z } from "zod";
+import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
 import { downloadFrames } from "../../cluster/rpc/handlers.ts";
+import { dismissedPathsOf, setDismissed } from "../../apps/deploy/outside_data/dismissed.ts";
 import { readFilesDownload } from "../../data/files/operations.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import { parametersOf } from "../api/query_parameters.ts";
-import { authorizeFiles, type FilesRouteOptions } from "./access.ts";
+import { authorizeFiles, type FilesRouteOptions, listCurrentApps } from "./access.ts";
 import { askNodes, freshList } from "./ask_nodes.ts";
+import { summarize } from "./summary.ts";
 
 type Action = (options: FilesRouteOptions, request: Request, caller: Caller) => Promise<Response>;
 
 const Name = z.string().regex(/^[a-z0-9][a-z0-9_.-]{0,252}$/i);
 const Target = z.object({ namespace: Name, app: Name, includesEarlier: z.stringbool().optional() });
 const OfContainer = Target.extend({ node: Name, id: z.string().regex(/^\w{1,64}$/) });
+const OfDismissal = Target.extend({ path: z.string().max(4096), isUndo: z.stringbool().optional() });
+const OfSummary = Target.partial().extend({
+  maxAgeMs: z.coerce.number().min(0).default(60_000),
+  waitMs: z.coerce.number().int().min(1).max(5000).default(250),
+});
 
 const list: Action = async (options, request, caller) => {
   const scope = await authorizeFiles(options, caller, parametersOf(request, Target));
-  return jsonResponse(200, await askNodes(options, { ...freshList, apps: [scope] }, request.signal));
+  const [current] = await listCurrentApps(options.client, scope.namespace, scope.app);
+  const listing = await askNodes(options, { ...freshList, apps: [scope] }, request.signal);
+  return jsonResponse(200, { ...listing, dismissed: dismissedPathsOf(current?.configMap) });
+};
+
+const summary: Action = async (options, request, { identity }) => {
+  const { authorizer } = options.core;
+  const { namespace, app, ...limits } = parametersOf(request, OfSummary);
+  const status = { identity, verb: "list", group: "", resource: "pods" };
+  if (namespace !== undefined) authorize(authorizer, { ...status, namespace });
+  const apps = await listCurrentApps(options.client, namespace, app);
+  const visible = apps.filter(({ scope }) => authorizer.decide({ ...status, namespace: scope.namespace }).allowed);
+  return jsonResponse(200, await summarize(options, visible, limits, request.signal));
+};
+
+const dismiss: Action = async (_, request, { api }) => {
+  const { path, isUndo, ...target } = parametersOf(request, OfDismissal);
+  await setDismissed(api, target, path, !isUndo);
+  return jsonResponse(200, {});
 };
 
 const read: Action = async (options, request, caller) => {
@@ -42,10 +69,12 @@ const read: Action = async (options, request, caller) => {
 
 export async function serveFiles(options: FilesRouteOptions, request: Request, caller: Caller): Promise<Response> {
   const action = new Map([
+    ["summary", summary],
+    ["dismiss", dismiss],
     ["list", list],
     ["read", read],
   ]).get(/([\w-]+)\/?$/.exec(new URL(request.url).pathname)?.[1] ?? "");
   if (action === undefined) return pathNotFound();
-  if (request.method !== "POST") throw methodNotAllowed();
+  if (request.method !== (action === summary ? "GET" : "POST")) throw methodNotAllowed();
   return action(options, request, caller);
 }

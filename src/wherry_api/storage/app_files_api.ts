@@ -1,6 +1,6 @@
 /** The route for the files outside an app's volumes. See "Asking" in data/files/DESIGN.md. */
 import * as z from "zod/mini";
-import { FileSet } from "./app_files.ts";
+import { DataPlace, FileSet } from "./app_files.ts";
 
 export const filesPath = "/wherry/v1/files";
 
@@ -22,7 +22,7 @@ export function filesRequest(
   const query = Object.entries({ namespace, app, includesEarlier, ...parameters }).flatMap(
     ([name, value]): [string, string][] => (value === undefined ? [] : [[name, String(value)]]),
   );
-  return { method: "POST", path: `${filesPath}/${action}`, query } as const;
+  return { method: action === "summary" ? "GET" : "POST", path: `${filesPath}/${action}`, query } as const;
 }
 
 /** A node whose files are missing from an answer. */
@@ -35,10 +35,14 @@ export const SilentNode = z.object({
 export type SilentNode = z.infer<typeof SilentNode>;
 
 /** The answer to `list`. */
-export const FileListing = z.object({ sets: z.array(FileSet), silentNodes: z.array(SilentNode) });
+export const FileListing = z.object({
+  sets: z.array(FileSet),
+  silentNodes: z.array(SilentNode),
+  dismissed: z.optional(z.array(z.string())),
+});
 export type FileListing = z.infer<typeof FileListing>;
 
-/** One place of a service, in its running containers and in its saved files. The sizes are those of the largest copy. */
+/** One place of a service, running or saved. The sizes are those of the largest copy. */
 export const OutsideData = z.extend(DataPlace, { service: z.string(), isRunning: z.boolean(), isSaved: z.boolean() });
 export type OutsideData = z.infer<typeof OutsideData>;
 
@@ -78,6 +82,6 @@ export const FilesSummary = z.object({
 });
 export type FilesSummary = z.infer<typeof FilesSummary>;
 
-/** Whether `path` is `directory`, or lies in it. */
+/** Whether `path` is `directory`, or below it. */
 export const isWithin = (path: string, directory: string): boolean =>
   path === directory || path.startsWith(directory.replace(/\/?$/, "/"));

@@ -45,6 +45,7 @@ import { cloneReports } from "../../status/clones.ts";
 import { manifestCounts, readManifestsReports } from "../../status/manifests.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
+import { outsideDataLines, outsideDataReport, readOutsideData } from "../../status/outside_data.ts";
 import { readOwnApps } from "../../status/own_apps.ts";
 import { recoveryLines } from "../../status/recovery.ts";
 import { withSharedReads } from "../../status/shared_reads.ts";
@@ -159,6 +160,11 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       }
       // The nodes take longest, so they are asked first. The calls below get the same responses.
       void Promise.allSettled([readChecks(api, undefined, checkOptions), readDiskFindings(cli)]);
+      const outsideData = readOutsideData(cli, {}, checkOptions);
+      const addOutsideData = async () => {
+        lines.push(...outsideDataLines(await outsideData));
+        Object.assign(report, outsideDataReport(await outsideData));
+      };
       const objects = await Promise.all([
         readList(api, nodeKind, undefined),
         readList(api, podKind, undefined),
@@ -171,6 +177,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       if (objects instanceof StatusError && objects.code === 403) {
         const own = await readOwnApps(cli, checkOptions);
         lines.push(...own.lines);
+        await addOutsideData();
         // The cluster's health is unknown, so the JSON has no `clusterHealthy`.
         Object.assign(report, own.report, { clusterHealthy: undefined });
         areAppsUp = own.areAppsUp;
@@ -287,6 +294,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         report.appProblems = apps.findings;
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
       }
+      await addOutsideData();
       lines.push(...(survival?.lines ?? []));
       Object.assign(report, survival?.report);
       const rollbacks = releaseFindings(records, namespaces, now);

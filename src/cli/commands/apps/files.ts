@@ -1,15 +1,47 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
+import { visibleText } from "../../../apps/deploy/outside_data/advice.ts";
 import { appArgumentHelp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
+import { ExitError, UsageError } from "../../errors.ts";
+import { dismissPath } from "../../files/dismiss.ts";
+import { downloadFiles } from "../../files/download.ts";
+import { setLines } from "../../files/listing.ts";
 import { listFiles, selectFilesTarget } from "../../files/select.ts";
+
+const others = ["to", "output", "earlier"];
 
 export function define(cli: Cli) {
   return new Command()
     .description("List the files that an app's containers have written outside volumes, running and saved")
     .argument("<app>", appArgumentHelp)
+    .option("--to <dir>", "Copy the files into a directory, with one new subdirectory for each container")
     .option("--earlier", "Include the saved files of removed apps of this name. Only for administrators")
+    .addOption(
+      new Option("--dismiss <path>", "End the warnings about data in a path. It is still saved").conflicts(others),
+    )
+    .addOption(new Option("--undismiss <path>", "Warn about a dismissed path again").conflicts([...others, "dismiss"]))
+    .addOption(new Option("-o, --output <format>", "Output format, with every file").choices(["json"]).conflicts("to"))
+    .addHelpText(
+      "after",
+      "\nA container's files are saved when it stops, and kept as long as the trash keeps volumes. Reading them needs the right to open a shell in the app. Exits with 1 if a server has not answered, or a copy is incomplete.\n\nExamples:\n  wherry files shop\n  wherry files shop --to rescued\n  wherry files shop --dismiss /app/previews",
+    )
     .action(async (name, flags) => {
+      if (flags.to === "") throw new UsageError("--to needs a directory, such as rescued");
       const target = await selectFilesTarget(cli, name, flags.earlier);
-      await cli.print(JSON.stringify(await listFiles(cli, target), null, 4));
+      const path = flags.dismiss ?? flags.undismiss;
+      if (path !== undefined) return dismissPath(cli, target, path, flags.dismiss === undefined);
+      const listing = await listFiles(cli, target);
+      const { sets, silentNodes, dismissed = [] } = listing;
+      const isAnswered = silentNodes.every(({ isEarlierRelease }) => isEarlierRelease);
+      const isCopied = flags.to === undefined || (await downloadFiles(cli, target, sets, flags.to));
+      if (flags.output === "json") await cli.print(JSON.stringify(listing, null, 4));
+      else if (sets.length === 0 && isAnswered) await cli.warn(`${target.app} has no files outside its volumes`);
+      else if (flags.to === undefined)
+        await cli.print(sets.map((set) => setLines(set, cli.env.clock.now()).join("\n")).join("\n\n"));
+      if (dismissed.length > 0 && (flags.to ?? flags.output) === undefined)
+        await cli.warn(visibleText(`note: Wherry does not warn about ${dismissed.join(", ")}`));
+      for (const { isEarlierRelease, message } of silentNodes)
+        await cli.warn(`${isEarlierRelease ? "warning" : "error"}: ${visibleText(message)}`);
+      if (!isAnswered || !isCopied) throw new ExitError(1);
     });
 }

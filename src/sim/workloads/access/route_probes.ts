@@ -78,6 +78,8 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
   const name = listener === "api" ? path.replace("/wherry/v1/", "") : "";
   const manifest = JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "deployed" } });
   const files = [{ path: "app.yaml", text: manifest }];
+  // An app with a record and without a pod.
+  const composeFiles = [{ path: "compose.yaml", text: "name: filed\nservices: {web: {image: 'nginx:1', scale: 0}}" }];
   const member = { nodeName: newNode, publicKey: `${"A".repeat(43)}=`, version, peerAddresses: ["192.0.2.9:6444"] };
   const perOperation = (variant: (operation: string) => Variants[string]) =>
     Object.fromEntries(operations.map(({ name }) => [name, variant(name)]));
@@ -157,11 +159,13 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
       return perNamespace((namespace) => ({ query: `namespace=${namespace}&app=absent&service=db&id=0123456789ab` }));
     case "databases/replicate":
       return perNamespace((namespace) => ({ query: `namespace=${namespace}&pod=absent` }));
+    case "files/summary":
+    case "files/dismiss":
     case "files/list":
     case "files/read":
       return perNamespace((namespace) => ({
-        setup: projectSetupRequests(namespace, false),
-        query: `namespace=${namespace}&app=project&node=absent&id=0123456789ab`,
+        setup: [{ method: "POST", path: "/wherry/v1/deploy/apply", body: { files: composeFiles, namespace } }],
+        query: `namespace=${namespace}&app=filed&node=absent&id=0123456789ab&path=/cache`,
       }));
     case "deploy/saved":
       return perNamespace((namespace) => ({

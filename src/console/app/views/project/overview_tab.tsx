@@ -18,6 +18,7 @@ import { StateNotice } from "../sources/source_parts.tsx";
 import { LoginOnRequest } from "../templates/login.tsx";
 import { NoBackupNotice } from "./backups.tsx";
 import { useProjectData } from "./data_tab.tsx";
+import { OutsideDataNotices } from "./outside_data.tsx";
 import { strings } from "./strings.ts";
 import type { ProjectTabProps } from "./use_project.ts";
 
@@ -47,6 +48,7 @@ export function OverviewTab(props: ProjectTabProps) {
         </Notice>
       )}
       <CertificateNotices domains={useDomainStatuses(namespace, apps, nowMs)} canRetry={project.may.operate} />
+      <OutsideDataNotices project={project} />
       {!project.isFork && <NoBackupNotice project={project} overview={data.backups} volumes={data.volumes ?? []} />}
       <Services project={project} />
       {current && (

@@ -52,6 +52,7 @@ export const strings = {
     noDomain: "It has no domain.",
     addDomain: "Add a domain",
     howToStart: "Choose Start to run it again.",
+    dismiss: (path: string) => `Dismiss for ${path}`,
     releaseFailed: (number: number, restored: number | undefined) =>
       `Release ${number} failed${restored === undefined ? "" : `, and the app was rolled back to release ${restored}`}.`,
     seeReleases: "See its log",

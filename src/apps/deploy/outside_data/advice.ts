@@ -1,12 +1,12 @@
-/** Words what an owner is told about data outside volumes. See "Asking" in DESIGN.md. This module does no I/O. */
+/** Words what an owner is told about data outside volumes. See "Asking" in data/files/DESIGN.md. */
 import { posix } from "node:path";
-import type { ServiceInfo } from "../../apps/compose/mounts.ts";
-import type { Owner } from "../../apps/deploy/record/record.ts";
-import { appCommand } from "../../health/diagnosis/command_text.ts";
-import { settingCommand } from "../../health/diagnosis/redeploy_advice.ts";
-import { formatBytes } from "../../lib/byte_size.ts";
-import type { DataKind, DataPlace } from "../../wherry_api/storage/app_files.ts";
-import { type AppData, type DataNotice, isWithin, type OutsideData } from "../../wherry_api/storage/app_files_api.ts";
+import type { ServiceInfo } from "../../compose/mounts.ts";
+import type { Owner } from "../record/record.ts";
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
+import { settingCommand } from "../../../health/diagnosis/redeploy_advice.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import type { DataKind, DataPlace } from "../../../wherry_api/storage/app_files.ts";
+import { type AppData, type DataNotice, isWithin, type OutsideData } from "../../../wherry_api/storage/app_files_api.ts";
 
 /** An app as it is, or as a deploy will leave it. */
 export interface AdvisedApp extends Pick<AppData, "name" | "namespace" | "isDockerfileApp" | "hasOnlySavedFiles"> {
@@ -97,7 +97,9 @@ export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNot
     text: string,
     step: Pick<DataNotice, "advice" | "command">,
   ): DataNotice[] =>
-    own.length === 0 ? [] : [{ code, paths: own.map(({ path }) => path), text: `${text}: ${listText(app, own)}`, ...step }];
+    own.length === 0
+      ? []
+      : [{ code, paths: own.map(({ path }) => path), text: `${text}: ${listText(app, own)}`, ...step }];
   const inVolumes = data.filter((one) => isInVolume(app, one));
   const outside = data.filter((one) => !inVolumes.includes(one));
   const [mountable, besideCode] = [outside.filter(canBeMounted), outside.filter((one) => !canBeMounted(one))];

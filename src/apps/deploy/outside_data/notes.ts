@@ -1,12 +1,15 @@
 /** A deploy's notes on the data outside an app's volumes. See "Asking" in data/files/DESIGN.md. */
-import type { RestClient } from "../../client/rest/api_connection.ts";
-import { adviseOn } from "../../data/files/advice.ts";
-import { type AppRef, appCommand } from "../../health/diagnosis/command_text.ts";
-import { humanDuration } from "../../lib/duration.ts";
-import type { Note } from "../../wherry_api/deploy/note.ts";
-import { type DataNotice, FilesSummary, filesRequest } from "../../wherry_api/storage/app_files_api.ts";
-import type { Bundle } from "./bundle.ts";
-import type { Preview } from "./preview_types.ts";
+
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { adviseOn } from "./advice.ts";
+import { withinTime } from "../../../env/clock.ts";
+import { type AppRef, appCommand } from "../../../health/diagnosis/command_text.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import type { Note } from "../../../wherry_api/deploy/note.ts";
+import { type DataNotice, FilesSummary, filesRequest } from "../../../wherry_api/storage/app_files_api.ts";
+import type { Bundle } from "../bundle.ts";
+import type { DeployContext } from "../context.ts";
+import type { Preview } from "../preview_types.ts";
 
 /** Has a new look taken. Undefined if that fails, as on a server of an earlier release, or if `app` is. */
 export async function askForData(
@@ -17,6 +20,23 @@ export async function askForData(
   if (app === undefined) return undefined;
   const request = filesRequest("summary", { namespace: app.namespace, app: app.name }, { maxAgeMs: 0, waitMs });
   return FilesSummary.safeParse(await api.json(request).catch(() => undefined)).data;
+}
+
+/** The longest that a deploy waits for an answer. A node gets less, so that a dead one does not silence the others. */
+const maxDelayMs = 150;
+export const briefWaitMs = 70;
+
+/** Asks now. The returned function waits only briefly, and else returns the answer to `earlier`, if that has come. */
+export function askInBackground(
+  { api, clock }: Pick<DeployContext, "api" | "clock">,
+  app: AppRef | undefined,
+  earlier?: Promise<FilesSummary | undefined>,
+): () => Promise<FilesSummary | undefined> {
+  const asked = askForData(api, app, briefWaitMs);
+  return async () => {
+    const summary = await withinTime(clock, maxDelayMs, asked);
+    return summary?.apps.length ? summary : Promise.race([earlier, undefined]);
+  };
 }
 
 export const appOf = ({ project: name, namespace }: Bundle): AppRef | undefined =>
