@@ -1,7 +1,7 @@
 /** `wherry files --to`. A container chooses the names, so only new files in a new directory are written. */
 import { createHash } from "node:crypto";
-import { deserializeError } from "../../cluster/rpc/wire.ts";
 import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { deserializeError } from "../../cluster/rpc/wire.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";

@@ -3,8 +3,8 @@
 import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
-import { downloadFrames } from "../../cluster/rpc/handlers.ts";
 import { dismissedPathsOf, setDismissed } from "../../apps/deploy/outside_data/dismissed.ts";
+import { downloadFrames } from "../../cluster/rpc/handlers.ts";
 import { readFilesDownload } from "../../data/files/operations.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import type { Caller } from "../api/caller_routes.ts";

@@ -1,10 +1,10 @@
 /** Tells `status`, the console and a deploy which data lies outside the apps' volumes. */
 import { objectName } from "../../apps/compose/names.ts";
+import { adviseOn, visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { dismissedPathsOf } from "../../apps/deploy/outside_data/dismissed.ts";
 import { savedSettingsSecretName } from "../../apps/deploy/route/protocol.ts";
 import { parseSettingsSecret, settingsLabel } from "../../apps/deploy/settings/saved.ts";
 import type { Client } from "../../client/client.ts";
-import { adviseOn, visibleText } from "../../apps/deploy/outside_data/advice.ts";
-import { dismissedPathsOf } from "../../apps/deploy/outside_data/dismissed.ts";
 import type { ListRequest } from "../../data/files/operations.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { secretKind } from "../../kinds/core/secret.ts";

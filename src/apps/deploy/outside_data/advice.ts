@@ -1,12 +1,17 @@
 /** Words what an owner is told about data outside volumes. See "Asking" in data/files/DESIGN.md. */
 import { posix } from "node:path";
-import type { ServiceInfo } from "../../compose/mounts.ts";
-import type { Owner } from "../record/record.ts";
 import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { settingCommand } from "../../../health/diagnosis/redeploy_advice.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { DataKind, DataPlace } from "../../../wherry_api/storage/app_files.ts";
-import { type AppData, type DataNotice, isWithin, type OutsideData } from "../../../wherry_api/storage/app_files_api.ts";
+import {
+  type AppData,
+  type DataNotice,
+  isWithin,
+  type OutsideData,
+} from "../../../wherry_api/storage/app_files_api.ts";
+import type { ServiceInfo } from "../../compose/mounts.ts";
+import type { Owner } from "../record/record.ts";
 
 /** An app as it is, or as a deploy will leave it. */
 export interface AdvisedApp extends Pick<AppData, "name" | "namespace" | "isDockerfileApp" | "hasOnlySavedFiles"> {

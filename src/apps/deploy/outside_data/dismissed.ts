@@ -1,14 +1,14 @@
 /** The paths whose data an owner does not want to be told about. */
 import { posix } from "node:path";
 import { z } from "zod";
-import { dismissedKey } from "../record/keys.ts";
-import { recordPath } from "../record/store.ts";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { FilesTarget } from "../../../wherry_api/storage/app_files_api.ts";
+import { dismissedKey } from "../record/keys.ts";
+import { recordPath } from "../record/store.ts";
 
 /** The record must stay far below the size limit of a ConfigMap. */
 const maxBytes = 32_000;

@@ -1,7 +1,6 @@
 /** A deploy's notes on the data outside an app's volumes. See "Asking" in data/files/DESIGN.md. */
 
 import type { RestClient } from "../../../client/rest/api_connection.ts";
-import { adviseOn } from "./advice.ts";
 import { withinTime } from "../../../env/clock.ts";
 import { type AppRef, appCommand } from "../../../health/diagnosis/command_text.ts";
 import { humanDuration } from "../../../lib/duration.ts";
@@ -10,6 +9,7 @@ import { type DataNotice, FilesSummary, filesRequest } from "../../../wherry_api
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
 import type { Preview } from "../preview_types.ts";
+import { adviseOn } from "./advice.ts";
 
 /** Has a new look taken. Undefined if that fails, as on a server of an earlier release, or if `app` is. */
 export async function askForData(
