@@ -16,7 +16,35 @@ from_conda() {
   rm -rf "$ROOT/conda"
 }
 
+# The JRE's stand-in is the JDK's.
+java_image() {
+  local tag=$1 jdk from=debian:12 lines=
+  have "languages:$tag" && return
+  jdk=$(grep -oP '(temurin-|jdk)\K\d+' <<<"$tag")
+  [ "$tag" = "eclipse-temurin-$jdk-jdk" ] || { java_image "eclipse-temurin-$jdk-jdk"; from=languages:eclipse-temurin-$jdk-jdk; }
+  begin
+  case $tag in
+  *-jdk)
+    need java # for this machine's trust store
+    from_conda --no-deps "openjdk=$jdk"
+    local home=$ROOT/usr/local/lib/jvm
+    [ -d "$home" ] || home=$ROOT/usr/local
+    mkdir -p "$ROOT/opt/java"
+    mv "$home" "$ROOT/opt/java/openjdk"
+    rm -rf "$ROOT"/usr/local "$ROOT"/opt/java/openjdk/{jmods,lib/src.zip}
+    mkdir -p "$ROOT/usr/local/bin"
+    find "$ROOT/opt/java" -name cacerts -exec cp --remove-destination /etc/ssl/certs/java/cacerts {} \;
+    chroot "$ROOT" useradd -m -u 1000 ubuntu
+    trust
+    lines='ENV JAVA_HOME=/opt/java/openjdk PATH=/opt/java/openjdk/bin:/usr/local/bin:/usr/sbin:/usr/bin:/bin LANG=C.UTF-8'
+    ;;
+  maven-* | gradle-*) from_conda --no-deps "$(cut -d- -f1,2 --output-delimiter== <<<"$tag")" ;;
+  esac
+  finish "languages:$tag" "$from" <<<"$lines"
+}
+
 language_image() {
+  case $1 in eclipse-temurin-* | maven-* | gradle-*) java_image "$1"; return ;; esac
   local tag=$1 from=debian:12 lines=$trusts version
   have "languages:$tag" && return
   case $tag in *-slim | nginx | go | compilers) ;; *) language_image compilers; from=languages:compilers ;; esac

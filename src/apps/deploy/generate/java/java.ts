@@ -1,6 +1,101 @@
+/** Builds a Maven or Gradle project, and runs the program that the build leaves. See DESIGN.md. */
 import { DeployError } from "../../context.ts";
-import type { Project, Recipe } from "../recipe.ts";
+import {
+  argLines,
+  argumentNames,
+  chooseStart,
+  fixedPortIn,
+  howToStart,
+  NothingToStartError,
+  ownedDirectories,
+  type Project,
+  type Recipe,
+} from "../recipe.ts";
+import { applicationConfig, configNotes } from "./application_config.ts";
+import { buildHeapArgument } from "./build_tool.ts";
+import { gradleOf } from "./gradle.ts";
+import { javaVersion } from "./java_version.ts";
+import { mavenOf } from "./maven.ts";
+import { entrypoint, linkProgram } from "./scripts.ts";
 
-export function javaRecipe(_project: Project): Recipe {
-  throw new DeployError("pom.xml belongs to a project that Wherry cannot build by itself. Add a Dockerfile");
+/** The first whose `group` is in the build files applies. `defaults` make it trust the proxy. */
+const frameworks = [
+  {
+    ...{ framework: "quarkus", title: "Quarkus", group: "io.quarkus", portVariable: "QUARKUS_HTTP_PORT" },
+    defaults: { "quarkus.http.proxy.proxy-address-forwarding": "true" },
+  },
+  {
+    ...{ framework: "spring", title: "Spring Boot", group: "org.springframework.boot", portVariable: "SERVER_PORT" },
+    defaults: { "server.forward-headers-strategy": "native" },
+  },
+  { framework: "jdbc", title: "Micronaut", group: "io.micronaut", portVariable: "MICRONAUT_SERVER_PORT", defaults: {} },
+] as const;
+
+export function javaRecipe(project: Project): Recipe {
+  const tool = project.has("pom.xml") ? mavenOf(project) : gradleOf(project);
+  const known = frameworks.find(({ group }) => tool.text.includes(group));
+  const framework = known?.framework ?? "jdbc";
+  const { version } = javaVersion(project, tool);
+  const guesses = [
+    ...(tool.hasStartScript && framework === "jdbc" ? [{ basis: "start-app", command: "./start-app" }] : []),
+    { basis: "app.jar", command: "java $JAVA_OPTS -jar app.jar" },
+  ];
+  const start = chooseStart(project, guesses);
+  if (start === undefined || (start.basis && !known && /<packaging>\s*war\s*</.test(tool.text) && !/mainClass/.test(tool.text)))
+    throw new NothingToStartError(
+      `pom.xml builds a war, which needs a server such as Tomcat. Add a Dockerfile on the image tomcat. If the build brings a server: ${howToStart}`,
+    );
+  if (/^(sh |\.\/)?(mvn|gradle)w?\s/.test(start.command))
+    throw new DeployError(
+      `the image has no ${tool.name} for "${start.command}". Remove that command, so that Wherry starts what the build makes`,
+    );
+  const commands = [start.command, ...project.procfile.values(), project.settings.releaseCommand].join("\n");
+  const link = guesses.find(({ basis }) => commands.split(/\s+/).some((word) => word.replace(/^(\.|\/app)\//, "") === basis));
+  const config = applicationConfig(project);
+  const defaults = Object.entries(known?.defaults ?? {}).filter(([key]) => !config.has(key));
+  const { stages, run } = tool.steps(Number(version), framework);
+  const settingsXml = ["settings.xml", ".mvn/settings.xml"].map((path) => project.read(path)?.replaceAll("{env.", "{"));
+  const lines = [
+    ...stages,
+    link && linkProgram(link.basis),
+    "WORKDIR /app",
+    buildHeapArgument,
+    ...argLines(argumentNames(project, ...settingsXml).filter((name) => name !== "BUILD_HEAP")),
+    "COPY . .",
+    ...run,
+    link && "RUN sh /tmp/find-program",
+    "# The build's own files can have credentials.",
+    `RUN find . -name src -prune -o -name classes -prune -o \\( ${buildFiles.map((name) => `-name "${name}"`).join(" -o ")} \\) -prune -exec rm -rf {} +`,
+    "",
+    `FROM eclipse-temurin:${version}-jre`,
+    // Ubuntu has a user with that ID since 24.04.
+    "RUN useradd --uid 1000 --non-unique --create-home app",
+    ownedDirectories(project, "app"),
+    ...entrypoint(known?.portVariable),
+    "WORKDIR /app",
+    "COPY --from=build --chown=app:app /app .",
+    ...defaults.map(([key, value]) => `ENV ${key.toUpperCase().replace(/\W/g, "_")}=${value}`),
+    framework === "spring" && "ENV SPRING_DOCKER_COMPOSE_ENABLED=false",
+  ];
+  const ownPort = known ? `port=${project.settings.variables?.[known.portVariable]}` : mainSources(project);
+  return {
+    title: `Java ${version} with ${tool.name}${known ? ` and ${known.title}` : ""}`,
+    port: fixedPortIn([start.command, ownPort]) ?? (tool.text.includes("com.sparkjava") ? 4567 : 8080),
+    ...{ version, start, lines, framework, user: "app", notes: configNotes(project, config) },
+  };
+}
+
+const buildFiles = ["*settings*.xml", "gradle.properties", "*.gradle", "*.gradle.kts", ".mvn", ".m2", "node_modules"];
+
+/** Returns the classes that start a server, and the configuration, with each way to name a port as "port=". */
+function mainSources({ paths, read }: Project): string {
+  const texts = paths.flatMap((path) => {
+    const text = (path.includes("src/main/") && read(path)) || "";
+    return path.includes("/resources/") || /\b(void|fun) main\b|Verticle\b/.test(text) ? text : [];
+  });
+  return texts
+    .join("\n")
+    .replace(/^\s*(\/\/|\/?\*|#).*/gm, "")
+    .replace(/(start|SocketAddress|Server|port|Listener)\(("[^"\n]*", *)?(?=\d)|\bport\s*=\s*(?=\d)/gi, " port=")
+    .replace(/getOrDefault\("PORT"|\$\{\?PORT/g, "$$PORT");
 }

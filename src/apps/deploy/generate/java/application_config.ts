@@ -1,0 +1,43 @@
+/** Reads application.properties and its YAML form, and warns of the settings that would hurt in production. */
+import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
+import type { Project } from "../recipe.ts";
+
+/** Returns the settings by their dotted names. Those of later YAML documents belong to profiles, and are left out. */
+export function applicationConfig({ paths, read }: Project): Map<string, string> {
+  const config = new Map<string, string>();
+  for (const path of paths.filter((one) => /src\/main\/resources\/application\.(properties|ya?ml)$/.test(one))) {
+    const [document = ""] = (read(path) ?? "").split(/^#?---.*/m).filter((one) => /^[^#\n]*[:=]/m.test(one));
+    let parents: { indent: number; key: string }[] = [];
+    for (const [, { length: indent } = "", key = "", value = ""] of document.matchAll(/^([ \t]*)"?([%\w.-]+)"?[ \t]*[:=](.*)/gm)) {
+      parents = [...parents.filter((parent) => parent.indent < indent && path.endsWith("ml")), { indent, key }];
+      config.set(parents.map((parent) => parent.key).join("."), value.replace(/ #.*|["']/g, "").trim());
+    }
+  }
+  return config;
+}
+
+const exposures = [
+  ["spring.h2.console.enabled", /^true$/i, "false", "H2's console is on"],
+  ["server.error.include-stacktrace", /^(always|on.param)$/i, "never", "error pages show stack traces"],
+  ["management.endpoints.web.exposure.include", /\*|heapdump|env/, "health", "Actuator shows the app's internals"],
+  ["spring.profiles.active", /\b(dev|development|local)\b/, "prod", "the app runs with its development profile"],
+] as const;
+
+export function configNotes({ settings }: Project, config: ReadonlyMap<string, string>): (Note | false)[] {
+  const variableOf = (key: string) => key.toUpperCase().replace(/\W/g, "_");
+  const valueFor = (key: string) => settings.variables?.[variableOf(key)] ?? config.get(key) ?? "";
+  const embedded = ["spring.datasource.url", "quarkus.datasource.jdbc.url"].find((key) =>
+    /jdbc:(h2|hsqldb|derby):(mem|(file:)?[.~])/.test(valueFor(key)),
+  );
+  return [
+    ...exposures.map(
+      ([key, pattern, off, effect]) =>
+        pattern.test(valueFor(key)) &&
+        noteOf`JavaDevelopmentSetting: ${effect}, because of ${key}. To change that, add -e ${variableOf(key)}=${off}`,
+    ),
+    embedded !== undefined &&
+      !Object.values(settings.databases ?? {}).length &&
+      Object.keys(settings.volumes ?? {}).length === 0 &&
+      noteOf`EmbeddedDatabase: ${embedded} names a database inside the container, which is lost at each restart. Add --with postgres and its driver, or keep the database's file in a volume`,
+  ];
+}
