@@ -22,6 +22,7 @@ import { wagtail } from "./apps/wagtail.ts";
 import { wordpress } from "./apps/wordpress.ts";
 import { forks } from "./forks.ts";
 import { frameworksCheck } from "./frameworks/check.ts";
+import { javaProjects } from "./frameworks/java_projects.ts";
 import { type Framework, frameworks } from "./frameworks/projects.ts";
 import { cleanUpOnInterrupt } from "./interrupt.ts";
 import { runJourney } from "./journeys/journey.ts";
@@ -49,7 +50,7 @@ const groups = {
   apps: [...apps, rehearsals, ...forks],
   load: [...matrices, busyDeploys, goodDeploys],
   journeys,
-  frameworks,
+  frameworks: [...frameworks, ...javaProjects],
 };
 const all = [...groups.apps, ...groups.load, ...groups.journeys, ...groups.frameworks];
 

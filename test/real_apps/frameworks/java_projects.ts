@@ -13,7 +13,8 @@ const artifact = (name: string, more = "") => {
 };
 const dependencies = (...names: string[]) =>
   `<dependencies>${names.map((name) => `<dependency>${artifact(name)}</dependency>`).join("\n")}</dependencies>`;
-const plugin = (name: string, more = "") => `<build><plugins><plugin>${artifact(name, more)}</plugin></plugins></build>`;
+const plugin = (name: string, more = "") =>
+  `<build><plugins><plugin>${artifact(name, more)}</plugin></plugins></build>`;
 const pom = (name: string, ...parts: string[]) =>
   `<project><modelVersion>4.0.0</modelVersion>${artifact(`shop:${name}:1.0`)}\n${parts.join("\n")}</project>`;
 const release = "<properties><maven.compiler.release>21</maven.compiler.release></properties>";
@@ -41,10 +42,15 @@ export const javaProjects: readonly Framework[] = [
     name: "maven-modules",
     language: "node",
     make: write({
-      "pom.xml": pom("all", "<packaging>pom</packaging><modules><module>lib</module><module>web</module></modules>", release),
+      "pom.xml": pom(
+        "all",
+        "<packaging>pom</packaging><modules><module>lib</module><module>web</module></modules>",
+        release,
+      ),
       "settings.xml": "<settings><servers><server><id>a</id><password>made-up</password></server></servers></settings>",
       "lib/pom.xml": pom("lib", release),
-      "lib/src/main/java/shop/Lib.java": 'package shop; public class Lib { public static String name() { return "jar"; } }',
+      "lib/src/main/java/shop/Lib.java":
+        'package shop; public class Lib { public static String name() { return "jar"; } }',
       "web/pom.xml": pom(
         "web",
         release + dependencies("shop:lib:1.0"),
@@ -86,11 +92,17 @@ export const javaProjects: readonly Framework[] = [
         "shop",
         `<parent>${artifact(`${boot}:spring-boot-starter-parent:3.5.16`)}</parent>`,
         "<properties><java.version>21</java.version></properties>",
-        dependencies(`${boot}:spring-boot-starter-web`, `${boot}:spring-boot-starter-jdbc`, "org.postgresql:postgresql"),
+        dependencies(
+          `${boot}:spring-boot-starter-web`,
+          `${boot}:spring-boot-starter-jdbc`,
+          "org.postgresql:postgresql",
+        ),
         plugin(`${boot}:spring-boot-maven-plugin`),
       ),
-      "src/main/resources/application.properties": "server.port=8081\nspring.datasource.url=jdbc:postgresql://localhost/a",
-      [app]: springApp(`@org.springframework.beans.factory.annotation.Autowired org.springframework.jdbc.core.JdbcTemplate db;
+      "src/main/resources/application.properties":
+        "server.port=8081\nspring.datasource.url=jdbc:postgresql://localhost/a",
+      [app]:
+        springApp(`@org.springframework.beans.factory.annotation.Autowired org.springframework.jdbc.core.JdbcTemplate db;
         @GetMapping("/db") String db() { return db.queryForObject("select version()", String.class); }`),
     }),
     flags: ["--with", "postgres"],

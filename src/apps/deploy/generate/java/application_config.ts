@@ -8,13 +8,18 @@ export function applicationConfig({ paths, read }: Project): Map<string, string>
   for (const path of paths.filter((one) => /src\/main\/resources\/application\.(properties|ya?ml)$/.test(one))) {
     const [document = ""] = (read(path) ?? "").split(/^#?---.*/m).filter((one) => /^[^#\n]*[:=]/m.test(one));
     let parents: { indent: number; key: string }[] = [];
-    for (const [, { length: indent } = "", key = "", value = ""] of document.matchAll(/^([ \t]*)"?([%\w.-]+)"?[ \t]*[:=](.*)/gm)) {
+    for (const [, { length: indent } = "", key = "", value = ""] of document.matchAll(
+      /^([ \t]*)"?([%\w.-]+)"?[ \t]*[:=](.*)/gm,
+    )) {
       parents = [...parents.filter((parent) => parent.indent < indent && path.endsWith("ml")), { indent, key }];
       config.set(parents.map((parent) => parent.key).join("."), value.replace(/ #.*|["']/g, "").trim());
     }
   }
   return config;
 }
+
+/** The variable that overrides a setting. */
+export const variableOf = (key: string) => key.toUpperCase().replace(/\W/g, "_");
 
 const exposures = [
   ["spring.h2.console.enabled", /^true$/i, "false", "H2's console is on"],
@@ -24,7 +29,6 @@ const exposures = [
 ] as const;
 
 export function configNotes({ settings }: Project, config: ReadonlyMap<string, string>): (Note | false)[] {
-  const variableOf = (key: string) => key.toUpperCase().replace(/\W/g, "_");
   const valueFor = (key: string) => settings.variables?.[variableOf(key)] ?? config.get(key) ?? "";
   const embedded = ["spring.datasource.url", "quarkus.datasource.jdbc.url"].find((key) =>
     /jdbc:(h2|hsqldb|derby):(mem|(file:)?[.~])/.test(valueFor(key)),

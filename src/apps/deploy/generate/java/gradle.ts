@@ -21,7 +21,9 @@ export function gradleOf(project: Project): BuildTool {
     if (literal !== undefined || depth > 2) return literal;
     const names = expression.replace(/\blibs\.versions\.([\w.]+?)\.get\b/, '"$1"').match(/(?<=")[\w.-]+(?=")|\w+/g);
     const definitionOf = (name: string) =>
-      new RegExp(`(?<![\\w.-])(?:ext\\.)?${name}(?:["']\\]?)?(?:: \\w+)?\\s*(?:=|by extra\\(|(?<=["']),)(.+)`).exec(text)?.[1];
+      new RegExp(`(?<![\\w.-])(?:ext\\.)?${name}(?:["']\\]?)?(?:: \\w+)?\\s*(?:=|by extra\\(|(?<=["']),)(.+)`).exec(
+        text,
+      )?.[1];
     return (names ?? []).slice(0, 6).flatMap((name) => resolve(definitionOf(name), depth + 1) ?? [])[0];
   };
   const levelsAfter = (setting: RegExp) =>
@@ -72,6 +74,8 @@ export function gradleOf(project: Project): BuildTool {
         scripts,
       ) || /io\.ktor\.plugin/.test(text),
     versionOf: (name) =>
-      resolve(new RegExp(`${name}(?::|["']\\)?,? +version(?:\\.ref)?\\b)(.+)`).exec(text)?.[1]?.split(/(?<=\w)["']/)[0]),
+      resolve(
+        new RegExp(`${name}(?::|["']\\)?,? +version(?:\\.ref)?\\b)(.+)`).exec(text)?.[1]?.split(/(?<=\w)["']/)[0],
+      ),
   };
 }

@@ -11,37 +11,34 @@ import {
   type Project,
   type Recipe,
 } from "../recipe.ts";
-import { applicationConfig, configNotes } from "./application_config.ts";
+import { applicationConfig, configNotes, variableOf } from "./application_config.ts";
 import { buildHeapArgument } from "./build_tool.ts";
 import { gradleOf } from "./gradle.ts";
 import { javaVersion } from "./java_version.ts";
 import { mavenOf } from "./maven.ts";
 import { entrypoint, linkProgram } from "./scripts.ts";
 
-/** The first whose `group` is in the build files applies. `defaults` make it trust the proxy. */
+/** The first whose group is in the build files applies. The last column makes it trust the proxy's headers. */
 const frameworks = [
-  {
-    ...{ framework: "quarkus", title: "Quarkus", group: "io.quarkus", portVariable: "QUARKUS_HTTP_PORT" },
-    defaults: { "quarkus.http.proxy.proxy-address-forwarding": "true" },
-  },
-  {
-    ...{ framework: "spring", title: "Spring Boot", group: "org.springframework.boot", portVariable: "SERVER_PORT" },
-    defaults: { "server.forward-headers-strategy": "native" },
-  },
-  { framework: "jdbc", title: "Micronaut", group: "io.micronaut", portVariable: "MICRONAUT_SERVER_PORT", defaults: {} },
+  ["io.quarkus", "Quarkus", "quarkus", "QUARKUS_HTTP_PORT", "quarkus.http.proxy.proxy-address-forwarding=true"],
+  ["org.springframework.boot", "Spring Boot", "spring", "SERVER_PORT", "server.forward-headers-strategy=native"],
+  ["io.micronaut", "Micronaut", "jdbc", "MICRONAUT_SERVER_PORT", ""],
 ] as const;
 
 export function javaRecipe(project: Project): Recipe {
   const tool = project.has("pom.xml") ? mavenOf(project) : gradleOf(project);
-  const known = frameworks.find(({ group }) => tool.text.includes(group));
-  const framework = known?.framework ?? "jdbc";
+  const [, title, framework = "jdbc", portVariable, proxySetting = ""] =
+    frameworks.find(([group]) => tool.text.includes(group)) ?? [];
   const { version } = javaVersion(project, tool);
   const guesses = [
     ...(tool.hasStartScript && framework === "jdbc" ? [{ basis: "start-app", command: "./start-app" }] : []),
     { basis: "app.jar", command: "java $JAVA_OPTS -jar app.jar" },
   ];
   const start = chooseStart(project, guesses);
-  if (start === undefined || (start.basis && !known && /<packaging>\s*war\s*</.test(tool.text) && !/mainClass/.test(tool.text)))
+  if (
+    start === undefined ||
+    (start.basis && !title && /<packaging>\s*war\s*</.test(tool.text) && !/mainClass/.test(tool.text))
+  )
     throw new NothingToStartError(
       `pom.xml builds a war, which needs a server such as Tomcat. Add a Dockerfile on the image tomcat. If the build brings a server: ${howToStart}`,
     );
@@ -50,9 +47,11 @@ export function javaRecipe(project: Project): Recipe {
       `the image has no ${tool.name} for "${start.command}". Remove that command, so that Wherry starts what the build makes`,
     );
   const commands = [start.command, ...project.procfile.values(), project.settings.releaseCommand].join("\n");
-  const link = guesses.find(({ basis }) => commands.split(/\s+/).some((word) => word.replace(/^(\.|\/app)\//, "") === basis));
+  const link = guesses.find(({ basis }) =>
+    commands.split(/\s+/).some((word) => word.replace(/^(\.|\/app)\//, "") === basis),
+  );
   const config = applicationConfig(project);
-  const defaults = Object.entries(known?.defaults ?? {}).filter(([key]) => !config.has(key));
+  const [proxyKey = "", proxyValue] = proxySetting.split("=");
   const { stages, run } = tool.steps(Number(version), framework);
   const settingsXml = ["settings.xml", ".mvn/settings.xml"].map((path) => project.read(path)?.replaceAll("{env.", "{"));
   const lines = [
@@ -71,15 +70,15 @@ export function javaRecipe(project: Project): Recipe {
     // Ubuntu has a user with that ID since 24.04.
     "RUN useradd --uid 1000 --non-unique --create-home app",
     ownedDirectories(project, "app"),
-    ...entrypoint(known?.portVariable),
+    ...entrypoint(portVariable),
     "WORKDIR /app",
     "COPY --from=build --chown=app:app /app .",
-    ...defaults.map(([key, value]) => `ENV ${key.toUpperCase().replace(/\W/g, "_")}=${value}`),
+    proxyKey !== "" && !config.has(proxyKey) && `ENV ${variableOf(proxyKey)}=${proxyValue}`,
     framework === "spring" && "ENV SPRING_DOCKER_COMPOSE_ENABLED=false",
   ];
-  const ownPort = known ? `port=${project.settings.variables?.[known.portVariable]}` : mainSources(project);
+  const ownPort = portVariable ? `port=${project.settings.variables?.[portVariable]}` : mainSources(project);
   return {
-    title: `Java ${version} with ${tool.name}${known ? ` and ${known.title}` : ""}`,
+    title: `Java ${version} with ${tool.name}${title ? ` and ${title}` : ""}`,
     port: fixedPortIn([start.command, ownPort]) ?? (tool.text.includes("com.sparkjava") ? 4567 : 8080),
     ...{ version, start, lines, framework, user: "app", notes: configNotes(project, config) },
   };

@@ -3,7 +3,7 @@ import { howToStart, type Lines, writeFile } from "../recipe.ts";
 
 /** Of one module's jars with a Main-Class, the largest has the dependencies. */
 const executableJars = [
-  'for module in $(find . -name src -prune -o -type d \\( -name target -o -name build \\) -print -prune); do',
+  "for module in $(find . -name src -prune -o -type d \\( -name target -o -name build \\) -print -prune); do",
   "  for file in $(ls -S $module/quarkus-app/quarkus-run.jar $module/*.[jw]ar $module/libs/*.[jw]ar 2>/dev/null); do",
   "    (cd /tmp && rm -rf META-INF && jar xf /app/$file META-INF/MANIFEST.MF)",
   "    if grep -qs ^Main-Class: /tmp/META-INF/MANIFEST.MF; then echo $file; break; fi",
