@@ -140,7 +140,7 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
 
 const ltsVersions = { gallium: "16", hydrogen: "18", iron: "20", jod: "22", krypton: "24" };
 
-function nodeVersion(project: Project, { engines, volta }: PackageJson) {
+export function nodeVersion(project: Project, { engines, volta }: PackageJson) {
   const majorOf = ([source, text]: Requirement): Requirement => [
     source,
     Object.entries(ltsVersions).find(([name]) => text?.toLowerCase() === `lts/${name}`)?.[1] ??

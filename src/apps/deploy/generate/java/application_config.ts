@@ -2,17 +2,17 @@
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import type { Project } from "../recipe.ts";
 
-/** Returns the settings by their dotted names. Those of later YAML documents belong to profiles, and are left out. */
+/** Returns the settings by their dotted names, with each placeholder's default. Later documents belong to profiles. */
 export function applicationConfig({ paths, read }: Project): Map<string, string> {
   const config = new Map<string, string>();
   for (const path of paths.filter((one) => /src\/main\/resources\/application\.(properties|ya?ml)$/.test(one))) {
-    const [document = ""] = (read(path) ?? "").split(/^#?---.*/m).filter((one) => /^[^#\n]*[:=]/m.test(one));
+    const [document = ""] = (read(path) ?? "").split(/^#?---\s*$/m).filter((one) => /^[^#\n]*[:=]/m.test(one));
     let parents: { indent: number; key: string }[] = [];
     for (const [, { length: indent } = "", key = "", value = ""] of document.matchAll(
       /^([ \t]*)"?([%\w.-]+)"?[ \t]*[:=](.*)/gm,
     )) {
       parents = [...parents.filter((parent) => parent.indent < indent && path.endsWith("ml")), { indent, key }];
-      config.set(parents.map((parent) => parent.key).join("."), value.replace(/ #.*|["']/g, "").trim());
+      config.set(parents.map((parent) => parent.key).join("."), value.replace(/ #.*|["']|\$\{[\w.]+:|\}/g, "").trim());
     }
   }
   return config;

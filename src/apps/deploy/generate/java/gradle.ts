@@ -15,7 +15,7 @@ export function gradleOf(project: Project): BuildTool {
     .replace(/("[^"\n]*"|'[^'\n]*')|\/\/.*|\/\*[\s\S]*?(?:\*\/|$)/g, "$1");
   const readSettings = (path: string) => project.read(path)?.replace(/(^|\s)#.*/g, "") ?? "";
   const text = [scripts, ...["gradle.properties", "gradle/libs.versions.toml"].map(readSettings)].join("\n");
-  /** Follows variables, properties and the version catalog to a number. */
+  /** Follows variables, properties and the version catalog, where a dot may stand for a dash, to a number. */
   const resolve = (expression = "", depth = 0): string | undefined => {
     const literal = /(?:VERSION_|JVM_|(?<![\w.-]))(\d[\d._]*)/.exec(expression)?.[1];
     if (literal !== undefined || depth > 2) return literal;

@@ -12,6 +12,7 @@ import {
   type Recipe,
 } from "../recipe.ts";
 import { applicationConfig, configNotes, variableOf } from "./application_config.ts";
+import { assetsOf } from "./assets.ts";
 import { buildHeapArgument } from "./build_tool.ts";
 import { gradleOf } from "./gradle.ts";
 import { javaVersion } from "./java_version.ts";
@@ -29,7 +30,7 @@ export function javaRecipe(project: Project): Recipe {
   const tool = project.has("pom.xml") ? mavenOf(project) : gradleOf(project);
   const [, title, framework = "jdbc", portVariable, proxySetting = ""] =
     frameworks.find(([group]) => tool.text.includes(group)) ?? [];
-  const { version } = javaVersion(project, tool);
+  const { version, versionAdvice } = javaVersion(project, tool);
   const guesses = [
     ...(tool.hasStartScript && framework === "jdbc" ? [{ basis: "start-app", command: "./start-app" }] : []),
     { basis: "app.jar", command: "java $JAVA_OPTS -jar app.jar" },
@@ -54,17 +55,19 @@ export function javaRecipe(project: Project): Recipe {
   const [proxyKey = "", proxyValue] = proxySetting.split("=");
   const { stages, run } = tool.steps(Number(version), framework);
   const settingsXml = ["settings.xml", ".mvn/settings.xml"].map((path) => project.read(path)?.replaceAll("{env.", "{"));
+  const assets = assetsOf(project, tool.text);
   const lines = [
+    ...assets.stage,
     ...stages,
     link && linkProgram(link.basis),
     "WORKDIR /app",
     buildHeapArgument,
     ...argLines(argumentNames(project, ...settingsXml).filter((name) => name !== "BUILD_HEAP")),
-    "COPY . .",
+    ...assets.copy,
     ...run,
     link && "RUN sh /tmp/find-program",
     "# The build's own files can have credentials.",
-    `RUN find . -name src -prune -o -name classes -prune -o \\( ${buildFiles.map((name) => `-name "${name}"`).join(" -o ")} \\) -prune -exec rm -rf {} +`,
+    `RUN rm -rf ${buildFiles.flatMap((name) => [name, `*/${name}`]).join(" ")} settings.xml *[_-]settings.xml .mvn .m2`,
     "",
     `FROM eclipse-temurin:${version}-jre`,
     // Ubuntu has a user with that ID since 24.04.
@@ -80,11 +83,11 @@ export function javaRecipe(project: Project): Recipe {
   return {
     title: `Java ${version} with ${tool.name}${title ? ` and ${title}` : ""}`,
     port: fixedPortIn([start.command, ownPort]) ?? (tool.text.includes("com.sparkjava") ? 4567 : 8080),
-    ...{ version, start, lines, framework, user: "app", notes: configNotes(project, config) },
+    ...{ version, versionAdvice, start, lines, framework, user: "app", notes: configNotes(project, config) },
   };
 }
 
-const buildFiles = ["*settings*.xml", "gradle.properties", "*.gradle", "*.gradle.kts", ".mvn", ".m2", "node_modules"];
+const buildFiles = ["gradle.properties", "*.gradle*", ".gradle", "node_modules"];
 
 /** Returns the classes that start a server, and the configuration, with each way to name a port as "port=". */
 function mainSources({ paths, read }: Project): string {

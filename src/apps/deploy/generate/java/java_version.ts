@@ -1,6 +1,6 @@
 /** Chooses the JDK that builds a project, and whose JRE runs it. */
-import type { Project } from "../recipe.ts";
-import { chooseVersion, versionFile } from "../versions.ts";
+import type { Project, Recipe } from "../recipe.ts";
+import { chooseVersion, versionAdviceOf, versionFile } from "../versions.ts";
 import { type BuildTool, isBefore, javaNumberIn } from "./build_tool.ts";
 
 const springBoot = "(?:spring-boot-(?:starter-parent|dependencies|maven-plugin|gradle-plugin)|springframework\\.boot)";
@@ -13,20 +13,23 @@ const javaLimits = {
 };
 
 /** Each file gives a minimum, because a newer JDK compiles for an older Java. */
-export function javaVersion(project: Project, tool: BuildTool): { version: string; isChosen: boolean } {
+export function javaVersion(project: Project, tool: BuildTool): Pick<Recipe, "version" | "versionAdvice"> {
   const inFiles = ["system.properties", ".sdkmanrc", ".tool-versions", "mise.toml"].map(
     (path) => /^[ \t]*java(?:\.runtime\.version)?[ \t=:]+["']?(\S+)/m.exec(project.read(path) ?? "")?.[1],
   );
   const named = [...tool.javaVersions, ...[versionFile(project, ".java-version")[1], ...inFiles].flatMap(javaNumberIn)];
   const oldest = Math.max(tool.oldestJava, /^[3-9]\./.test(tool.versionOf(springBoot) ?? "") ? 17 : 8);
+  const adviceOn = (version: string, own?: string) => versionAdviceOf("Java", version, [["", own]], ".java-version");
   if (named.length > 0) {
     const wanted = Math.max(oldest, ...named);
     // Later releases without long-term support have images, and their projects' Lombok would fail on Java 25.
-    return { version: `${[8, 11, 17, 21].find((one) => one >= wanted) ?? wanted}`, isChosen: false };
+    const version = `${[8, 11, 17, 21].find((one) => one >= wanted) ?? wanted}`;
+    return { version, versionAdvice: adviceOn(version, `${Math.max(...named)}`) };
   }
   const limits = Object.entries(javaLimits).flatMap(([name, byRelease]) =>
     Object.entries(byRelease).flatMap(([release, java]) => (isBefore(tool.versionOf(name), release) ? java : [])),
   );
   const range = `${oldest} - ${Math.max(oldest, Math.min(99, tool.newestJava, ...limits))}`;
-  return { version: chooseVersion(project, ["21", "17", "11", "8"], [[tool.name, range]]), isChosen: true };
+  const version = chooseVersion(project, ["21", "17", "11", "8"], [[tool.name, range]]);
+  return { version, versionAdvice: adviceOn(version) };
 }
