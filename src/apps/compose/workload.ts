@@ -236,7 +236,7 @@ function dependenciesOf(
   return conditions;
 }
 
-/** Says what a Dockerfile app keeps. The author of a Compose file, or of a Dockerfile with a volume, has chosen that. */
+/** Says what a Dockerfile app keeps. The author of a Dockerfile with a volume has chosen that already. */
 function noteLostFiles({ note, project }: ConversionContext, service: ServiceInfo) {
   const { description: { recipe } = {}, imageVolumes = [], mounts } = service;
   if (project.dockerfile === undefined || !service.isDockerfileService || recipe === "static") return;

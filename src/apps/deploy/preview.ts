@@ -5,7 +5,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { RestClient } from "../../client/rest/api_connection.ts";
-import { noteOf, textsOf } from "../../wherry_api/deploy/note.ts";
+import { noteOf, textsOf, uniqueNotes } from "../../wherry_api/deploy/note.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
 import { archiverProblems, readExtensions } from "./databases/checks.ts";
@@ -43,11 +43,13 @@ export async function withEdits(api: RestClient, bundle: Bundle, result: Preview
   ]);
   if (!current || !definition) return result;
   const served = bundle.manifests.flatMap(({ object }) => domainsOf(object));
-  const notes = [
+  const notes = uniqueNotes([
     ...(result.codedNotes ?? []),
+    // A deploy says only once which volumes are kept, but a dry run is how an owner asks.
+    ...(bundle.fileNotes?.filter(({ code }) => code === "KeptVolumes") ?? []),
     ...keptDomainNotes(current, definition, served),
     ...plannedDataNotes(data, bundle, result, Boolean(bundle.builtTags?.length)),
-  ];
+  ]);
   return { ...result, notes: textsOf(notes), codedNotes: notes, edits: editsOf(current, definition) };
 }
 

@@ -21,6 +21,7 @@ export interface DetectedFiles extends Selection {
   readonly tree: FileTree;
   /** See `DeployInput`. */
   readonly unloadedPaths?: readonly string[] | undefined;
+  readonly ignoredPaths?: readonly string[] | undefined;
 }
 
 export interface DetectionHints {
@@ -54,8 +55,8 @@ export async function detectAppType(
   const select = async (tree: FileTree): Promise<DetectedFiles> => {
     const selection = selectInput({ files: tree, unloadedPaths, paths: files, type, isDockerfileApp, host });
     if (selection.code === undefined) return { ...selection, tree };
-    const code = await readSourceCode(cli, directory, selection.code.directory);
-    return { ...selection, tree: code.files, unloadedPaths: code.unloadedPaths };
+    const { files: read, ...others } = await readSourceCode(cli, directory, selection.code.directory);
+    return { ...selection, tree: read, ...others };
   };
   const projectFiles = await readCandidates(cli, directory, paths, /* isRecursive */ false);
   if ([...projectFiles.keys()].some((path) => projectFilePattern.test(posix.basename(path))))
@@ -132,14 +133,16 @@ async function readSourceCode(cli: Cli, directory: string, path: string) {
   for await (const entry of env.files.walk(`${root}/`, (one) => one === ""))
     if (isReadByGenerator(entry.path) && !entry.path.includes("lock")) await read(entry.path);
   const onDisk = diskBuildFiles(cli);
+  const kept = new Set<string>();
   for await (const entry of withoutIgnored(onDisk, root, (shouldEnter) => onDisk.walk(root, shouldEnter))) {
     if (entry.type === "directory") continue;
+    kept.add(posix.join(path, entry.path));
     if (isReadByGenerator(entry.path)) await read(entry.path);
     else unloadedPaths.push(posix.join(path, entry.path));
     if (entry.path.endsWith("/package.json"))
       for (const name of localEnvFiles) await read(posix.join(entry.path, "..", name));
   }
-  return { files, unloadedPaths };
+  return { files, unloadedPaths, ignoredPaths: [...files.keys()].filter((one) => !kept.has(one)) };
 }
 
 async function readCandidates({ env }: Cli, directory: string, paths: readonly string[], isRecursive: boolean) {

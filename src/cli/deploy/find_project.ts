@@ -75,9 +75,9 @@ export async function findProject(
   const change = await withNamedHost(cli, target, saved, request.change);
   const flagged = withFlags(saved, { ...request, change }, detected.isDockerfileApp === true);
   checkSettings(flagged, appKindOf(detected));
-  const { code, tree, unloadedPaths } = detected;
-  const generated =
-    code && generateFor({ ...flagged, detected: earlierDetection(saved, code), files: tree, unloadedPaths }, code);
+  const { code, tree, unloadedPaths, ignoredPaths } = detected;
+  const source = { files: tree, unloadedPaths, ignoredPaths };
+  const generated = code && generateFor({ ...flagged, ...source, detected: earlierDetection(saved, code) }, code);
   const settings = { ...flagged, detected: generated?.detected };
   const domainNotes = reviewDomainChange(target.namespace, fork, saved ?? {}, settings, change);
 

@@ -3,10 +3,8 @@ import { posix } from "node:path";
 import { GitIgnore } from "../../apps/builds/context/gitignore.ts";
 import { describeError } from "../../env/log.ts";
 import { diskBuildFiles } from "../builds/disk_files.ts";
+import { listTracked } from "../builds/tracked_files.ts";
 import type { Cli } from "../cli.ts";
-import { readOutput } from "../ssh.ts";
-
-const gitTimeoutMs = 60_000;
 
 interface Rules {
   /** The root of the repository, or "/" outside of one. */
@@ -74,8 +72,7 @@ export class IgnoredFiles {
 
   async #listTracked(top: string): Promise<string[]> {
     try {
-      const git = this.#cli.env.commandRunner.start("git", ["-C", top, "ls-files", "-z"], undefined, gitTimeoutMs);
-      return (await readOutput(git, "list the tracked files")).split("\0");
+      return await listTracked(this.#cli, top);
     } catch (error) {
       this.gitProblem = describeError(error).split("\n")[0];
       return [];

@@ -1,9 +1,8 @@
 /** Identifies a project by its Git repository, whatever its checkout is named. */
 import { posix } from "node:path";
+import { gitTimeoutMs, repositoryRootOf } from "../builds/tracked_files.ts";
 import type { Cli } from "../cli.ts";
 import { readOutput } from "../ssh.ts";
-
-const gitTimeoutMs = 60_000;
 
 /**
  * Returns "COMMIT:PATH": the repository's first commit, and the directory's path in it. Undefined if Git does not
@@ -13,11 +12,8 @@ export async function identifyRepository({ env }: Cli, directory: string): Promi
   const git = (...args: string[]) =>
     readOutput(env.commandRunner.start("git", ["-C", directory, ...args], undefined, gitTimeoutMs), "run Git");
   try {
-    let top = directory;
-    while ((await env.files.kindOf(posix.join(top, ".git"))) === undefined) {
-      if (top === posix.dirname(top)) return undefined;
-      top = posix.dirname(top);
-    }
+    const top = await repositoryRootOf({ env }, directory);
+    if (top === undefined) return undefined;
     if ((await git("rev-parse", "--is-shallow-repository")).trim() !== "false") return undefined;
     const commit = await git("rev-list", "--first-parent", "--max-parents=0", "HEAD", "--");
     return `${commit.trim()}:${posix.relative(top, directory)}`;

@@ -59,3 +59,7 @@ function matchesPathOrParent(tokens: readonly Token[], path: string): boolean {
   const characters = [...path];
   return matchEnds(tokens, characters).some((at) => at === characters.length || characters[at] === "/");
 }
+
+/** Returns the rules for a generated Dockerfile. Those of a new Quarkus project let in only a finished build's jars. */
+export const rulesForSource = (text: string): string =>
+  /^\*\s*$/m.test(text) && /^!(target|build)\/(\*-runner|quarkus-app)/m.test(text) ? "" : text;

@@ -11,6 +11,11 @@ interface Rule {
 const alwaysIgnored =
   /(^|\/)(\.git|node_modules|\.env|\.env[^/]*\.local|\.npmrc|\.yarnrc\.yml|\.netrc|\.venv|__pycache__)$/;
 
+/** Whether a composer.json is Symfony's, whose .env has the defaults that the app needs to boot, and no secrets. */
+export const needsDotEnv = (composerJson = ""): boolean =>
+  /"symfony\\?\/(framework-bundle|flex|runtime|symfony)"/.test(composerJson) &&
+  !/"laravel\\?\/framework"/.test(composerJson);
+
 /** The rules of the .gitignore files in a tree. Paths are relative to its root. */
 export class GitIgnore {
   readonly #rulesByDirectory = new Map<string, readonly Rule[]>();
@@ -18,9 +23,10 @@ export class GitIgnore {
   readonly #isAlwaysIgnored: (path: string) => boolean;
 
   /** `project` is the project's directory in the tree. The defaults are what no build gets, whatever the rules say. */
-  constructor(project = "", { hasDefaults = true } = {}) {
-    const virtualEnvironment = project === "" ? "venv" : `${project}/venv`;
-    this.#isAlwaysIgnored = (path) => hasDefaults && (alwaysIgnored.test(path) || path === virtualEnvironment);
+  constructor(project = "", { hasDefaults = true, keepsDotEnv = false } = {}) {
+    const prefix = project === "" ? "" : `${project}/`;
+    this.#isAlwaysIgnored = (path) =>
+      hasDefaults && (path === `${prefix}.env` ? !keepsDotEnv : alwaysIgnored.test(path) || path === `${prefix}venv`);
   }
 
   /** Must be called before any path below `directory` is tested. The root is "". */

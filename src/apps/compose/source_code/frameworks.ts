@@ -114,7 +114,9 @@ function connectionsOf({ dockerfile, databases, variables = {} }: FrameworkApp, 
     const rivals = Object.keys(own).filter((one) => variables[one] && variables[one] !== own[one] && !isAlias(one));
     // Half of each would send the new password to another server, or the owner's to this one.
     const values = { [urlVariable]: url, ...own };
-    const given = Object.entries(values).filter(([one, value]) => value && !(rivals.length > 0 && one in own));
+    const given = Object.entries<string | undefined>(values).flatMap(([one, value]): [string, string][] =>
+      value === undefined || (rivals.length > 0 && one in own) ? [] : [[one, value]],
+    );
     return { name, rivals, given };
   });
 }

@@ -1,5 +1,6 @@
 /** The files from which a project's images are built. */
 import type { LocalEntry } from "../../../env/local_files.ts";
+import type { Repository } from "../../builds/context/without_ignored.ts";
 import type { FileTree } from "../read/input.ts";
 
 /**
@@ -7,6 +8,8 @@ import type { FileTree } from "../read/input.ts";
  * relative to the tree's root, and "" is the root itself. The paths in a `ServiceBuild` have the same form.
  */
 export interface BuildFiles {
+  /** Absent for uploaded files. */
+  readonly repository?: Repository | undefined;
   /** Follows symbolic links. Returns undefined if the path does not exist. */
   kindOf(path: string): Promise<"file" | "directory" | undefined>;
   /** Reads a Dockerfile, an ignore file or a secret. Follows symbolic links. */

@@ -1,5 +1,6 @@
 /** Reads a service's Dockerfile and secrets, and lists the files of its contexts. */
 import { posix } from "node:path";
+import { rulesForSource } from "../../builds/context/dockerignore.ts";
 import { type ContextFiles, findRestoreData, type PackedContext, packContext } from "../../builds/context/pack.ts";
 import { withoutIgnored } from "../../builds/context/without_ignored.ts";
 import { BuildFailed, BuildSpec, buildFailedError } from "../../builds/protocol.ts";
@@ -84,7 +85,7 @@ export async function prepareBuild(
 }
 
 const withGitIgnore = (files: BuildFiles, directory: string, context: ContextFiles): ContextFiles => ({
-  ...context,
+  dockerignoreText: rulesForSource(context.dockerignoreText),
   walk: (shouldEnter) =>
     withoutIgnored(files, directory, (isKept) => context.walk((path) => isKept(path) && shouldEnter(path))),
 });

@@ -14,6 +14,7 @@ import { DeployError } from "../context.ts";
 import type { ConversionSettings, Detected } from "../settings/schema.ts";
 import { goRecipe } from "./go.ts";
 import { javaRecipe } from "./java/java.ts";
+import { hasOnlyMysqlDriver, missingDriverNotes } from "./jdbc_drivers.ts";
 import { nodeRecipe } from "./node.ts";
 import { phpRecipe } from "./php/php.ts";
 import { pythonRecipe } from "./python.ts";
@@ -100,21 +101,12 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
       hiddenCode !== undefined &&
         noteOf`CodeInVolume: ${hiddenCode} is inside a volume, so later releases do not update it. Keep the data in a directory of its own, such as /data`,
       ...missingBuildVariables(project),
+      ...(language === "java" ? missingDriverNotes(project) : []),
       ...(recipe.notes ?? []),
       skipped !== undefined &&
         noteOf`UnbuiltLanguage: ${skipped} is not built, because the image has one language. If the app needs both, add a Dockerfile`,
     ].filter((note) => note !== false),
   };
-}
-
-/** MariaDB's drivers and MySQL's each answer only to their own scheme. */
-function hasOnlyMysqlDriver({ paths, read }: SourceTree): boolean {
-  const text = paths
-    .flatMap((path) => (/(pom\.xml|\.gradle(\.kts)?|versions\.toml)$/.test(path) ? read(path) : []))
-    .join();
-  return (
-    /mysql-connector|(jdbc|r2dbc|reactive)-mysql/.test(text) && !/mariadb-java-client|(jdbc|r2dbc)-mariadb/.test(text)
-  );
 }
 
 /** Returns a note for each env file that stays out of the build, and has variables that a front end needs there. */
@@ -124,7 +116,7 @@ function missingBuildVariables({ paths, read, settings: { variables = {}, buildA
   const files = packages.flatMap((path) => localEnvFiles.map((name) => posix.join(path, "..", name)));
   return files.flatMap((file) => {
     // An app without any variable gets a general note about .env.
-    if (file === ".env" && Object.keys(variables).length === 0) return [];
+    if (paths.includes(file) || (file === ".env" && Object.keys(variables).length === 0)) return [];
     const names = read(file)?.match(/(?<=^(export )?)\w+(?= *=)/gm) ?? [];
     const unset = names.filter((name) => isPublicVariable(name) && !(name in given));
     return unset.length > 0

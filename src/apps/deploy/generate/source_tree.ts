@@ -1,7 +1,7 @@
 /** The view of a project that the generator gets. */
 import { posix } from "node:path";
-import { IgnoreRules } from "../../builds/context/dockerignore.ts";
-import { GitIgnore } from "../../builds/context/gitignore.ts";
+import { IgnoreRules, rulesForSource } from "../../builds/context/dockerignore.ts";
+import { GitIgnore, needsDotEnv } from "../../builds/context/gitignore.ts";
 import { BuildFailed } from "../../builds/protocol.ts";
 import { DeployError } from "../context.ts";
 import type { DeployInput } from "../read/input.ts";
@@ -97,21 +97,21 @@ export interface SourceTree {
 }
 
 export function sourceTreeOf(
-  { files, unloadedPaths = [] }: Pick<DeployInput, "files" | "unloadedPaths">,
+  { files, unloadedPaths = [], ignoredPaths }: Pick<DeployInput, "files" | "unloadedPaths" | "ignoredPaths">,
   directory: string,
 ): SourceTree {
   const prefix = posix.join(directory, "./").replace(/^\.\/$/, "");
   const all = [...files.keys(), ...unloadedPaths].flatMap((path) =>
-    path.startsWith(prefix) ? path.slice(prefix.length) : [],
+    path.startsWith(prefix) && !ignoredPaths?.includes(path) ? path.slice(prefix.length) : [],
   );
   const read = (path: string) => {
     const file = isReadByGenerator(path) ? files.get(prefix + path) : undefined;
     return file && decodeText(file.bytes);
   };
-  const rules = new GitIgnore();
-  for (const path of all.filter((one) => posix.basename(one) === ".gitignore"))
+  const rules = new GitIgnore("", { keepsDotEnv: needsDotEnv(read("composer.json")) });
+  for (const path of all.filter((one) => !ignoredPaths && posix.basename(one) === ".gitignore"))
     rules.add(path.replace(/\/?\.gitignore$/, ""), read(path) ?? "");
-  const dockerRules = dockerRulesOf(read(".dockerignore") ?? "");
+  const dockerRules = dockerRulesOf(rulesForSource(read(".dockerignore") ?? ""));
   const paths = new Set(all.filter((path) => !rules.excludes(path) && !dockerRules.excludes(path)).sort());
   return { paths: [...paths], has: (path) => paths.has(path), read };
 }

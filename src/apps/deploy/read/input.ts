@@ -36,6 +36,8 @@ export interface DeployInput
   readonly files: FileTree;
   /** The other files of a project's source code, of which only the paths matter. */
   readonly unloadedPaths?: readonly string[] | undefined;
+  /** Set if the caller knows what Git tracks, and has applied .gitignore: those of `files` that stay out of a build. */
+  readonly ignoredPaths?: readonly string[] | undefined;
   /**
    * The files or directories to deploy (default: the root). In a directory, the reader looks for a Compose file first,
    * then for manifests at any depth, and finally for a Dockerfile or source code.

@@ -27,6 +27,8 @@ const unsupportedPathError = (path: string, reason: string) =>
   buildFailedError("InvalidContext", `${path} ${reason}. If the build does not need it, list it in .dockerignore`);
 
 export class ContextFiles implements BuildFiles {
+  /** Every file of a commit is tracked. */
+  readonly repository = { trackedIn: async () => () => true };
   readonly #fetched: FetchedCommit;
   readonly #tree: CommitTree;
   readonly #clock: Clock;

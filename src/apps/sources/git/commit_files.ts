@@ -95,7 +95,8 @@ export class CommitFiles {
     if (this.#files.size === 0) await this.#load(this.#firstSelection(), this.#directory);
     const paths = this.#path === "" ? undefined : [this.#path];
     for (let reads = 0; reads < maxReads; reads++) {
-      const result = await reader({ ...input, files: this.#files, paths, unloadedPaths: this.#unloadedPaths() });
+      const tree = { files: this.#files, unloadedPaths: this.#unloadedPaths(), ignoredPaths: [] };
+      const result = await reader({ ...input, ...tree, paths });
       if (result.code !== undefined && (await this.#loadForGenerator())) continue;
       if (this.#mayLackManifests && result.type !== "compose") break;
       if (await this.#loadRequested(result.requestedPaths ?? [])) continue;

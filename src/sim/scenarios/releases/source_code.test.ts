@@ -12,11 +12,11 @@ const files = {
 const context = [".gitignore", "Procfile", "package.json", "server.js"].map((path) => `context/${path}`);
 
 scenario("a directory without a Dockerfile is built, and its settings change without it", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, { ...files, ".nvmrc": "22", "server.js": 'require("node:sqlite")' });
+  await cluster.writeProjectFiles(projectDir, { ...files, ".nvmrc": "22" });
   expect((await shop.run("deploy --volume data:/app")).stderr).toContain("would hide the code");
   const { stderr } = await shop.run("deploy -e VITE_URL=a -e SECRET=b");
   expect(stderr).toContain("Detected Node.js 22 with npm");
-  expect(stderr.match(/SQLite|has no volume/g)).toEqual(["SQLite"]);
+  expect(stderr.match(/has no volume, so SQLite files and uploads are lost/g)).toHaveLength(1);
   const [build] = cluster.node.builder.builds;
   expect([...(build?.files.keys() ?? [])].filter((path) => !path.endsWith("nvmrc")).sort()).toEqual(context);
   expect(build?.spec).toMatchObject({ secrets: { npmrc: btoa("token") } });
@@ -38,14 +38,17 @@ scenario("a front end's env file is named, but does not reach the build", async 
   expect([...(cluster.node.builder.builds[0]?.files.keys() ?? [])].join()).not.toContain(".env");
 });
 
-scenario("the console and Git build the same files, and keep the version that was detected", async (shop, cluster) => {
+scenario("the console and Git keep the version that was detected", async (shop, cluster) => {
   await shop.deploy({ ...files, ".nvmrc": "22" }, { name: "shop" });
   await shop.deploy(files, { name: "shop" });
   await shop.mustRun(
     `source add ${await cluster.push("shop", { ...files, "server.js": "1" })} --allow owner:project:shop`,
   );
   const builds = cluster.node.builder.builds.slice(1);
-  expect(builds.map((build) => [...build.files.keys()].sort())).toEqual([context, context]);
+  expect(builds.map((build) => [...build.files.keys()].sort())).toEqual([
+    context,
+    [...context, "context/debug.log"].sort(),
+  ]);
   for (const { spec } of builds) expect(spec.dockerfile).toContain("FROM node:22-slim");
   await cluster.writeProjectFiles(projectDir, files);
   expect(await shop.mustRun("deploy --name shop --print-compose")).toContain("worker.js");
@@ -85,14 +88,21 @@ scenario("the worker of an earlier Compose file is not taken for a Procfile's", 
   expect(await shop.mustRun("get deployments -n shop")).toContain("worker");
 });
 
-scenario("a project in a subdirectory obeys the .gitignore above it", async (shop, cluster) => {
-  const tree = { ".gitignore": "*.local.json\n", "web/package.json": files["package.json"], "web/a.local.json": "{}" };
-  await cluster.writeProjectFiles(projectDir, tree);
-  await shop.mustRun("deploy -f web/package.json");
-  await shop.mustRun(`source add ${await cluster.push("site", tree)} --name site --path web/package.json`);
-  const contexts = cluster.node.builder.builds.map((build) => [...build.files.keys()]);
-  expect(contexts).toEqual([["context/package.json"], ["context/package.json"]]);
-});
+scenario(
+  "a project in a subdirectory obeys the .gitignore above it, unless Git tracks the file",
+  async (shop, cluster) => {
+    const tree = {
+      ".gitignore": "*.local.json\n",
+      "web/package.json": files["package.json"],
+      "web/a.local.json": "{}",
+    };
+    await cluster.writeProjectFiles(projectDir, tree);
+    await shop.mustRun("deploy -f web/package.json");
+    await shop.mustRun(`source add ${await cluster.push("site", tree)} --name site --path web/package.json`);
+    const contexts = cluster.node.builder.builds.map((build) => [...build.files.keys()]);
+    expect(contexts).toEqual([["context/package.json"], ["context/a.local.json", "context/package.json"]]);
+  },
+);
 
 const advice = "Wherry chose Node.js 24. If the app needs another version, set it in .nvmrc";
 

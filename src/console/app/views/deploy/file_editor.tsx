@@ -1,5 +1,5 @@
 import type { RefObject, TargetedEvent } from "preact";
-import { useRef } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { type Inspection, maxRequestBytes, type RequestFile } from "../../../../apps/deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
 import { baseName, emptyFileForm, fileName, toRequestFile, withFiles } from "../../model/deploy/file_form.ts";
@@ -24,6 +24,7 @@ const { file: texts } = strings;
 /** The pasted and uploaded files, one of which is shown for editing. */
 export function FileEditor({ files, selectedIndex, inspection, textarea, onChange, onUpload }: FileEditorProps) {
   const uploadAction = useAction();
+  const [leftOut, setLeftOut] = useState<readonly string[]>([]);
   const file = files[selectedIndex] ?? { path: "", text: "" };
   const isSinglePastedFile = files.length === 1 && file.path === "";
   const updateFile = (fields: Partial<RequestFile>, index = selectedIndex) =>
@@ -42,10 +43,11 @@ export function FileEditor({ files, selectedIndex, inspection, textarea, onChang
   const upload = (chosenFiles: readonly File[]) =>
     uploadAction.run(async () => {
       const pathOf = (one: File) => one.webkitRelativePath.replace(/^[^/]*\//, "") || one.name;
-      const kept = await filesToUpload(new Map(chosenFiles.map((one) => [pathOf(one), one])));
+      const { kept, ignored } = await filesToUpload(new Map(chosenFiles.map((one) => [pathOf(one), one])));
       if (kept.reduce((sum, [, { size }]) => sum + size, 0) > maxRequestBytes) throw tooLargeError();
       const read = kept.map(async ([path, one]) => toRequestFile(path, new Uint8Array(await one.arrayBuffer())));
       addFiles(await Promise.all(read));
+      setLeftOut(ignored);
       onUpload(chosenFiles[0]?.webkitRelativePath.split("/")[0] ?? "");
     });
   const addEmptyFile = () => {
@@ -68,6 +70,12 @@ export function FileEditor({ files, selectedIndex, inspection, textarea, onChang
       }
     >
       <Failure failure={uploadAction.failure} />
+      {leftOut.length > 0 && (
+        <Notice tone="info">
+          {texts.leftOut(leftOut.slice(0, 20).join(", ") + (leftOut.length > 20 ? ", …" : ""))}{" "}
+          {leftOut.includes(".env") && texts.unreadDotEnv}
+        </Notice>
+      )}
       {!isSinglePastedFile && (
         <div class="bar file-list">
           {files.map((one, index) => (

@@ -47,7 +47,7 @@ export const strings = {
     files: "Files",
     pasteLabel: "Compose file",
     placeholder:
-      "Paste a compose.yaml, a Dockerfile or Kubernetes YAML here.\nOr upload the directory of a Node.js, Python, Go or static project.",
+      "Paste a compose.yaml, a Dockerfile or Kubernetes YAML here.\nOr upload the directory of a Node.js, Python, Go, PHP, Java or static project.",
     contents: (name: string) => `Contents of ${name}`,
     binaryFileNote: "This file is not UTF-8 text, so it cannot be edited here.",
     fileName: "File name",
@@ -57,6 +57,9 @@ export const strings = {
     newFile: "New file",
     remove: "Remove file",
     unused: "not used",
+    leftOut: (paths: string) =>
+      `Not uploaded, because they are local or .gitignore names them: ${paths}. If Git tracks one, deploy with the command line or from Git.`,
+    unreadDotEnv: ".env is not read without a Compose file. Enter its variables below.",
     missingFile: (path: string) => `The project refers to ${path}, which is not among the files.`,
     missingFileHint: "That is right for a data directory: it gets a volume, which keeps its data in later deploys.",
     addFile: (path: string) => `Add ${path}`,

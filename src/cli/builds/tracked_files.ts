@@ -1,0 +1,49 @@
+/** Asks Git which files on the user's disk it tracks. */
+import { posix } from "node:path";
+import type { Repository } from "../../apps/builds/context/without_ignored.ts";
+import { describeError } from "../../env/log.ts";
+import type { Cli } from "../cli.ts";
+import { printableLines } from "../sources/source_details.ts";
+import { readOutput } from "../ssh.ts";
+
+export const gitTimeoutMs = 60_000;
+
+/** In a worktree or a submodule, .git is a file. */
+export async function repositoryRootOf({ env }: Pick<Cli, "env">, directory: string): Promise<string | undefined> {
+  if (await env.files.kindOf(posix.join(directory, ".git")).catch(() => undefined)) return directory;
+  return directory === posix.dirname(directory) ? undefined : repositoryRootOf({ env }, posix.dirname(directory));
+}
+
+/** The paths are relative to `directory`. */
+export async function listTracked({ env }: Cli, directory: string, ...flags: string[]): Promise<string[]> {
+  const git = env.commandRunner.start("git", ["-C", directory, "ls-files", "-z", ...flags], undefined, gitTimeoutMs);
+  return (await readOutput(git, "list the tracked files")).split("\0");
+}
+
+/** A command walks a project several times. */
+const warned = new WeakSet<Cli>();
+
+export function repositoryOnDisk(cli: Cli): Repository {
+  let problem: string | undefined;
+  return {
+    async trackedIn(directory) {
+      if ((await repositoryRootOf(cli, directory)) === undefined) return undefined;
+      try {
+        const tracked = new Set<string>();
+        for (const file of await listTracked(cli, directory, "--recurse-submodules"))
+          for (let path = file; path !== "." && !tracked.has(path); path = posix.dirname(path)) tracked.add(path);
+        return (path) => tracked.has(path);
+      } catch (error) {
+        problem = describeError(error).split("\n")[0];
+        return undefined;
+      }
+    },
+    async noteLeftOut(paths) {
+      if (problem === undefined || warned.has(cli)) return;
+      warned.add(cli);
+      const names = `${paths.slice(0, 20).join(", ")}${paths.length > 20 ? " and more" : ""}`;
+      const note = `note: .gitignore keeps ${names} out of the build, even if Git tracks them, because Git did not answer (${problem})`;
+      await cli.warn(printableLines(note));
+    },
+  };
+}
