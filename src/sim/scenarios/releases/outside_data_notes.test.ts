@@ -1,0 +1,68 @@
+/** Tests what a deploy and `status` say about data outside volumes, given a server's summary. */
+import { expect } from "bun:test";
+import { dismissedPathsOf } from "../../../apps/deploy/outside_data/dismissed.ts";
+import { type FilesSummary, filesPath } from "../../../wherry_api/storage/app_files_api.ts";
+import { Job } from "../access/people.test_support.ts";
+import { image, type Shop, scenario } from "../shop.test_support.ts";
+
+const deploy = `deploy --image ${image} --name shop -e PROJECT=shop -e SERVICE=web`;
+const uploads = { path: "/app/uploads", service: "web", isDatabase: false, isBesideCode: false, isRunning: true };
+const notice = { paths: [uploads.path], text: "shop has data", advice: "To keep it, run:", command: "the command" };
+const summary: FilesSummary = {
+  apps: [
+    {
+      ...{ name: "shop", namespace: "shop", isDockerfileApp: true, hasOnlySavedFiles: true },
+      data: [{ ...uploads, kinds: ["picture"], count: 2, bytes: 3000, isSaved: false }],
+      notices: [{ code: "DataOutsideVolumes", ...notice }],
+    },
+  ],
+  ...{ unsupported: [], silentNodes: [], retentionMs: 7 * 86_400_000 },
+};
+
+function answerSummaries({ cluster: { node } }: Shop, answer: () => Promise<Response>): void {
+  const { fetch } = node.http;
+  node.http.fetch = (port, request, peer) =>
+    request.url.includes(`${filesPath}/summary`) ? answer() : fetch.call(node.http, port, request, peer);
+}
+
+scenario("whatever replaces a container names its data once, with a command that works", async (shop) => {
+  await shop.mustRun(deploy);
+  answerSummaries(shop, async () => Response.json(summary));
+  const status = await shop.run("status shop");
+  expect(status).toMatchObject({ code: 0, stdout: expect.stringMatching(/healthy[^$]*Warning: +shop has data/) });
+  expect((await shop.run("status")).stdout).toContain("wherry files shop --dismiss /app/uploads");
+  expect(JSON.parse((await shop.run("status shop -o json")).stdout).outsideData).toEqual(summary.apps);
+  expect(await shop.mustRun(deploy)).not.toContain("/app/uploads");
+  for (const line of [`${deploy} -e LEVEL=1 --dry-run`, `${deploy} -e LEVEL=1`, "rollback shop", "restart shop"])
+    expect((await shop.mustRun(line)).match(/saved for 7d/g), line).toHaveLength(1);
+  const [, command = ""] = /To keep it, run: wherry (.*)/.exec(await shop.mustRun("env shop LEVEL=2")) ?? [];
+  const output = await shop.mustRun(command);
+  expect(output).toContain("wherry files shop --restore");
+  expect(output).not.toContain("To keep it");
+});
+
+scenario("a deploy neither waits for a summary nor fails without one", async (shop) => {
+  await shop.mustRun(deploy);
+  const answers = [() => new Promise<Response>(() => undefined), async () => new Response("", { status: 404 })];
+  for (const [level, answer] of answers.entries()) {
+    answerSummaries(shop, answer);
+    expect(await shop.mustRun(`${deploy} -e LEVEL=${level}`)).not.toContain("wherry files");
+  }
+});
+
+scenario("the role deploy can dismiss a path, which restarts nothing and outlasts a rollback", async (shop) => {
+  await shop.mustRun(deploy);
+  const viewer = await Job.invite(shop, "viewer --app shop --role view");
+  await viewer.mustFail("files shop");
+  await viewer.mustFail("files shop --dismiss /app/previews");
+  const job = await Job.invite(shop, "github --app shop --role deploy");
+  await job.mustRun("files shop");
+  expect(await job.mustFail("files shop --earlier")).toContain("only an administrator");
+  const containers = await shop.containerIds();
+  await job.mustRun("files shop --dismiss /app/previews");
+  expect(await shop.containerIds()).toEqual(containers);
+  await shop.mustRun("env shop LEVEL=2");
+  await shop.mustRun("rollback shop");
+  const { stdout } = await shop.run("get configmap wherry-project.shop -n shop -o json");
+  expect(dismissedPathsOf(JSON.parse(stdout))).toEqual(["/app/previews"]);
+});
