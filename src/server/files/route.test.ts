@@ -83,7 +83,7 @@ async function start(...sets: FileSet[]) {
   const routes = withCallerClient([route], (identity) => identityClient(handler, identity));
   const server = testServer({ core, kinds, routes, authenticate: async () => admin });
   const handler: typeof server.handler = server.handler;
-  const fetch = (url: string, init?: RequestInit) => handler(new Request(url, init), { address: "192.0.2.1" });
+  const fetch = (url: string, init?: RequestInit) => handler.fetch(new Request(url, init), { address: "192.0.2.1" });
   const kubeconfig = join(directory, "config");
   const [contexts, users] = [[{ name: "a", context: { cluster: "a", user: "a" } }], [{ name: "a", user: {} }]];
   const clusters = [{ name: "a", cluster: { server: "http://test" } }];

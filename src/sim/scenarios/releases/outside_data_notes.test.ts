@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { dismissedPathsOf } from "../../../apps/deploy/outside_data/dismissed.ts";
 import { type FilesSummary, filesPath } from "../../../wherry_api/storage/app_files_api.ts";
 import { Job } from "../access/people.test_support.ts";
-import { image, type Shop, scenario } from "../shop.test_support.ts";
+import { image, projectDir, type Shop, scenario } from "../shop.test_support.ts";
 
 const deploy = `deploy --image ${image} --name shop -e PROJECT=shop -e SERVICE=web`;
 const uploads = { path: "/app/uploads", service: "web", isDatabase: false, isBesideCode: false, isRunning: true };
@@ -26,6 +26,7 @@ function answerSummaries({ cluster: { node } }: Shop, answer: () => Promise<Resp
 }
 
 scenario("whatever replaces a container names its data once, with a command that works", async (shop) => {
+  await shop.cluster.writeProjectFiles(projectDir, { "README.md": "" });
   await shop.mustRun(deploy);
   answerSummaries(shop, async () => Response.json(summary));
   const status = await shop.run("status shop");
