@@ -172,7 +172,7 @@ test("only an administrator reads the files of an earlier or a removed app", asy
   const tenant = (attributes: Attributes) => "namespace" in attributes && attributes.namespace === "shop";
   state.allows = tenant;
   expect(await files("shop", "--earlier")).toMatchObject({ code: 1, text: expect.stringContaining("only an administrator") });
-  await cluster.delete("configmaps", "wherry-project.shop", { namespace: "shop" });
+  await cluster.delete("configmaps", "wherry-project.shop", undefined, { namespace: "shop" });
   expect(await files("shop")).toMatchObject({ code: 1, text: expect.stringContaining("there is no app") });
   state.allows = () => true;
   expect((await files("shop")).text).toContain("/old.png");
