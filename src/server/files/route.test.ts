@@ -1,7 +1,17 @@
 /** The route and the CLI, on an API whose nodes are stand-ins. */
 import { afterEach, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Attributes } from "../../api/authorization.ts";
@@ -43,10 +53,15 @@ async function start(...sets: FileSet[]) {
   const cluster = await TestCluster.started({ clock: realClock });
   const { core, kinds } = cluster;
   const directory = mkdtempSync(join(tmpdir(), "files-route-"));
-  cleanups.push(() => core.close(), () => rmSync(directory, { recursive: true }));
+  cleanups.push(
+    () => core.close(),
+    () => rmSync(directory, { recursive: true }),
+  );
   await cluster.create("namespaces", { metadata: { name: "shop" } });
   for (const name of ["n1", "n2"]) await cluster.create("nodes", { metadata: { name } });
-  const services = [{ name: "web", workload: "web", image: "a", mounts: [], ports: [], routes: [], restrictions: [], variables: [] }];
+  const services = [
+    { name: "web", workload: "web", image: "a", mounts: [], ports: [], routes: [], restrictions: [], variables: [] },
+  ];
   const id = { type: "compose", name: "shop", namespace: "shop" };
   const data = { "record.json": JSON.stringify({ version: 1, id, owner: { type: "user" }, objects: [], services }) };
   const metadata = { name: "wherry-project.shop", labels: { [recordLabel]: "compose" } };
@@ -67,14 +82,21 @@ async function start(...sets: FileSet[]) {
       (async function* () {
         for (const [path = "", text = ""] of state.sent(sets.find((one) => one.id === request.id)?.files ?? [])) {
           const size = Buffer.byteLength(text);
-          yield Buffer.concat([tarHeader({ path: path.slice(1), type: "file", mode: 0o4777, size }), Buffer.from(text), tarPadding(size)]);
+          yield Buffer.concat([
+            tarHeader({ path: path.slice(1), type: "file", mode: 0o4777, size }),
+            Buffer.from(text),
+            tarPadding(size),
+          ]);
         }
         yield tarEnd;
       })(),
   };
   const decide = (attributes: Attributes) => ({ allowed: state.allows(attributes) });
   const route = filesRoute({
-    core: { connect: (request) => core.connect(request), authorizer: { decide, rulesOf: () => ({ rules: [], problems: [] }) } },
+    core: {
+      connect: (request) => core.connect(request),
+      authorizer: { decide, rulesOf: () => ({ rules: [], problems: [] }) },
+    },
     client: new Client(inProcessTransport(core, componentIdentity("system:wherry", "system:masters"), "test")),
     nodeRpc: nodeRpc as unknown as NodeRpcClient,
     env: { clock: realClock, random: realRandom, log: silentLog },
@@ -119,7 +141,10 @@ test("a node that does not answer fails the command, and one of an earlier relea
   state.errorOfN2 = new StatusError(501, "NotImplemented", "unknown operation");
   expect(await files("shop")).toMatchObject({ code: 0, text: expect.stringContaining("n2 runs an earlier release") });
   state.errorOfN2 = new StatusError(503, "ServiceUnavailable", "unreachable");
-  expect(await files("shop", "--to", "out")).toMatchObject({ code: 1, text: expect.stringContaining("on n2 are missing") });
+  expect(await files("shop", "--to", "out")).toMatchObject({
+    code: 1,
+    text: expect.stringContaining("on n2 are missing"),
+  });
   expect(readdirSync(join(directory, "out"))).toHaveLength(1);
   expect((await summary()).apps).toHaveLength(1);
 });
@@ -130,14 +155,19 @@ test("--to writes private files, with a directory for each container, and replac
   expect((await files("shop", "--to", "out")).code).toBe(0);
   const copies = readdirSync(join(directory, "out")).map((name) => join(directory, "out", name));
   expect(copies.map((one) => readFileSync(`${one}/app/shop.db`, "utf8"))).toEqual(["/app/shop.db", "/app/shop.db"]);
-  expect([`${copies[0]}/app/shop.db`, `${copies[0]}`].map((one) => statSync(one).mode & 0o7777)).toEqual([0o600, 0o700]);
+  expect([`${copies[0]}/app/shop.db`, `${copies[0]}`].map((one) => statSync(one).mode & 0o7777)).toEqual([
+    0o600, 0o700,
+  ]);
 
   mkdirSync(join(directory, "elsewhere"));
   for (const copy of copies) {
     rmSync(copy, { recursive: true });
     symlinkSync(join(directory, "elsewhere"), copy);
   }
-  expect(await files("shop", "--to", "out")).toMatchObject({ code: 1, text: expect.stringContaining("nothing was written") });
+  expect(await files("shop", "--to", "out")).toMatchObject({
+    code: 1,
+    text: expect.stringContaining("nothing was written"),
+  });
   expect(readdirSync(join(directory, "elsewhere"))).toEqual([]);
 });
 
@@ -145,7 +175,13 @@ test.each([
   ["is not allowed", [["/../../escaped", "x"]]],
   ["is damaged", [["/a.png", "other"]]],
   ["is missing", []],
-  ["EEXIST", [["/a.png", "/a.png"], ["/a.png", "again"]]],
+  [
+    "EEXIST",
+    [
+      ["/a.png", "/a.png"],
+      ["/a.png", "again"],
+    ],
+  ],
 ])("--to fails with: %s", async (message, sent) => {
   const { files, state, directory } = await start(set([file("/a.png", "picture")]));
   state.sent = () => sent;
@@ -171,7 +207,10 @@ test("only an administrator reads the files of an earlier or a removed app", asy
   expect((await files("shop", "--earlier")).text).toContain("/old.png");
   const tenant = (attributes: Attributes) => "namespace" in attributes && attributes.namespace === "shop";
   state.allows = tenant;
-  expect(await files("shop", "--earlier")).toMatchObject({ code: 1, text: expect.stringContaining("only an administrator") });
+  expect(await files("shop", "--earlier")).toMatchObject({
+    code: 1,
+    text: expect.stringContaining("only an administrator"),
+  });
   await cluster.delete("configmaps", "wherry-project.shop", undefined, { namespace: "shop" });
   expect(await files("shop")).toMatchObject({ code: 1, text: expect.stringContaining("there is no app") });
   state.allows = () => true;
@@ -193,7 +232,9 @@ test("a dismissed path is not named, but listed, until that is undone", async ()
 test("gaps are reported if they concern data, and an unsupported node once", async () => {
   const gap = (reason: "size" | "unsupported", isData: boolean) => ({ reason, isData, message: `${reason} ${isData}` });
   const gaps = [gap("size", false), gap("unsupported", true), gap("size", true)];
-  const { apps, unsupported } = await (await start(set([], { gaps, places: [] }), set([], { gaps, places: [] }))).summary();
+  const { apps, unsupported } = await (
+    await start(set([], { gaps, places: [] }), set([], { gaps, places: [] }))
+  ).summary();
   expect(apps[0]?.notices).toMatchObject([{ code: "DataNotSaved", text: expect.stringContaining("size true") }]);
   expect(unsupported).toEqual([{ node: "n1", message: "unsupported true" }]);
 });

@@ -21,7 +21,12 @@ const commands = (...input: Parameters<typeof adviseOn>) => adviseOn(...input).m
 
 test("one command keeps all places, each outermost directory in a volume of its own", () => {
   const data = ["/app/data/a.db", "/app/data/b.db", "/app/data/pictures", "/srv/data", "/app/My Files"];
-  expect(commands(app({}, volume("data", "/data")), data.map((path) => place(path)))).toEqual([
+  expect(
+    commands(
+      app({}, volume("data", "/data")),
+      data.map((path) => place(path)),
+    ),
+  ).toEqual([
     "wherry deploy --name shop --saved-files --volume data2:/app/data --volume data3:/srv/data --volume 'my:/app/My Files'",
   ]);
 });
@@ -54,7 +59,11 @@ test.each([
   place("/app/\u001b[2J\u202e"),
 ])("no volume is advised for %j", (one) => {
   const [notice, other] = adviseOn(app(), [one]);
-  expect([notice?.code, notice?.command, other]).toEqual(["DataBesideCode", "wherry files shop --to shop-files", undefined]);
+  expect([notice?.code, notice?.command, other]).toEqual([
+    "DataBesideCode",
+    "wherry files shop --to shop-files",
+    undefined,
+  ]);
   expect(notice?.text).toMatch(/^[ -~]+$/);
 });
 

@@ -36,7 +36,8 @@ export function define(cli: Cli) {
       const isAnswered = silentNodes.every(({ isEarlierRelease }) => isEarlierRelease);
       const isCopied = flags.to === undefined || (await downloadFiles(cli, target, sets, flags.to));
       if (flags.output === "json") await cli.print(JSON.stringify(listing, null, 4));
-      else if (sets.length === 0 && isAnswered) await cli.warn(`${target.app} has no files outside its volumes${flags.earlier ? "" : earlierHint}`);
+      else if (sets.length === 0 && isAnswered)
+        await cli.warn(`${target.app} has no files outside its volumes${flags.earlier ? "" : earlierHint}`);
       else if (flags.to === undefined)
         await cli.print(sets.map((set) => setLines(set, cli.env.clock.now()).join("\n")).join("\n\n"));
       if (dismissed.length > 0 && (flags.to ?? flags.output) === undefined)
