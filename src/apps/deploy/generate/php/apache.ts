@@ -1,0 +1,106 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are variables of Apache and the shell
+/** Configures Apache and PHP for production behind Wherry's proxy, and finds the command that starts them. */
+import { posix } from "node:path";
+import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
+import { DeployError } from "../../context.ts";
+import { chooseStart, isPlainPath, type Lines, NothingToStartError, type Project, writeFile } from "../recipe.ts";
+
+const roots = ["public", "web", "public_html", "htdocs", "www", "webroot", "html", "src"];
+
+/** A server that the image lacks, or that suits only development, with its arguments. */
+const replacedServer =
+  /(?:\$\(composer [^)]*\))?\S*heroku-php-(?:apache2|nginx)\b([^;&|]*)|\bphp (?:\.\/)?artisan serve\b[^;&|]*/;
+
+/** `root` is the document root. It is undefined if the owner's command does not start Apache. */
+export function startOf(project: Project, isFramework: boolean) {
+  const found = (isFramework ? roots : [".", ...roots]).filter((one) => project.has(posix.join(one, "index.php")));
+  if (project.has("index.html") && project.paths.some((path) => path.endsWith(".php"))) found.push(".");
+  const guesses = found.map((basis) => ({ basis, command: `start-apache ${basis}` }));
+  const chosen = chooseStart(project, guesses);
+  if (chosen === undefined)
+    throw new NothingToStartError(
+      "the PHP project has no index.php, at its top or in a directory such as public. Name the directory to serve with --start-command 'start-apache DIRECTORY'",
+    );
+  const [replaced, herokuArguments] = replacedServer.exec(chosen.command) ?? [];
+  const herokuRoot = herokuArguments?.replace(/\s-[CcFilp]\s+\S+|\s-\S+|["']/g, "").trim();
+  const command = chosen.command
+    .replace(replacedServer, () => `start-apache ${herokuRoot === undefined ? "public" : herokuRoot || "."} `)
+    .replace(/^apache2-foreground$/, `start-apache ${found[0] ?? "."}`)
+    .trim();
+  const [starts, given = "."] = /\bstart-apache\b(?: +["']?([^\s"';&|]+))?/.exec(command) ?? [];
+  const root = starts && posix.join(given, "./");
+  if (root && root !== "./" && !(isPlainPath(root) && project.paths.some((path) => path.startsWith(root))))
+    throw new DeployError(
+      `the start command serves ${JSON.stringify(given)}, which is not a directory of the project. Name one such as public`,
+    );
+  const notes: (Note | false)[] = [
+    replaced !== undefined &&
+      !/apache2(\s+[^-\s]\S*)?\s*$/.test(replaced) &&
+      noteOf`ReplacedServer: Apache serves the app instead of "${replaced.trim()}", whose options have no effect. Put rules for URLs in .htaccess, and settings of PHP in .user.ini`,
+    /\bphp\b[^;&|]* -S\b|\bsymfony (serve|server:start)\b/.test(command) &&
+      noteOf`DevelopmentServer: "${command}" starts a development server, which answers one request at a time, and hides no file. Remove the command, so that Apache serves the app`,
+  ];
+  return { start: { ...chosen, command }, root, notes };
+}
+
+const privateFiles = [
+  "/\\.(?!well-known/)",
+  "\\.(sql|sqlite3?|db|dump)(\\.(gz|bz2|xz|zip)|-wal|-shm|-journal)?$",
+  "(\\.(log|env|ini|inc|bak|old|orig|swp|pem|key)|~)$",
+  "^/app/((composer|auth|package(-lock)?)\\.json|[^/]*\\.lock|Procfile|Dockerfile|(config/.*|[^/]*)\\.ya?ml)$",
+  "^/app/vendor/(?!.*\\.(css|m?js|map|svg|png|jpe?g|gif|webp|woff2?|ttf|eot)$)",
+  "^/app/public/storage/.*\\.php$",
+];
+
+/** `hasFrontController` makes index.php answer for the paths that are no files. */
+export function apacheLines(hasFrontController: boolean, isFramework: boolean): Lines {
+  const site = [
+    "ServerName localhost",
+    "DocumentRoot /app/${DOCUMENT_ROOT}",
+    "ServerTokens Prod",
+    "ServerSignature Off",
+    "# Each request takes a process, and so would each idle connection of the proxy.",
+    "KeepAlive Off",
+    "MaxRequestWorkers ${WEB_CONCURRENCY}",
+    "StartServers 2",
+    "MinSpareServers 2",
+    "MaxSpareServers 4",
+    "# The proxy replaces these headers in every request.",
+    "RemoteIPHeader X-Real-IP",
+    "RemoteIPInternalProxy 0.0.0.0/1 128.0.0.0/1 ::/1 8000::/1",
+    "SetEnvIf X-Forwarded-Proto ^ PROXY_HTTPS=off",
+    "SetEnvIf X-Forwarded-Proto ^https$ PROXY_HTTPS=on HTTPS=on",
+    "<Directory /app>",
+    "  Options FollowSymLinks",
+    "  AllowOverride All",
+    "  Require all granted",
+    "  CGIPassAuth On",
+    hasFrontController && "  FallbackResource /index.php",
+    "</Directory>",
+    "# Only files are refused, so that the app can have routes with such names.",
+    `<If "%{REQUEST_FILENAME} =~ m#${privateFiles.join("|")}#i && -f %{REQUEST_FILENAME}">`,
+    "  Require all denied",
+    "</If>",
+  ];
+  const settings = ["variables_order=EGPCS", "expose_php=Off", "memory_limit=256M", "upload_max_filesize=64M"];
+  return [
+    "# Debian's settings would answer /icons/ and /server-status instead of the app.",
+    "RUN a2enmod -q expires headers remoteip rewrite && a2dismod -q status && cd /etc/apache2 \\",
+    "    && : >mods-available/alias.conf && echo 'Listen ${PORT}' >ports.conf \\",
+    "    && cp $PHP_INI_DIR/php.ini-production $PHP_INI_DIR/php.ini",
+    writeFile("/etc/apache2/sites-available/000-default.conf", site),
+    writeFile("$PHP_INI_DIR/conf.d/wherry.ini", [...settings, "post_max_size=64M", !isFramework && "short_open_tag=On"]),
+    `${writeFile("/usr/local/bin/start-apache", [
+      "#!/bin/sh",
+      "# Apache finishes its requests only after SIGWINCH, which workers ignore.",
+      `trap "kill -WINCH \\$!; wait \\$!; exit" TERM INT`,
+      "DOCUMENT_ROOT=${1:-.} setsid apache2-foreground &",
+      "wait $!",
+    ])} && chmod +x /usr/local/bin/start-apache`,
+    "STOPSIGNAL SIGTERM",
+    "ENV WEB_CONCURRENCY=16 LANG=C.UTF-8",
+  ];
+}
+
+
+export const htaccessLine = `RUN find . -name .htaccess -type f -exec sed -i 's/%{HTTPS}/%{ENV:PROXY_HTTPS}/g; s/%{REQUEST_SCHEME}/%{HTTP:X-Forwarded-Proto}/g; s/%{SERVER_PORT}/%{HTTP:X-Forwarded-Port}/g' {} +`;
