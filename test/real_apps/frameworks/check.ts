@@ -12,7 +12,12 @@ import { Owner } from "../owner.ts";
 import type { Framework } from "./projects.ts";
 import { createRegistryHost, workDirectory } from "./registry_host.ts";
 
-const toolImages = { node: "languages:node-24-slim", python: "languages:python-3.13-slim", go: "languages:go" };
+const toolImages = {
+  node: "languages:node-24-slim",
+  python: "languages:python-3.13-slim",
+  go: "languages:go",
+  php: "php-apache:8.4",
+};
 
 /** Runs the generator once, in a container of this machine's Docker. Delete the result to get a newer project. */
 async function makeProject({ name, language, make }: Framework): Promise<string> {
@@ -32,6 +37,7 @@ async function makeProject({ name, language, make }: Framework): Promise<string>
 function standInsFor(dockerfile: string): Record<string, string> {
   const standInOf = (image: string) => {
     const [name] = image.split(":");
+    if (name === "php" || name === "composer") return `php-apache:${name === "php" ? "8.4" : name}`;
     if (name === "debian") return "debian:12";
     return `languages:${name === "nginx" ? name : name === "golang" ? "go" : image.replace(":", "-")}`;
   };

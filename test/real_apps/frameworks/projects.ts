@@ -2,7 +2,7 @@
 
 export interface Framework {
   readonly name: string;
-  readonly language: "node" | "python" | "go";
+  readonly language: "node" | "python" | "go" | "php";
   /** A shell script that makes the project in the current directory. */
   readonly make: string;
   readonly flags?: readonly string[];

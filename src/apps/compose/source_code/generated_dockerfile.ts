@@ -44,4 +44,4 @@ export const isPublicVariable = (name: string): boolean =>
   /^(VITE|PUBLIC|NEXT_PUBLIC|NUXT_PUBLIC|REACT_APP|VUE_APP|GATSBY|EXPO_PUBLIC|NG_APP|MIX)_\w+$/.test(name);
 
 /** The project's files with credentials, by the ID of their secret mount. */
-export const secretFiles = { npmrc: ".npmrc", yarnrc: ".yarnrc.yml", netrc: ".netrc" };
+export const secretFiles = { npmrc: ".npmrc", yarnrc: ".yarnrc.yml", netrc: ".netrc", composer: "auth.json" };

@@ -89,7 +89,11 @@ export function apacheLines(hasFrontController: boolean, isFramework: boolean): 
     "    && : >mods-available/alias.conf && echo 'Listen ${PORT}' >ports.conf \\",
     "    && cp $PHP_INI_DIR/php.ini-production $PHP_INI_DIR/php.ini",
     writeFile("/etc/apache2/sites-available/000-default.conf", site),
-    writeFile("$PHP_INI_DIR/conf.d/wherry.ini", [...settings, "post_max_size=64M", !isFramework && "short_open_tag=On"]),
+    writeFile("$PHP_INI_DIR/conf.d/wherry.ini", [
+      ...settings,
+      "post_max_size=64M",
+      !isFramework && "short_open_tag=On",
+    ]),
     `${writeFile("/usr/local/bin/start-apache", [
       "#!/bin/sh",
       "# Apache finishes its requests only after SIGWINCH, which workers ignore.",
@@ -101,6 +105,5 @@ export function apacheLines(hasFrontController: boolean, isFramework: boolean): 
     "ENV WEB_CONCURRENCY=16 LANG=C.UTF-8",
   ];
 }
-
 
 export const htaccessLine = `RUN find . -name .htaccess -type f -exec sed -i 's/%{HTTPS}/%{ENV:PROXY_HTTPS}/g; s/%{REQUEST_SCHEME}/%{HTTP:X-Forwarded-Proto}/g; s/%{SERVER_PORT}/%{HTTP:X-Forwarded-Port}/g' {} +`;

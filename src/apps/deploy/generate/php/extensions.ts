@@ -36,11 +36,13 @@ export function extensionLines(project: Project, composer: Composer): Lines {
 }
 
 function otherExtensions({ settings }: Project, { packages, config }: Composer): string[] {
-  const namesIn = (links: object) => Object.keys(links).flatMap((key) => /^ext-(.+)/.exec(key.toLowerCase())?.[1] ?? []);
+  const namesIn = (links: object) =>
+    Object.keys(links).flatMap((key) => /^ext-(.+)/.exec(key.toLowerCase())?.[1] ?? []);
   const provided = packages.flatMap(({ provide, replace }) => namesIn({ ...provide, ...replace }));
   // Laravel and Symfony use the extension for Redis, but do not require it.
   const usesRedis =
-    Boolean(settings.databases?.redis) || Object.values(settings.variables ?? {}).some((one) => /^rediss?(:|$)/.test(one));
+    Boolean(settings.databases?.redis) ||
+    Object.values(settings.variables ?? {}).some((one) => /^rediss?(:|$)/.test(one));
   const names = new Set(usesRedis ? ["redis"] : []);
   for (const one of packages)
     for (const name of namesIn(one.require)) {

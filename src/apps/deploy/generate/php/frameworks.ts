@@ -42,11 +42,13 @@ function laravelOf(project: Project): PhpFramework {
   const byDefault = /^\s*["']default["']\s*=>.*["'](\w+)["']/m.exec(project.read("config/database.php") ?? "")?.[1];
   const hasDefaultSqlite =
     (variables.DB_CONNECTION ?? byDefault ?? "sqlite") === "sqlite" &&
-    !(databases.postgres || databases.mariadb || variables.DB_URL || variables.DB_DATABASE) &&
+    !Object.entries(databases).some(([name, version]) => version && name !== "redis") &&
+    !(variables.DB_URL || variables.DB_DATABASE) &&
     !isInVolume(project, "database/database.sqlite");
   const losesDatabase = hasDefaultSqlite && !isInVolume(project, "storage/database");
   const migrate = "php artisan migrate --force";
-  const directories = "mkdir -p storage/app/public storage/framework/cache/data storage/framework/sessions storage/logs";
+  const directories =
+    "mkdir -p storage/app/public storage/framework/cache/data storage/framework/sessions storage/logs";
   const start = `${directories}${hasDefaultSqlite ? " storage/database" : ""}; [ -e public/storage ] || php artisan storage:link --quiet; php artisan config:cache >/dev/null`;
   return {
     ...{ id: "laravel", name: "Laravel" },

@@ -14,6 +14,7 @@ import {
   type Recipe,
   runWithSecrets,
 } from "../recipe.ts";
+import { versionAdviceOf } from "../versions.ts";
 import { apacheLines, htaccessLine, startOf } from "./apache.ts";
 import { allowedVersions, composerLines, readComposer } from "./composer.ts";
 import { extensionLines } from "./extensions.ts";
@@ -66,6 +67,7 @@ export function phpRecipe(project: Project): Recipe {
   const tools = [usesComposer && "Composer", framework?.name].filter(Boolean).join(" and ");
   return {
     title: `PHP ${version}${tools && ` with ${tools}`}`,
+    versionAdvice: versionAdviceOf("PHP", version, [["composer.json", allowed.join(" || ")]], ".php-version"),
     port: (root === undefined ? fixedPortIn([start.command]) : undefined) ?? 8080,
     ...{ version, start, lines, user: "app", framework: framework?.id },
     notes: [
@@ -86,7 +88,7 @@ function assetsOf(project: Project) {
   const script = names.find((name) => manifest.scripts[name]);
   if (script === undefined) return undefined;
   const manager = managerOf(project, manifest);
-  const version = nodeVersion({ ...project, earlier: undefined }, manifest);
+  const { version } = nodeVersion({ ...project, earlier: undefined }, manifest);
   return {
     image: `FROM node:${version}-slim AS node`,
     tools: [
