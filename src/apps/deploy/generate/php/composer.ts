@@ -79,7 +79,7 @@ export function allowedVersions(project: Project, composer: Composer): [string, 
   );
 }
 
-/** `install` needs only the manifests if that is possible. `finish` follows the code, and runs the project's scripts. */
+/** `install` needs only the manifests, if possible. `finish` follows the code, and runs its scripts. */
 export function composerLines(project: Project, composer: Composer, version: string) {
   if (!project.has("composer.json")) return { install: [], finish: [] };
   const run = runWithSecrets(project, "composer");
