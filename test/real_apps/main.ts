@@ -23,6 +23,7 @@ import { wordpress } from "./apps/wordpress.ts";
 import { forks } from "./forks.ts";
 import { frameworksCheck } from "./frameworks/check.ts";
 import { javaProjects } from "./frameworks/java_projects.ts";
+import { phpProjects } from "./frameworks/php_projects.ts";
 import { type Framework, frameworks } from "./frameworks/projects.ts";
 import { cleanUpOnInterrupt } from "./interrupt.ts";
 import { runJourney } from "./journeys/journey.ts";
@@ -50,7 +51,7 @@ const groups = {
   apps: [...apps, rehearsals, ...forks],
   load: [...matrices, busyDeploys, goodDeploys],
   journeys,
-  frameworks: [...frameworks, ...javaProjects],
+  frameworks: [...frameworks, ...phpProjects, ...javaProjects],
 };
 const all = [...groups.apps, ...groups.load, ...groups.journeys, ...groups.frameworks];
 

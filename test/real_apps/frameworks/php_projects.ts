@@ -16,7 +16,7 @@ apt-get update -qq; apt-get install -y -qq --no-install-recommends ${debianPacka
 mkdir -p packages; cp -rL /usr/share/php packages/debian; rm -r packages/debian/Composer
 grep -rl /usr/share/php/ packages | xargs sed -i 's,/usr/share/php/,/app/packages/debian/,g'
 ${write({ "packages/debian/composer.json": { name, version: "1.0.0", require: { php: "^8.1", "ext-gmp": "*" }, autoload: { files: autoloaders } } })}
-php -r 'require "Composer/autoload.php"; (new Composer\\Console\\Application)->run();' -- update --no-install --no-scripts --no-audit
+php -r 'require "Composer/autoload.php"; (new Composer\\Console\\Application)->run();' -- update --no-install --no-scripts --no-audit --ignore-platform-reqs
 `;
 const repositories = [{ type: "path", url: "packages/*" }, { "packagist.org": false }];
 
@@ -101,7 +101,7 @@ const symfony = write({
     } }`,
 });
 
-export const phpFrameworks: readonly Framework[] = [
+export const phpProjects: readonly Framework[] = [
   {
     name: "php",
     language: "php",

@@ -146,7 +146,7 @@ const programs: Partial<Record<Language, RegExp>> = {
   node: /(^|\s)(node|np[mx]|pnpm|yarn|bun|tsx|next)\s/,
   python: /(^|\s)(python3?|gunicorn|uvicorn|daphne|hypercorn|waitress-serve|flask|fastapi|uv|poetry)(\s|$)/,
   go: /^(\.\/)?bin\/[\w-]+(\s|$)/,
-  php: /(^|[\s/])(php|composer|heroku-php-\w+|apache2-foreground)(\s|$)/,
+  php: /(^|[\s/])(php|composer|heroku-php-\w+|apache2-foreground|start-apache)(\s|$)/,
   java: /(^|[\s/])(java|mvnw?|gradlew?)\s/,
 };
 

@@ -124,7 +124,7 @@ export function readManifest<Schema extends z.ZodType>(
   const text = tree.read(path);
   let value: unknown = {};
   try {
-    if (text !== undefined) value = path.endsWith(".json") ? JSON.parse(text) : parseToml(text);
+    if (text !== undefined) value = /\.json$|^composer\.lock$/.test(path) ? JSON.parse(text) : parseToml(text);
   } catch (error) {
     throw new DeployError(`${path} cannot be parsed: ${describeError(error).split("\n")[0]}. Correct the file`);
   }

@@ -28,7 +28,7 @@ export function startOf(project: Project, isFramework: boolean) {
     .replace(/^apache2-foreground$/, `start-apache ${found[0] ?? "."}`)
     .trim();
   const [starts, given = "."] = /\bstart-apache\b(?: +["']?([^\s"';&|]+))?/.exec(command) ?? [];
-  const root = starts && posix.join(given, "./");
+  const root = starts && posix.join(".", given, "./");
   if (root && root !== "./" && !(isPlainPath(root) && project.paths.some((path) => path.startsWith(root))))
     throw new DeployError(
       `the start command serves ${JSON.stringify(given)}, which is not a directory of the project. Name one such as public`,
