@@ -28,7 +28,12 @@ const plain = write({
   ".user.ini": "upload_max_filesize=7M",
   Procfile: "web: vendor/bin/heroku-php-apache2",
   ...{ "uploads/.keep": "", "icons/a.css": "a {}", "vendor/theme/a.css": "a {}", "vendor/tool/run.php": "<?php" },
-  ...{ "dump.sql": "secret", "data/shop.sqlite": "secret", "config.inc": "secret", ".well-known/security.txt": "contact" },
+  ...{
+    "dump.sql": "secret",
+    "data/shop.sqlite": "secret",
+    "config.inc": "secret",
+    ".well-known/security.txt": "contact",
+  },
 });
 
 const laravel = write({

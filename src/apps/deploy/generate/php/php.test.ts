@@ -16,7 +16,11 @@ function generate(files: Files, settings: Settings = {}) {
 }
 
 const codesOf = (files: Files, settings?: Settings) => generate(files, settings).notes.map(({ code }) => code);
-const composer = (manifest: object, files: Files = {}) => ({ "composer.json": manifest, "public/index.php": "", ...files });
+const composer = (manifest: object, files: Files = {}) => ({
+  "composer.json": manifest,
+  "public/index.php": "",
+  ...files,
+});
 const lockOf = (...packages: object[]) => ({
   "composer.lock": { packages: packages.map((one) => ({ name: "a/b", ...one })) },
 });
@@ -76,7 +80,10 @@ describe("the version", () => {
 
 describe("extensions", () => {
   test("follow the usual ones, which no project changes", () => {
-    const files = composer({ require: { "ext-GMP": "*", "ext-pdo": "*" } }, lockOf({ require: { "ext-imagick": "*" } }));
+    const files = composer(
+      { require: { "ext-GMP": "*", "ext-pdo": "*" } },
+      lockOf({ require: { "ext-imagick": "*" } }),
+    );
     const { dockerfile } = generate(files, { databases: { redis: "8" } });
     expect(dockerfile).toMatch(/pgsql zip\n.*libgmp-dev.*install -j2 gmp.*pecl install imagick.*pecl install redis/s);
   });
@@ -96,7 +103,11 @@ describe("the start command", () => {
     ["vendor/bin/heroku-php-apache2", "start-apache .", []],
     ["heroku-php-apache2 web/", "start-apache web/", []],
     ["$(composer config bin-dir)/heroku-php-apache2 /web", "start-apache /web", []],
-    ["php a.php && vendor/bin/heroku-php-nginx -C nginx.conf web/", "php a.php && start-apache web/", ["ReplacedServer"]],
+    [
+      "php a.php && vendor/bin/heroku-php-nginx -C nginx.conf web/",
+      "php a.php && start-apache web/",
+      ["ReplacedServer"],
+    ],
     ["heroku-php-apache2 -i php.ini web", "start-apache web", ["ReplacedServer"]],
     ["php artisan serve --host=0.0.0.0 --port=$PORT", "start-apache public", ["ReplacedServer"]],
     ["apache2-foreground", "start-apache .", []],
