@@ -4,7 +4,7 @@
  *
  * - `FROM` fails if the image's name contains "missing".
  * - `RUN` supports `echo TEXT`, `cat /run/secrets/ID`, `sleep SECONDS`, `exit CODE`, `hang`, `allocate` (runs out of
- *   memory) and `crash` (the builder dies). Other commands do nothing, and fail only if the context has `PROGRAM.fails`.
+ *   memory) and `crash` (the builder dies). Any other command succeeds, unless the context has `PROGRAM.fails`.
  * - `CMD` is a script for the simulated Docker daemon, such as `sim print oops exit 1`.
  * - `ARG`, `ENV`, `COPY`, `EXPOSE` and `VOLUME` work as in Docker, without quoting or patterns.
  */

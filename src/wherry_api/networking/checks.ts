@@ -21,6 +21,12 @@ export function domainText({ route, host, path }: Pick<DomainCheck, "route" | "h
 
 export const isFailedCheck = ({ result }: DomainCheck) => result !== "answered" && result !== "notChecked";
 
+/** Returns the warning for a domain that answers 400. That is no failure, because some APIs answer so by design. */
+export const badRequestText = ({ status, reason, host }: DomainCheck): string | undefined =>
+  status === 400
+    ? `${reason}. If the app has a list of allowed hosts, such as Django's ALLOWED_HOSTS, add ${host || "the domain"} to it. If that answer is intended, check another path with --probe`
+    : undefined;
+
 export type PortCheck = z.infer<typeof PortCheckSchema>;
 
 /** Explains why a port accepts no connections, as a sentence about `subject`. Undefined if the port is open. */

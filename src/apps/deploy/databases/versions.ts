@@ -235,6 +235,9 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
     ...(/:\d+$/.test(next.image) && isOfficialPostgres(next.image)
       ? [`The tag ${to} moves on to each new Debian release, where text may sort differently, so prefer ${to}-trixie`]
       : []),
+    ...(database.from.distribution === "trixie" || /^(alpine|bookworm|bullseye)$/.test(database.to.distribution ?? "")
+      ? []
+      : ["Images on Debian 13 (trixie) lack old names of time zones, such as US/Eastern, so queries with them fail"]),
   ].join(". ");
   return {
     bundle: needsClaim && newClaim ? withClaim(database, mount, newClaim) : database.bundle,

@@ -1,5 +1,6 @@
 /** Makes a Django project answer on its domain and serve its static files, without changing its code. */
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { debugNote } from "./django_debug.ts";
 import { jsonArray, type Lines, type Project, type Start, writeFile } from "./recipe.ts";
 
 export interface Django {
@@ -32,13 +33,9 @@ export function djangoOf(project: Project): Django | undefined {
     for (const [, name] of codeOf(file).matchAll(/^from [\w.]*?(\w+) import \*/gm))
       files.add(file.replace(/\w+\.py$/, `${name}.py`));
   const text = [...files].map(codeOf).join("\n");
-  const [debugFile, keyFile] = [/^DEBUG *=/m, /^SECRET_KEY *=/m].map((pattern) =>
-    [...files].find((file) => pattern.test(codeOf(file))),
-  );
-  const debug =
-    codeOf(debugFile ?? "")
-      .match(/(?<=^DEBUG *=).*/gm)
-      ?.at(-1) ?? "";
+  const keyFile = [...files].find((file) => /^SECRET_KEY *=/m.test(codeOf(file)));
+  const lastDebugFile = [...files].findIndex((file) => /^DEBUG *[:=]/m.test(codeOf(file)));
+  const debugFiles = [...files].slice(0, lastDebugFile + 1 || undefined);
 
   const application = wsgi.slice(root.length, -".py".length).replaceAll("/", ".");
   const hasStaticFiles = text.includes("django.contrib.staticfiles") || !text.includes("INSTALLED_APPS");
@@ -83,7 +80,7 @@ export function djangoOf(project: Project): Django | undefined {
         : []),
     ],
     notes: [
-      debugNote(debugFile ?? own, debug, variables),
+      ...debugFiles.map((file) => debugNote(file, codeOf(file), text, variables)),
       /^SECRET_KEY *= *["']django-insecure-/m.test(codeOf(keyFile ?? "")) &&
         noteOf`DjangoSecretKey: ${keyFile} has the SECRET_KEY for development. Read it with os.environ["SECRET_KEY"], and set that with -e`,
       /^MEDIA_ROOT\b/m.test(text) &&
@@ -92,21 +89,8 @@ export function djangoOf(project: Project): Django | undefined {
         noteOf`DjangoSettings: DJANGO_SETTINGS_MODULE is set, so those settings must set ALLOWED_HOSTS and STATIC_ROOT, and serve static files`,
       !releaseCommand &&
         !project.procfile.has("release") &&
+        !/\bmigrate\b/.test(project.givenCommand ?? "") &&
         noteOf`DjangoMigrations: migrations do not run by themselves. To run them before each release, add --release-command 'python ${manage} migrate'`,
     ],
   };
-}
-
-/** `expression` is what the settings assign to DEBUG. */
-function debugNote(file: string, expression: string, variables: Readonly<Record<string, string>>): Note | false {
-  const risk = "so an error shows your code and settings to visitors";
-  if (/^ *True\b/.test(expression))
-    return noteOf`DjangoDebug: ${file} has DEBUG = True, ${risk}. Use DEBUG = os.environ.get("DEBUG") == "1"`;
-  const [, name, fallback = ""] = /\(["'](\w+)["'](?:, *(?:default *= *)?["']?(\w*))?/.exec(expression) ?? [];
-  if (name === undefined) return false;
-  const value = variables[name] ?? fallback;
-  const [, offValue] = /!= *["'](\w+)["']/.exec(expression) ?? [];
-  if (offValue === undefined ? !/^(true|1|on|yes)$/i.test(value) : value === offValue) return false;
-  const cause = name in variables ? `${name}=${value} turns Django's DEBUG on` : `${file} turns DEBUG on by default`;
-  return noteOf`DjangoDebug: ${cause}, ${risk}. Turn it off with -e ${name}=${offValue ?? (value === "1" ? 0 : "False")}`;
 }

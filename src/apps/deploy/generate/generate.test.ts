@@ -113,6 +113,23 @@ test.each<[string, Files]>([
   ["COPY . .\nRUN npm install", server({ dependencies: { own: "file:own" } })],
   ["COPY . .\nRUN npm run postinstall", server({ scripts: { start: "a", postinstall: "b" } })],
   ["RUN --mount=type=secret,id=npmrc,target=/app/.npmrc npm", server({}, { ".npmrc": "", ".gitignore": ".npmrc" })],
+  ["RUN npm install &&", server({}, { "bun.lockb": "", "package-lock.json": "" })],
+  ["pnpm@11.0.0", server({ devEngines: { packageManager: { name: "pnpm", version: "^11.0.0" } } })],
+  ["pnpm@11", server({}, { "pnpm-lock.yaml": `patchedDependencies:\n  ms@2.1.3: ${"a".repeat(64)}` })],
+  ["FROM node:22-slim AS", server({ devEngines: { runtime: [{ name: "node", version: "^22" }] } })],
+  ["npm pkg delete --force scripts.prepare", server({ scripts: { start: "a", prepare: "husky" } })],
+  ["target=/root/.npmrc pnpm install", server({}, { "pnpm-lock.yaml": "", ".npmrc": "_authToken=$" + "{TOKEN}" })],
+  ["/app/public /app", built("@11ty/eleventy", { ".eleventy.js": 'return { dir: { output: "public" } }' })],
+  ["FROM python:3.12-slim", { ...flask, "requirements.txt": "flask\r\npsycopg2-binary==2.9.9\r\n" }],
+  ["FROM python:3.11-slim", { ...flask, "pyproject.toml": "", "poetry.lock": 'name = "Pillow"\r\nversion = "9.4.0"' }],
+  [
+    "FROM python:3.11-slim",
+    { "app.py": "", Pipfile: "", "Pipfile.lock": '{"lxml": {"hashes": [], "version": "==4.9.2"}}' },
+  ],
+  [
+    "FROM python:3.11-slim",
+    { "app.py": "", "pyproject.toml": '[project]\nrequires-python = ">=3.11"\ndependencies = ["lxml==4.7"]' },
+  ],
   ["FROM python:3.11-slim", { ...flask, ".python-version": "3.11.4\n" }],
   ["FROM python:3.12-slim", { ...flask, "pyproject.toml": '[project]\nrequires-python = ">=3.9, <3.13"' }],
   ["FROM python:3.10-slim", { ...flask, "pyproject.toml": '[project]\nrequires-python = "~=3.10.2"' }],
@@ -158,7 +175,6 @@ test.each<[string, Files]>([
   ["lib seems to belong to a monorepo", server({ dependencies: { lib: "*" } })],
   ["package.json and requirements.txt could each be the app", { ...server(), ...flask }],
   ["any of bin/a, bin/b could be", { "go.mod": "module m", "cmd/a/a.go": main, "cmd/b/b.go": main }],
-  ["different package managers", server({}, { "yarn.lock": "", "package-lock.json": "" })],
   ["package.json cannot be parsed", { "package.json": "{,}" }],
   ['.nvmrc asks for the version "20 AS x"', server({}, { ".nvmrc": "20 AS x" })],
   ["no-break space", server({}, { Procfile: "web: node\u00a0a.js" })],
@@ -182,6 +198,13 @@ test("what an earlier version has detected stays until the project contradicts i
   expect(generate({ ...flask, ...server() }, { detected }).detected).toMatchObject(detected);
   const changed = generate({ ...flask, ".python-version": "3.12", "app.py": "app = FastAPI()" }, { detected });
   expect(changed.detected).toMatchObject({ version: "3.12", start: { command: expect.stringContaining("uvicorn") } });
+});
+
+test("a deployed app keeps its version although its pins or its go line would now choose another", () => {
+  const pinned = { ...flask, "requirements.txt": "gunicorn==20.0.4" };
+  expect(generate(pinned, { detected: { language: "python", version: "3.13" } }).detected.version).toBe("3.13");
+  const go = { "go.mod": "module a\n\ngo 1.22\n", "main.go": main };
+  expect(generate(go, { detected: { language: "go", version: "1.22" } }).dockerfile).toContain("FROM golang:1.22 ");
 });
 
 test("no text of a project becomes an instruction", () => {
@@ -272,6 +295,7 @@ test("a Procfile's last program receives signals", () => {
 test.each<[string, Files]>([
   ["-e DEBUG=False", django('DEBUG = os.environ.get("DEBUG", "True") == "True"')],
   ["-e DJANGO_DEBUG=False", django("DEBUG = os.environ.get('DJANGO_DEBUG', '') != 'False'")],
+  ["yarn.lock is ignored", server({}, { "yarn.lock": "", "package-lock.json": "" })],
   ["client/package.json is not built", server({}, { "client/package.json": '{"scripts": {"build": "b"}}' })],
   [".env.local is not read, so the build lacks NEXT_PUBLIC_A", built("next", { ".env.local": "NEXT_PUBLIC_A=1" })],
   ["--env-file client/.env", server({}, { "client/package.json": "{}", "client/.env": "VITE_A=1" })],

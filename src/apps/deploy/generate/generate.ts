@@ -12,6 +12,7 @@ import {
 import { parseProcfile, processArguments } from "../../compose/source_code/procfile.ts";
 import { DeployError } from "../context.ts";
 import type { ConversionSettings, Detected } from "../settings/schema.ts";
+import { developmentNotes } from "./development.ts";
 import { goRecipe } from "./go.ts";
 import { javaRecipe } from "./java/java.ts";
 import { hasOnlyMysqlDriver, missingDriverNotes } from "./jdbc_drivers.ts";
@@ -56,7 +57,7 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
     earlier: undefined,
   };
   const { language, recipe, skipped } = chooseRecipe(project, languageByMarker.get(marker ?? ""));
-  const { version, versionAdvice, start, site, user } = recipe;
+  const { version, versionAdvice, ignoresStartScript, start, site, user } = recipe;
   const others = [...procfile.keys()].filter((name) => name !== "web");
   if (start === undefined && others.length > 0)
     throw new DeployError(
@@ -88,6 +89,7 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
       language,
       version,
       ...(start?.basis && { start: { basis: start.basis, command: start.command } }),
+      ...(ignoresStartScript && { ignoresStartScript }),
       ...(versionAdvice && { versionAdvice }),
     },
     summary: [
@@ -102,6 +104,7 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
         noteOf`CodeInVolume: ${hiddenCode} is inside a volume, so later releases do not update it. Keep the data in a directory of its own, such as /data`,
       ...missingBuildVariables(project),
       ...(language === "java" ? missingDriverNotes(project) : []),
+      ...(start ? developmentNotes(project, recipe.expandedCommand ?? start.command) : []),
       ...(recipe.notes ?? []),
       skipped !== undefined &&
         noteOf`UnbuiltLanguage: ${skipped} is not built, because the image has one language. If the app needs both, add a Dockerfile`,

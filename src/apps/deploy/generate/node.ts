@@ -1,8 +1,11 @@
 /** Builds a project with a package.json, and runs it or serves what it has built. */
 
 import { posix } from "node:path";
+import intersects from "semver/ranges/intersects.js";
+import validRange from "semver/ranges/valid.js";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { DeployError } from "../context.ts";
+import { isDevelopmentServer, programsOf } from "./development.ts";
 import {
   installLines,
   managerLines,
@@ -12,6 +15,7 @@ import {
   readPackageJson,
 } from "./node_packages.ts";
 import {
+  aptCommand,
   aptInstall,
   chooseStart,
   fixedPortIn,
@@ -42,7 +46,11 @@ interface Framework {
   readonly environment?: string;
 }
 
-const developmentServer =
+/** Node.js has its own CA certificates, but the programs that some packages bring use the system's. */
+const certificates = `RUN test -e /etc/ssl/certs/ca-certificates.crt || (${aptCommand(["ca-certificates"])})`;
+
+/** The start scripts that no release has run. Apps that run any other one keep it, so this must not grow. */
+const neverRun =
   /^(\w+=\S+ |npx )*(vite( --.*)?$|(vite|vitepress|astro|next|nux[ti]|gatsby) dev|(vite|astro) preview|(vite|ng|webpack|vue-cli-service) serve|(expo|react-scripts|docusaurus) start|\S*eleventy .*--serve|live-server|webpack-dev-server)/;
 
 export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
@@ -53,8 +61,10 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
   const uses = (name: string) => Object.hasOwn({ ...manifest.dependencies, ...manifest.devDependencies }, name);
   const framework = frameworkOf(project, manifest, uses);
   const scriptName = uses("@nestjs/core") && scripts["start:prod"] ? "start:prod" : "start";
-  const hasScript = scripts[scriptName] && !developmentServer.test(scripts[scriptName]) && !framework?.isOnlyStatic;
-  const givenCommand = project.givenCommand ?? (hasScript ? `npm run ${scriptName}` : undefined);
+  const ignoresStartScript = !runsScript(project, scripts, scriptName, framework);
+  // npm refuses to run in a project whose devEngines name another manager.
+  const script = `${manifest.devEngines.packageManager ? manager.name : "npm"} run ${scriptName}`;
+  const givenCommand = project.givenCommand ?? (ignoresStartScript ? undefined : script);
   const guesses = guessStarts(
     project,
     manifest,
@@ -69,6 +79,7 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
   const run = runWithSecrets(project, "npmrc", "yarnrc");
   const buildLines = [
     `FROM node:${version}${manager.needsCompiler ? "" : "-slim"} AS build`,
+    certificates,
     ...managerLines(manager),
     "WORKDIR /app",
     ...installLines(project, manifest, manager, framework?.extraPackage),
@@ -78,6 +89,7 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
     needsTsc && "RUN node_modules/.bin/tsc",
   ];
   const title = `Node.js ${version} with ${manager.name}${framework ? ` and ${framework.name}` : ""}`;
+  const detected = { title, version, versionAdvice, ignoresStartScript };
   const { site, isSinglePage = false, base } = framework ?? {};
   if (start === undefined && site !== undefined && buildScript !== undefined) {
     const [server] = serverFilesOf(project);
@@ -90,9 +102,8 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
         `the build's output directory ${JSON.stringify(site)} cannot be served. Use one such as dist`,
       );
     return {
-      title,
-      version,
-      versionAdvice,
+      ...detected,
+      notes: [manager.note],
       ...siteStage(project, { directory: site, isSinglePage, base }, buildLines),
     };
   }
@@ -115,6 +126,7 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
     "RUN rm -rf node_modules",
     "",
     `FROM node:${version}-slim`,
+    certificates,
     ...managerLines(manager),
     manager.name !== "bun" && /(^| )bun /.test(start.command) && "RUN npm install --global bun@1",
     aptInstall(uses("prisma") ? ["openssl"] : []),
@@ -130,17 +142,42 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
     (path) => /^(client|frontend|web)\/package\.json$/.test(path) && /"build"\s*:/.test(project.read(path) ?? ""),
   );
   const notes = [
+    manager.note,
     buildScript === undefined &&
       unbuilt !== undefined &&
       noteOf`UnbuiltFrontEnd: ${unbuilt} is not built. If the app serves it, add a build script to package.json: cd ${posix.dirname(unbuilt)} && npm install && npm run build`,
   ];
   const port = fixedPortIn([start.command, ...entry]) ?? 3000;
-  return { title, version, versionAdvice, start, port, lines, notes, user: "node" };
+  const expandedCommand = withScripts(start.command, scripts);
+  return { ...detected, start, expandedCommand, port, lines, notes, user: "node" };
+}
+
+/** A start script is left out if the framework's build can take its place, and it runs no server of the project's. */
+function runsScript({ earlier }: Project, scripts: PackageJson["scripts"], name: string, framework?: Framework) {
+  const script = scripts[name];
+  if (!script || neverRun.test(script) || framework?.isOnlyStatic) return false;
+  if ((earlier && !earlier.ignoresStartScript) || framework === undefined || !scripts.build) return true;
+  const command = withScripts(script, scripts);
+  const isServer = (program: string) =>
+    /^(\S+\.([cm]?[jt]s|py)|nodemon|tsx|ts-node\S*|bun|deno|pm2\S*|\S*server?)( |$)/.test(program);
+  if (/\bnode /.test(command) || programsOf(command).some(isServer)) return true;
+  return framework.site === undefined && !isDevelopmentServer(command);
+}
+
+/** Replaces each script that the command runs with its text. */
+function withScripts(command: string, scripts: PackageJson["scripts"], depth = 0): string {
+  const expand = (call: string, name: string) =>
+    depth < 4 && command.length < 1000 && Object.hasOwn(scripts, name)
+      ? withScripts(scripts[name] ?? "", scripts, depth + 1)
+      : call;
+  return command
+    .replace(/\b(?:run-[ps]|npm-run-all)( [^&|;]*)/g, (_, names: string) => names.replace(/ (?!-)/g, " & npm run "))
+    .replace(/\b(?:(?:npm|pnpm|yarn|bun)(?: run)? |npm:)([\w:-]+)/g, expand);
 }
 
 const ltsVersions = { gallium: "16", hydrogen: "18", iron: "20", jod: "22", krypton: "24" };
 
-export function nodeVersion(project: Project, { engines, volta }: PackageJson) {
+export function nodeVersion(project: Project, { engines, volta, devEngines: { runtime } }: PackageJson) {
   const majorOf = ([source, text]: Requirement): Requirement => [
     source,
     Object.entries(ltsVersions).find(([name]) => text?.toLowerCase() === `lts/${name}`)?.[1] ??
@@ -152,14 +189,18 @@ export function nodeVersion(project: Project, { engines, volta }: PackageJson) {
     ["volta.node in package.json", volta.node],
     ["engines.node in package.json", engines.node],
   ];
-  const version = chooseVersion(project, ["24", "22", "26", "20", "18", "16"], requirements.map(majorOf));
+  // devEngines only orders the candidates, because deployed apps keep a version that was chosen without it.
+  const fits = (one: string) =>
+    runtime?.name === "node" && validRange(runtime.version) && intersects(runtime.version, one);
+  const usual = ["24", "22", "26", "20", "18", "16"];
+  const version = chooseVersion(project, [...usual.filter(fits), ...usual], requirements.map(majorOf));
   return { version, versionAdvice: versionAdviceOf("Node.js", version, requirements.map(majorOf), ".nvmrc") };
 }
 
 function frameworkOf(project: Project, manifest: PackageJson, uses: (name: string) => boolean): Framework | undefined {
   const configOf = (tool: string) =>
     ["js", "mjs", "cjs", "ts", "mts"]
-      .map((extension) => project.read(`${tool}.config.${extension}`) ?? "")
+      .map((extension) => project.read(`${tool}.config.${extension}`) ?? project.read(`.${tool}.${extension}`) ?? "")
       .join("\n")
       .replace(/^[ \t]*(\/\/|\/?\*).*/gm, "");
   const option = (tool: string, key: string) => new RegExp(`\\b${key}: *["'\`]([^"'\`]+)`).exec(configOf(tool))?.[1];
@@ -195,7 +236,11 @@ function frameworkOf(project: Project, manifest: PackageJson, uses: (name: strin
       : refuseAdapter(adapter, "@astrojs/node");
   }
   if (uses("@docusaurus/core")) return { name: "Docusaurus", site: "build" };
-  if (uses("@11ty/eleventy")) return { name: "Eleventy", site: option("eleventy", "output") ?? "_site" };
+  if (uses("@11ty/eleventy")) {
+    const flag = /--output[= ]([\w./-]+)/.exec(manifest.scripts.build ?? "")?.[1];
+    const call = /setOutputDirectory\(["']([^"']+)/.exec(configOf("eleventy"))?.[1];
+    return { name: "Eleventy", site: flag ?? call ?? option("eleventy", "output") ?? "_site" };
+  }
   if (uses("gatsby")) return { name: "Gatsby", site: "public" };
   const singlePage = (name: string, site: string) => ({ name, site, isSinglePage: true });
   if (/\bssr: *false/.test(configOf("react-router")))

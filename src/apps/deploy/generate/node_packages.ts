@@ -1,7 +1,7 @@
 /** Reads package.json, and installs the dependencies with the package manager of the lock file. */
 import { z } from "zod";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { isPublicVariable } from "../../compose/source_code/generated_dockerfile.ts";
-import { DeployError } from "../context.ts";
 import {
   argLines,
   argumentNames,
@@ -15,11 +15,15 @@ import {
 
 /** npm ignores a field of the wrong type, and so does this. */
 const Texts = z.record(z.string(), z.string().catch("")).catch({});
+const Engine = z.object({ name: z.string(), version: z.string().catch("") });
+/** A list has alternatives, of which the first is taken. */
+const DevEngine = z.preprocess((value) => [value].flat()[0], Engine.optional()).catch(undefined);
 const PackageJson = z.object({
   ...{ scripts: Texts, engines: Texts, volta: Texts, dependencies: Texts, devDependencies: Texts },
   main: z.string().catch(""),
   module: z.string().catch(""),
   packageManager: z.string().catch(""),
+  devEngines: z.object({ runtime: DevEngine, packageManager: DevEngine }).partial().catch({}),
   workspaces: z.unknown().optional(),
 });
 export type PackageJson = z.infer<typeof PackageJson>;
@@ -42,35 +46,44 @@ export interface Manager {
   readonly install: string;
   readonly lockFile: string | undefined;
   readonly needsCompiler: boolean;
+  /** Set if the project has the lock file of another manager too. */
+  readonly note: Note | false;
 }
 
 /** The packages that may compile C++ or clone a repository, and the helpers by which a lock file reveals others. */
 const nativePattern =
   /["\s/](node-gyp|prebuild-install|node-pre-gyp|nan|bindings|better-sqlite3|sqlite3|bcrypt|argon2|canvas|node-pty|prisma)["@:]|"(git\+(ssh|https)[^"]*#|github:)/;
 
-export function managerOf(project: Project, { packageManager, engines, scripts }: PackageJson): Manager {
-  const [, declared, declaredVersion] = /^(npm|pnpm|yarn|bun)@(\d+\.\d+\.\d+)/.exec(packageManager) ?? [];
+export function managerOf(project: Project, { packageManager, devEngines, engines, scripts }: PackageJson): Manager {
+  const [, declared = /^(npm|pnpm|yarn|bun)$/.exec(devEngines.packageManager?.name ?? "")?.[0], declaredVersion] =
+    /^(npm|pnpm|yarn|bun)@(\d+\.\d+\.\d+)/.exec(packageManager) ?? [];
   const locks = Object.entries(lockFiles).filter(([file, one]) => project.has(file) && one === (declared ?? one));
-  if (new Set(locks.map(([, one]) => one)).size > 1)
-    throw new DeployError(
-      `${locks.map(([file]) => file).join(" and ")} belong to different package managers. Delete the one that you do not use, or set packageManager in package.json`,
-    );
   const implied = /^bun /.test(scripts.start ?? "") ? "bun" : ["pnpm", "yarn", "bun"].find((one) => engines[one]);
-  const [lockFile, name = declared ?? implied ?? "npm"] = locks[0] ?? [];
+  const likeliest = project.has("pnpm-workspace.yaml") ? "pnpm" : implied;
+  const [lockFile, name = declared ?? implied ?? "npm"] = locks.find(([, one]) => one === likeliest) ?? locks[0] ?? [];
+  const [otherLock] = locks.find(([, one]) => one !== name) ?? [];
+  const note =
+    otherLock !== undefined &&
+    noteOf`TwoLockFiles: ${name} installs from ${lockFile}, and ${otherLock} is ignored. Delete the one that you do not use, or set packageManager in package.json`;
+  // One of two lock files is usually out of date.
+  const isFrozen = lockFile !== undefined && otherLock === undefined;
   const lock = project.read(lockFile ?? "") ?? "";
   const needsCompiler = project.has("binding.gyp") || nativePattern.test(`${project.read("package.json")}${lock}`);
-  const version = declaredVersion ?? /^[\^~]?(\d+(\.\d+){0,2})(\.x)*$/.exec(engines[name] ?? "")?.[1];
+  const devVersion = /^(?:[\^~]|>=)?(\d+(\.\d+){0,2})/.exec(devEngines.packageManager?.version ?? "")?.[1];
+  const version = declaredVersion ?? devVersion ?? /^[\^~]?(\d+(\.\d+){0,2})(\.x)*$/.exec(engines[name] ?? "")?.[1];
   const manager = (tool: string | undefined, frozenFlag: string, flags = "") => ({
-    ...{ name, tool, lockFile, needsCompiler },
-    install: `${name} install${lockFile ? ` ${frozenFlag}` : ""}${flags}`,
+    ...{ name, tool, lockFile, needsCompiler, note },
+    install: `${name} install${isFrozen ? ` ${frozenFlag}` : ""}${flags}`,
   });
-  if (name === "npm") return { ...manager(undefined, ""), install: lockFile ? "npm ci" : "npm install" };
+  if (name === "npm") return { ...manager(undefined, ""), install: isFrozen ? "npm ci" : "npm install" };
   if (name === "bun") return manager(`bun@${version ?? 1}`, "--frozen-lockfile");
   if (name === "pnpm") {
     // Version 10 builds only the native modules that the project lists, so one without a list was made with 9.
     const hasList = project.has("pnpm-workspace.yaml") || project.read("package.json")?.includes("BuiltDependencies");
     const format = /^lockfileVersion: '?(\d)/m.exec(lock)?.[1];
-    const major = format === "5" ? 7 : format === "6" ? 8 : needsCompiler && !hasList ? 9 : 10;
+    // Version 11 writes a patch on one line, and its own version in a document before the project's.
+    const isNew = /^---|^patchedDependencies:\s+\S+: \w{20}/m.test(lock);
+    const major = isNew ? 11 : format === "5" ? 7 : format === "6" ? 8 : needsCompiler && !hasList ? 9 : 10;
     return manager(`pnpm@${version ?? major}`, "--frozen-lockfile");
   }
   const format = Number(/^__metadata:\s+version: (\d+)/m.exec(lock)?.[1]);
@@ -133,7 +146,7 @@ export function installLines(project: Project, manifest: PackageJson, manager: M
     manager.needsCompiler && "ENV npm_config_nodedir=/usr/local",
     ...(needsCode ? ["COPY . ."] : copyLines(inputs)),
     own.length > 0 && "# The project's own install scripts need its code, so they run later.",
-    own.length > 0 && `RUN npm pkg delete ${own.map((name) => `scripts.${name}`).join(" ")}`,
+    own.length > 0 && `RUN npm pkg delete --force ${own.map((name) => `scripts.${name}`).join(" ")}`,
     `${run} ${manager.install}${extra ? ` && ${add} ${extra}` : ""} && mkdir -p node_modules`,
     !needsCode && "COPY . .",
     ...argLines(publicNames),

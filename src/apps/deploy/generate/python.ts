@@ -2,6 +2,7 @@
 import { DeployError } from "../context.ts";
 import { djangoOf } from "./django.ts";
 import { type Packages, packagesOf } from "./python_packages.ts";
+import { companionsOf, newestPythonFor, series } from "./python_pins.ts";
 import {
   addUser,
   aptInstall,
@@ -10,6 +11,7 @@ import {
   chooseStart,
   fixedPortIn,
   howToStart,
+  legacyTimeZones,
   NothingToStartError,
   ownedDirectories,
   type Project,
@@ -45,7 +47,10 @@ export function pythonRecipe(project: Project): Recipe {
 
   const commands = [start.command, ...project.procfile.values(), project.settings.releaseCommand].join("\n");
   const servers = ["gunicorn", "uvicorn"].filter((name) => new RegExp(`\\b${name}\\b`).test(commands));
-  const missing = [...servers, ...(django?.packages ?? [])].filter((name) => !uses(name));
+  const missing = [
+    ...[...servers, ...(django?.packages ?? [])].filter((name) => !uses(name)),
+    ...companionsOf(packages.pins).map((one) => `'${one}'`),
+  ];
   const needsCompiler = needsCompilerPattern.test(packages.text);
   const libraries = [
     ...(uses("psycopg2") || (uses("psycopg") && !/^psycopg.*binary/m.test(packages.text)) ? ["libpq5"] : []),
@@ -69,6 +74,7 @@ export function pythonRecipe(project: Project): Recipe {
     "",
     `FROM python:${version}${keepsFullImage ? "" : "-slim"}`,
     ...(commands.includes(`${manager.toLowerCase()} run`) ? packages.setup : []),
+    legacyTimeZones,
     aptInstall(libraries),
     addUser,
     ownedDirectories(project, "app"),
@@ -88,7 +94,7 @@ export function pythonRecipe(project: Project): Recipe {
   };
 }
 
-function pythonVersion(project: Project, { python: [source, specifiers] }: Packages) {
+function pythonVersion(project: Project, { python: [source, specifiers], pins }: Packages) {
   // uv and Poetry refuse any other patch than the one that the project insists on.
   const exact = /^(?:== *)?(3\.\d+\.\d+)$/.exec(specifiers?.trim() ?? "")?.[1];
   const range = specifiers
@@ -104,7 +110,18 @@ function pythonVersion(project: Project, { python: [source, specifiers] }: Packa
   const files = [".python-version", "runtime.txt"].map((path) => numberIn(versionFile(project, path)));
   const requirements: Requirement[] = [...files, ...toolVersions(project, "python"), [source, range]];
   if (exact !== undefined) return { version: exact };
-  const version = chooseVersion(project, ["3.13", "3.12", "3.14", "3.11", "3.10", "3.9"], requirements);
+  const newest = newestPythonFor(pins);
+  // If the project rules out the version of its pins, the next one has the best chance.
+  const preferred = [
+    ...(newest ? series.slice(series.indexOf(newest)) : []),
+    "3.13",
+    "3.12",
+    "3.14",
+    "3.11",
+    "3.10",
+    "3.9",
+  ];
+  const version = chooseVersion(project, preferred, requirements);
   return { version, versionAdvice: versionAdviceOf("Python", version, requirements, ".python-version") };
 }
 

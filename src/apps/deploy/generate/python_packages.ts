@@ -1,7 +1,8 @@
 /** Reads a Python project's dependencies, and installs them into /opt/venv with pip, uv, Poetry or Pipenv. */
 import { posix } from "node:path";
 import { z } from "zod";
-import { copyLines, type Lines, type Project, readManifest, runWithSecrets } from "./recipe.ts";
+import { newestPythonFor, type Pins, pinsOf } from "./python_pins.ts";
+import { aptCommand, copyLines, type Lines, type Project, readManifest, runWithSecrets } from "./recipe.ts";
 
 const Table = z.record(z.string(), z.unknown());
 const PyProject = z.object({
@@ -27,6 +28,7 @@ export interface Packages {
   readonly python: readonly [source: string, specifiers: string | undefined];
   /** The requirements as written, one on each line, in lower case. */
   readonly text: string;
+  readonly pins: Pins;
   /** Whether the dependency is listed, or is in the lock file. */
   uses(name: string): boolean;
 }
@@ -48,12 +50,15 @@ export function packagesOf(project: Project): Packages {
   ) => {
     const text = listed.join("\n").toLowerCase().replaceAll("_", "-");
     const names = new Set(text.match(/^[\w.-]+/gm));
+    const pins = pinsOf(`${listed.join("\n")}\n${lockedIn(project, manager)}`);
+    // Some old release may have no wheel, and the slim image has no compiler.
+    const retry = newestPythonFor(pins) ? ` || (! command -v gcc && ${aptCommand(["g++", "make"])} && ${command})` : "";
     return {
-      ...{ manager, text },
+      ...{ manager, text, pins },
       setup: [manager !== "pip" && `RUN pip install --no-cache-dir ${manager.toLowerCase()}`],
       install: (extra: Lines) => [
         ...(inputs ? copyLines(inputs.filter(project.has)) : ["COPY . ."]),
-        `${run} ${command}`,
+        `${run} ${command}${retry}`,
         ...extra,
         inputs && "COPY . .",
         last && `${run} ${last}`,
@@ -78,12 +83,10 @@ export function packagesOf(project: Project): Packages {
     const { packages: listed = {}, requires } = readManifest(project, "Pipfile", Pipfile);
     const command = project.has("Pipfile.lock") ? "pipenv sync" : "pipenv install";
     const python = ["Pipfile", requires?.python_version] as const;
-    return { ...packages("Pipenv", Object.keys(listed), ["Pipfile", "Pipfile.lock"], command), python };
+    return { ...packages("Pipenv", linesOf(listed), ["Pipfile", "Pipfile.lock"], command), python };
   }
   if (!project.has("uv.lock") && (poetry !== undefined || hasLock)) {
-    const listed = Object.entries(poetry?.dependencies ?? {}).map(
-      ([name, value]) => `${name} ${JSON.stringify(value)}`,
-    );
+    const listed = linesOf(poetry?.dependencies ?? {});
     const inputs = !hasLocalPackages && ["pyproject.toml", "poetry.lock"];
     const isPackage =
       poetry?.["package-mode"] !== false && project.paths.some((path) => /^src\/\w+\/__init__\.py$/.test(path));
@@ -101,6 +104,21 @@ export function packagesOf(project: Project): Packages {
   const isPackage = pyproject["build-system"] !== undefined || uv?.package === true;
   const listed = [...(dependencies ?? []), ...nativeIn("uv.lock")];
   return packages("uv", listed, inputs, inputs ? `${sync} --no-install-project` : sync, inputs && isPackage && sync);
+}
+
+/** A bare version in Poetry's table is a pin. */
+const linesOf = (table: Record<string, unknown>) =>
+  Object.entries(table).map(([name, value]) => `${name} ${JSON.stringify(value).replace(/^"(?=\d)/, '"==')}`);
+
+const lockFiles: Readonly<Record<string, string>> = { uv: "uv.lock", Poetry: "poetry.lock", Pipenv: "Pipfile.lock" };
+
+/** Returns the lock file's versions as requirements. A backport is there only for a Python that needs it. */
+function lockedIn(project: Project, manager: string): string {
+  const pattern = /^name = "(.+)"\r?\nversion = "(.+)"|"([\w.-]+)": \{[^{}]*"version": "==(.+?)"/gm;
+  return [...(project.read(lockFiles[manager] ?? "") ?? "").matchAll(pattern)]
+    .map((match) => match.slice(1).filter(Boolean).join("=="))
+    .filter((line) => !line.startsWith("backports"))
+    .join("\n");
 }
 
 /** Returns the lines of requirements.txt and of the files that it includes. */

@@ -26,6 +26,10 @@ export interface Recipe {
   readonly versionAdvice?: string | undefined;
   /** Absent for a site that nginx serves. */
   readonly start?: Start;
+  /** The start command with the scripts that it runs, if it has any. */
+  readonly expandedCommand?: string;
+  /** See `Detected`. */
+  readonly ignoresStartScript?: boolean;
   /** The directory that nginx serves. */
   readonly site?: string;
   readonly port: number;
@@ -82,7 +86,12 @@ export function copyLines(paths: readonly string[]): string[] {
 export function runWithSecrets(project: Project, ...ids: (keyof typeof secretFiles)[]): string {
   const mounts = ids
     .filter((id) => project.read(secretFiles[id]) !== undefined)
-    .map((id) => `--mount=type=secret,id=${id},target=${id === "netrc" ? "/root" : "/app"}/${secretFiles[id]}`);
+    .flatMap((id) => {
+      // pnpm expands a variable, such as a token, only in the user's file.
+      const hasVariables = id === "npmrc" && project.read(".npmrc")?.includes("${");
+      const directories = id === "netrc" ? ["/root"] : hasVariables ? ["/app", "/root"] : ["/app"];
+      return directories.map((directory) => `--mount=type=secret,id=${id},target=${directory}/${secretFiles[id]}`);
+    });
   return ["RUN", ...mounts].join(" ");
 }
 
@@ -95,9 +104,14 @@ export const argumentNames = ({ settings }: Project, ...texts: (string | undefin
   ...[...texts.join("\n").matchAll(/\$\{(\w+)/g)].flatMap(([, name = ""]) => (settings.variables?.[name] ? name : [])),
 ];
 
+export const aptCommand = (packages: readonly string[]): string =>
+  `apt-get update && apt-get install -y --no-install-recommends ${packages.join(" ")} && rm -rf /var/lib/apt/lists/*`;
+
 export const aptInstall = (packages: readonly string[]): string | false =>
-  packages.length > 0 &&
-  `RUN apt-get update && apt-get install -y --no-install-recommends ${packages.join(" ")} && rm -rf /var/lib/apt/lists/*`;
+  packages.length > 0 && `RUN ${aptCommand(packages)}`;
+
+/** Debian 13 has moved names such as US/Eastern to a package that Debian 12 does not have. */
+export const legacyTimeZones = `RUN grep -qE '^1[0-2]\\.' /etc/debian_version || (${aptCommand(["tzdata-legacy"])})`;
 
 export const addUser = "RUN useradd --uid 1000 --create-home app";
 

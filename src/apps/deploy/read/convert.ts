@@ -156,7 +156,12 @@ function domainNotes(
 function addressDomainNotes(host: string, { tls }: ConversionSettings): Note[] {
   const address = addressInHost(host);
   if (address === undefined) return [];
-  const limit = tls === undefined ? ", and has no HTTPS" : tls === "auto" ? ", and may never get a certificate" : "";
+  const limit =
+    tls === undefined
+      ? ", and has no HTTPS, so a browser may ask before it opens the site"
+      : tls === "auto"
+        ? ", and may never get a certificate"
+        : "";
   const trial = noteOf`AddressDomain: ${host} is for trying things out: it depends on sslip.io${limit}. For names under your own domain, run: wherry set apps-domain DOMAIN`;
   const reach = noteOf`PrivateAddressDomain: ${address} is a private address, so ${host} works only in the server's network. If the server has a public address, run: wherry set apps-domain ADDRESS`;
   return isPrivateIpv4(address) || /^(127\.|169\.254\.|f[cde][\da-f]{2}:)/.test(address) ? [trial, reach] : [trial];

@@ -1,5 +1,6 @@
 /** Compares a version of an app with the one that it replaces. See ../trial/DESIGN.md. This module does no I/O. */
 import {
+  badRequestText,
   type DomainCheck,
   domainText,
   type PortCheck,
@@ -215,7 +216,9 @@ export function compareDomain(
       note: `not checked, because it is as before: ${reason}. To stop the checks, use --no-probe`,
     };
   const isKnown = domainKey(check) in baseline.domains;
-  if (!isKnown && before === "other" && (status === 400 || status === 403))
+  const badRequest = badRequestText(check);
+  if (badRequest !== undefined && before !== "success") return { verdict: "passes", note: badRequest };
+  if (!isKnown && before === "other" && status === 403)
     return { verdict: "passes", note: `${reason}. If the app has a list of allowed hosts, add ${check.host} to it` };
   if (!isKnown && before === "other" && check.isChosenPath && hasNoPage(check))
     return { verdict: "passes", note: `${reason}, so only server errors are noticed on that domain` };

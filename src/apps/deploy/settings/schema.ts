@@ -79,6 +79,8 @@ export const Detected = z.object({
   language: z.string(),
   version: z.string().regex(/^\d+(\.\d+)*$/),
   start: z.object({ basis: z.string(), command: z.string() }).optional(),
+  /** True if no start script of package.json runs. Without it, a development server that has run keeps running. */
+  ignoresStartScript: z.boolean().optional(),
   /** Follows the error of a build or of a first start. */
   versionAdvice: z.string().optional(),
 });

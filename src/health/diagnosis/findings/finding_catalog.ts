@@ -44,6 +44,7 @@ const apps = {
   JobFailed: withAlert("medium", "A Job failed. For a CronJob, only the most recent finished Job counts", whyCommand),
   PodFails: withoutAlert("medium", "A pod is failing. It appears in JSON, and if the apps could not be checked", whyCommand),
   PodsFail: withoutAlert("medium", "More than five pods are failing", "`wherry status --watch`"),
+  DomainAnswers400: withoutAlert("low", "An app answers the check of a domain with status 400", "Add the domain to the app's allowed hosts, or check another path with `--probe`"),
   ServiceWithoutEndpoints: withoutAlert("medium", "A published Service selects no pod", "Correct its selector"),
   PlainHttp: withoutAlert("low", "A domain has a certificate from Wherry, but [does not redirect HTTP to HTTPS](../guides/domains.md#https)", "Run the command that it shows"),
   ConnectionRefused: withoutAlert("medium", "An app's [limits](../guides/people-and-jobs.md#an-apps-limits) have refused a connection in the last hour", "An admin runs the `wherry access allow` command that it shows"),

@@ -1,6 +1,6 @@
 /** Converts the health of apps to findings for `wherry doctor`, `wherry status` and the web console. */
 
-import { type DomainCheck, isFailedCheck } from "../../../wherry_api/networking/checks.ts";
+import { badRequestText, type DomainCheck, isFailedCheck } from "../../../wherry_api/networking/checks.ts";
 import type { ClusterApp, ClusterObjects } from "../apps.ts";
 import { isNewRoute, routeRemedy } from "../causes/domain_causes.ts";
 import { wherryCommand, whyCommand } from "../command_text.ts";
@@ -17,8 +17,25 @@ export function healthFindings(
 ): Finding[] {
   return [
     ...apps.flatMap(appFindings),
+    ...apps.flatMap(badRequestFindings),
     ...orphanDomainFindings(apps, domainChecks, nowMs),
     ...unmatchedServiceFindings(apps, objects, nowMs),
+  ];
+}
+
+function badRequestFindings({ typeName, namespace, name, domainChecks }: ClusterApp): Finding[] {
+  const text = domainChecks.map(badRequestText).find(Boolean);
+  if (text === undefined) return [];
+  return [
+    {
+      id: "DomainAnswers400",
+      about: `${namespace}/${name}`,
+      severity: "low",
+      finding: `${namespace}/${name} may refuse its visitors: ${text}`,
+      risk: "visitors of the domain may get only an error page",
+      command: wherryCommand(["logs", `${typeName}/${name}`], namespace),
+      autoFixable: false,
+    },
   ];
 }
 

@@ -264,3 +264,13 @@ scenario("a new version need not answer on a port or a domain that its deploy re
   const moved = await deploy(shop, files("4", 500, 81), `deploy --host web=other.test --redirect ${host}=other.test`);
   expect(moved).toContain("Rolled back");
 });
+
+scenario("a first deploy that answers 400 is warned of, until another path is checked", async (shop) => {
+  const warning = /shop.test answers with status 400.*ALLOWED_HOSTS.*--probe/;
+  const deployed = await deploy(shop, files("1", 400));
+  expect(deployed).toMatch(warning);
+  expect(deployed).toEndWith("exit code 0");
+  expect(await shop.mustRun("status")).toMatch(warning);
+  expect(await deploy(shop, files("1", 400), "deploy --no-probe")).not.toContain("400");
+  expect(await shop.mustRun("status")).not.toMatch(warning);
+});

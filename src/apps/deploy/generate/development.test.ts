@@ -1,0 +1,124 @@
+import { expect, test } from "bun:test";
+import type { ConversionSettings } from "../settings/schema.ts";
+import { generateDockerfile } from "./generate.ts";
+import { sourceTreeOf } from "./source_tree.ts";
+
+type Files = Record<string, string>;
+
+function generate(texts: Files, settings: ConversionSettings = {}) {
+  const files = new Map(Object.entries(texts).map(([path, text]) => [path, { bytes: Buffer.from(text) }]));
+  const { summary, notes, detected } = generateDockerfile(sourceTreeOf({ files }, "."), settings);
+  const textOf = (code: string) => notes.find((note) => note.code === code)?.text;
+  return { runs: summary[1]?.text, codes: notes.map(({ code }) => code), textOf, detected };
+}
+
+const node = (dependency: string, start: string, scripts = {}): Files => ({
+  "package.json": JSON.stringify({ scripts: { start, build: "b", ...scripts }, dependencies: { [dependency]: "1" } }),
+  "index.html": "",
+});
+
+test.each([
+  ["react-scripts", "react-scripts --openssl-legacy-provider start", "serves build"],
+  ["react-scripts", "cross-env PORT=3000 react-scripts start", "serves build"],
+  ["react-scripts", "set PORT=3000 && rescripts start", "serves build"],
+  ["react-scripts", "craco start", "serves build"],
+  ["react-scripts", "serve -s build", "serve -s build"],
+  ["vite", "npm run dev", "serves dist"],
+  ["vite", "run-p dev lint", "serves dist"],
+  ["vite", "vite build && vite preview --host", "serves dist"],
+  ["vite", "NODE_ENV=production node dist/index.js", "node dist/index.js"],
+  ["vite", "tsx server/index.ts", "tsx server/index.ts"],
+  ["next", "cross-env A=1 next dev -p 3000", "next start"],
+  ["next", "prisma migrate deploy && next start -p $PORT", "prisma migrate"],
+  ["nuxt", "nuxt", "node .output"],
+  ["express", "npm run serve", "node a.js"],
+])("with %s, the start script %j leads to %j, without a warning", (dependency, start, expected) => {
+  const { runs, codes } = generate(node(dependency, start, { dev: "vite --host", serve: "node a.js" }));
+  expect(runs).toContain(expected);
+  expect(codes).not.toContain("DevelopmentServer");
+});
+
+test("a deployed app keeps its development server and gets a warning, and a new one stays a site", () => {
+  const files = node("react-scripts", "craco start");
+  const kept = generate(files, { detected: { language: "node", version: "24" } });
+  expect(generate(files, { detected: kept.detected }).runs).toContain("craco start");
+  expect(kept.codes).toContain("DevelopmentServer");
+  expect(generate(files, { detected: generate(files).detected }).runs).toContain("serves build");
+});
+
+const python = (command: string, code = "") => ({
+  "requirements.txt": "",
+  "app.py": code,
+  Procfile: `web: ${command}`,
+});
+const flask = "from flask import Flask\napp = Flask(__name__)\napp.run(host='0.0.0.0', debug=True)";
+
+test.each<[Files, boolean]>([
+  [node("express", "nodemon a.js"), true],
+  [node("express", "npm run dev", { dev: "tsx watch a.ts" }), true],
+  [node("express", "npm run dev", { dev: "node a.js" }), false],
+  [node("express", "node dev.js"), false],
+  [node("vite", 'concurrently "node a.js" "npm:dev"', { dev: "vite" }), true],
+  [{ ...node("vite", ""), Procfile: "web: npx vite --host" }, true],
+  [python("python manage.py migrate && python3 manage.py runserver 0.0.0.0:$PORT"), true],
+  [python("python -m flask --app app run --debug"), true],
+  [python("uvicorn app:app --reload"), true],
+  [python("uv run fastapi dev"), true],
+  [python("fastapi run"), false],
+  [python("python app.py", flask), true],
+  [python("python app.py", "uvicorn.run(app, host='0.0.0.0')"), false],
+  [python("gunicorn app:app", flask), false],
+])("%j is warned of: %p", (files, expected) =>
+  expect(generate(files).codes.includes("DevelopmentServer")).toBe(expected),
+);
+
+test("debugging is warned of", () => {
+  expect(generate(python("gunicorn app:app"), { variables: { FLASK_DEBUG: "1" } }).codes).toContain("DebugMode");
+  expect(generate(python("gunicorn app:app"), { variables: { FLASK_DEBUG: "0" } }).codes).not.toContain("DebugMode");
+  expect(generate(python("uvicorn app:app", "app = FastAPI(debug=True)")).codes).toContain("DebugMode");
+});
+
+const django = (settings: string): Files => ({
+  "requirements.txt": "Django\n",
+  "manage.py": 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.settings")',
+  "shop/wsgi.py": "",
+  "shop/settings.py": settings,
+});
+
+test.each<[string, Files, string | undefined]>([
+  ["False  # never", {}, undefined],
+  ["'RENDER' not in os.environ", {}, "Use DEBUG ="],
+  ["'RENDER' not in os.environ", { RENDER: "1" }, undefined],
+  ["'DEV' in os.environ", {}, undefined],
+  ["os.environ.get('DEBUG', False)", {}, undefined],
+  ["os.environ.get('DEBUG', 'False')", {}, "Use DEBUG ="],
+  ["os.environ.get('DEBUG', True)", { DEBUG: "False" }, "Use DEBUG ="],
+  ["bool(os.getenv('DEBUG'))", { DEBUG: "0" }, "Use DEBUG ="],
+  ["bool(int(os.getenv('DEBUG', 0)))", { DEBUG: "0" }, undefined],
+  ["int(os.environ.get('DEBUG', default=1))", {}, "Turn it off"],
+  ["os.getenv('DEBUG', 'False').lower() in ('true', '1', 't')", {}, undefined],
+  ["os.getenv('DEBUG', 'True').lower() in ['true', '1']", {}, "-e DEBUG=False"],
+  ["(\n    os.getenv('DEBUG', '0') == '1'\n)", {}, undefined],
+  ["os.environ.get('ENVIRONMENT') == 'development'", {}, undefined],
+  ["os.environ.get('MODE') != 'production'", {}, "-e MODE=production"],
+  ["not os.getenv('PRODUCTION')", {}, "so an error"],
+  ["config('DEBUG', default=False, cast=bool)", {}, undefined],
+  ["config('DEBUG', cast=bool, default=True)", {}, "-e DEBUG=False"],
+  ["env.bool('DJANGO_DEBUG', False)", {}, undefined],
+  ["env('DEBUG')\nenv = Env(DEBUG=(bool, False))", { DEBUG: "off" }, undefined],
+  ["env('DEBUG')\nenv = Env(DEBUG=(bool, True))", {}, "-e DEBUG=False"],
+  ["True if os.getenv('DEBUG') == 'True' else False", {}, undefined],
+  ["not IS_PRODUCTION", {}, "If that turns it on"],
+  ["os.getenv('DEBUG', IS_LOCAL)", {}, "If that turns it on"],
+  ["False\nif not ON_HEROKU:\n    DEBUG = True", {}, "If that turns it on"],
+  ["True\nDEBUG = False", {}, undefined],
+])("DEBUG = %s with %j gets the warning %j", (expression, variables, expected) => {
+  const text = generate(django(`DEBUG = ${expression}\n`), { variables }).textOf("DjangoDebug");
+  expect(text).toEqual(expected && expect.stringContaining(expected));
+});
+
+test("a start command that migrates ends the note on migrations", () => {
+  const startCommand = "python manage.py migrate && gunicorn shop.wsgi";
+  expect(generate(django("")).codes).toContain("DjangoMigrations");
+  expect(generate(django(""), { startCommand }).codes).not.toContain("DjangoMigrations");
+});
