@@ -267,7 +267,7 @@ scenario("a new version need not answer on a port or a domain that its deploy re
 
 scenario("a first deploy that answers 400 is warned of, until another path is checked", async (shop) => {
   const warning = /shop.test answers with status 400.*ALLOWED_HOSTS.*--probe/;
-  const deployed = await deploy(shop, files("1", 400));
+  const deployed = await deploy(shop, files("1", 400), `deploy --host web=${host} --tls internal`);
   expect(deployed).toMatch(warning);
   expect(deployed).toEndWith("exit code 0");
   expect(await shop.mustRun("status")).toMatch(warning);
