@@ -10,6 +10,9 @@ export interface TarHeader {
   readonly target?: string;
   /** The modification time in seconds since the Unix epoch. Defaults to 0. */
   readonly modifiedAt?: number;
+  /** The owner (default: root). */
+  readonly uid?: number;
+  readonly gid?: number;
 }
 
 const blockSize = 512;
@@ -26,16 +29,22 @@ function writeOctal(block: Uint8Array, offset: number, length: number, value: nu
   writeField(block, offset, length, value.toString(8).padStart(length - 1, "0"));
 }
 
+/** Uses GNU's base-256 encoding if the ID is too large for octal. */
+function writeId(block: Uint8Array, offset: number, id: number): void {
+  if (id < 8 ** 7) writeOctal(block, offset, 8, id);
+  else new DataView(block.buffer).setBigUint64(offset, (1n << 63n) | BigInt(id));
+}
+
 function headerBlock(
   type: string,
   [prefix, name]: readonly [prefix: string, name: string],
-  { mode, size, target = "", modifiedAt = 0 }: Pick<TarHeader, "mode" | "size" | "target" | "modifiedAt">,
+  { mode, size, target = "", modifiedAt = 0, uid = 0, gid = 0 }: Omit<TarHeader, "path" | "type">,
 ): Uint8Array {
   const block = new Uint8Array(blockSize);
   writeField(block, 0, 100, name);
   writeOctal(block, 100, 8, mode);
-  writeOctal(block, 108, 8, 0);
-  writeOctal(block, 116, 8, 0);
+  writeId(block, 108, uid);
+  writeId(block, 116, gid);
   writeOctal(block, 124, 12, size);
   writeOctal(block, 136, 12, modifiedAt);
   block.fill(32, 148, 156);
@@ -48,7 +57,7 @@ function headerBlock(
   return block;
 }
 
-/** The header blocks that precede an entry's content. The owner is root. */
+/** The header blocks that precede an entry's content. */
 export function tarHeader(entry: TarHeader): Uint8Array {
   const path = entry.type === "directory" ? `${entry.path}/` : entry.path;
   const type = { file: "0", symlink: "2", directory: "5" }[entry.type];

@@ -2,6 +2,7 @@ import type { BuilderHost } from "../apps/builds/node/builder.ts";
 import type { Git } from "../apps/sources/git/git.ts";
 import type { NodeUpgradeHandler } from "../cluster/upgrade/node_protocol.ts";
 import type { Lego } from "../control/ingress/acme/dns_challenges.ts";
+import type { Layers } from "../data/files/node/layers.ts";
 import type { Freezer } from "../data/volumes/backup/freezer.ts";
 import type { Restic } from "../data/volumes/backup/restic.ts";
 import type { Guard } from "../data/volumes/fencing/guard.ts";
@@ -40,6 +41,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly dockerVolumes?: (clusterUid: string) => DockerVolumes;
   /** Keeps and searches the logs of this node. Absent in the simulator. */
   readonly nodeLogs?: NodeLogs;
+  /** Reads the files that containers have written. If absent, none are saved. */
+  readonly layers?: Layers;
   /** Runs restic for volume backups. */
   readonly restic?: Restic;
   /** Runs lego for DNS challenges. */

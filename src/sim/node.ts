@@ -7,6 +7,7 @@ import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
 import type { NodeUpgradeHandler } from "../cluster/upgrade/node_protocol.ts";
 import type { AppFiles } from "../console/app_files.ts";
+import type { Layers } from "../data/files/node/layers.ts";
 import type { Restic } from "../data/volumes/backup/restic.ts";
 import type { RestoreFiles } from "../data/volumes/restore/files.ts";
 import { sleep, withinTime } from "../env/clock.ts";
@@ -34,6 +35,7 @@ import { SimDialer, SimPodFiles, SimShutdownInhibitor, simHostInfo } from "./dev
 import { BackupShare, hostDisk } from "./devices/host_disk.ts";
 import { createFetchRelay, SimulatedHttp } from "./devices/http.ts";
 import { SimDiskStats, SimKernelFiles } from "./devices/kernel_files.ts";
+import type { SimLayers } from "./devices/layers.ts";
 import { SimAddresses } from "./devices/load_balancer_addresses.ts";
 import { type SimulatedHost, SimulatedNetwork } from "./devices/network.ts";
 import { SimulatedPki } from "./devices/pki.ts";
@@ -126,6 +128,8 @@ export class SimulatedNode {
   consoleApp: AppFiles | undefined;
   /** The logs that the node keeps. A test that searches them sets this before `start`. */
   nodeLogs: NodeLogs | undefined;
+  /** The files that containers write outside their volumes. A test of saving them sets this before `start`. */
+  layers: SimLayers | undefined;
   /** Handles upgrades of the node's Wherry binary. A test that needs the upgrade routes sets this before `start`. */
   installation: NodeUpgradeHandler | undefined;
   /** The store that acts as an external etcd. A test of `--datastore-endpoint` sets this before `start`. */
@@ -274,7 +278,7 @@ export class SimulatedNode {
       throw new Error(`The node ${this.name} was killed while it started`);
     });
     killed.catch(() => undefined);
-    const { consoleApp, dockerVolumes, git, installation, nodeLogs } = this;
+    const { consoleApp, dockerVolumes, git, installation, layers, nodeLogs } = this;
     const { restic, restoreFiles } = this.restoreOverrides ?? this;
     let server: Server;
     try {
@@ -301,6 +305,7 @@ export class SimulatedNode {
         ...(this.commandRunner === undefined ? {} : { commandRunner: this.commandRunner }),
         ...(installation === undefined ? {} : { installation }),
         ...(nodeLogs === undefined ? {} : { nodeLogs }),
+        ...(layers === undefined ? {} : { layers: lifetime.bind<Layers>(layers) }),
         loadBuilderHost: async () => this.#openBuilderHost(lifetime),
         podNetwork: lifetime.bind(this.podNetwork),
         guard: lifetime.bind(this.guard),

@@ -32,6 +32,7 @@ const wherryEntryNames = [
   "restore-plan.json",
   "restore-under-way",
   "restored-settings.json",
+  "saved-files",
   "series",
   "store",
   "trash.json",

@@ -133,7 +133,13 @@ export interface RuntimeVersion {
  * The directory of a container's writable layer, which never changes. If the runtime cannot locate the directory, it
  * reports the layer's current size instead.
  */
-export type WritableLayer = { readonly directory: string } | { readonly bytes: number };
+export type WritableLayer =
+  | {
+      readonly directory: string;
+      /** The directories of the image's layers, the topmost first. */
+      readonly lowerDirectories: readonly string[];
+    }
+  | { readonly bytes: number };
 
 /** An OCI runtime that a RuntimeClass can name. */
 export interface RuntimeHandler {

@@ -124,7 +124,10 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       const { id } = await startPod();
       await fixture.runtime.list();
       expect(await fixture.runtime.imageDirectory()).toStartWith("/");
-      expect(await fixture.runtime.writableLayer(id)).toEqual({ directory: expect.stringMatching(/^\//) });
+      expect(await fixture.runtime.writableLayer(id)).toEqual({
+        directory: expect.stringMatching(/^\//),
+        lowerDirectories: expect.arrayContaining([expect.stringMatching(/^\//)]),
+      });
     });
 
     /** Waits until the container `id` satisfies `matches`. Checks after each event, and every 2 s. */

@@ -25,15 +25,22 @@ export function storeSwitchMessage({ from, to }: ImageStoreSwitch): string {
   );
 }
 
-/** Parses /proc/PID/mountinfo, and returns the `upperdir` (writable layer) of the overlay file system at `/`. */
-export function upperDirectoryOf(mountinfo: string): string | undefined {
+/** Parses /proc/PID/mountinfo, and returns the layers of the overlay file system at `/`. */
+export function rootOverlayOf(mountinfo: string): { upper: string; lower: string[] } | undefined {
   const root = mountinfo
     .split("\n")
     .map((line) => line.split(" "))
     .find((fields) => fields[4] === "/");
   const [type, , options = ""] = root?.slice(root.indexOf("-", 6) + 1) ?? [];
-  if (type !== "overlay") return undefined;
-  return /(?:^|,)upperdir=([^,]+)/
-    .exec(options)?.[1]
-    ?.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
+  const pathsOf = (option: RegExp) =>
+    [...options.matchAll(option)]
+      .flatMap(([, value = ""]) => value.split(":"))
+      .map((path) =>
+        path.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),
+      );
+  const [upper] = pathsOf(/(?:^|,)upperdir=([^,]+)/g);
+  if (type !== "overlay" || upper === undefined) return undefined;
+  // If there are many layers, containerd names them relative to the directory of its snapshots, which are ID/fs.
+  const absolute = (path: string) => (path.startsWith("/") ? path : upper.replace(/[^/]+\/[^/]+$/, () => path));
+  return { upper, lower: pathsOf(/(?:^|,)lowerdir\+?=([^,]+)/g).map(absolute) };
 }

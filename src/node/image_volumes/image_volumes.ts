@@ -18,6 +18,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { type ComposeService, composeServiceOf, type ImageVolume } from "../../wherry_api/storage/image_volumes.ts";
+import { overridingRuntime } from "../container/overriding_runtime.ts";
 import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../container/runtime.ts";
 import type { DockerVolumes, MountedVolume } from "./docker_volumes.ts";
 import {
@@ -121,12 +122,7 @@ export class ImageVolumes {
         this.#containerIdsWithVolumesToKeep.delete(id);
       },
     };
-    return new Proxy(runtime, {
-      get(target, key) {
-        const member: unknown = Reflect.get(key in overrides ? overrides : target, key);
-        return typeof member === "function" ? member.bind(target) : member;
-      },
-    });
+    return overridingRuntime(runtime, overrides);
   }
 
   /**

@@ -52,7 +52,7 @@ interface MeasureTarget {
    */
   readonly mustExist: boolean;
   /** The directory to measure, a size that is already known, or the reason why neither is available. */
-  readonly source: WritableLayer | { readonly problem: string };
+  readonly source: { readonly directory: string } | WritableLayer | { readonly problem: string };
 }
 
 const categoryDescriptions = {

@@ -9,6 +9,7 @@ import { appAndServiceOf } from "../../health/logs/origin.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { overridingRuntime } from "../../node/container/overriding_runtime.ts";
 import type { ContainerRuntime, ObservedContainer } from "../../node/container/runtime.ts";
 import { isRunContainer } from "../../wherry_api/access/runs.ts";
 import { logsPath } from "../../wherry_api/metrics/logs.ts";
@@ -94,10 +95,5 @@ export function keepingLogs(
       await runtime.removeContainer(id);
     },
   };
-  return new Proxy(runtime, {
-    get(target, key) {
-      const member: unknown = Reflect.get(key in overrides ? overrides : target, key);
-      return typeof member === "function" ? member.bind(target) : member;
-    },
-  });
+  return overridingRuntime(runtime, overrides);
 }

@@ -37,6 +37,7 @@ import type { Config } from "../config/config.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { ServerEnv } from "../server_env.ts";
+import type { SavedFiles } from "../volumes/start_files.ts";
 import type { NodeAccess } from "./node_access.ts";
 
 /**
@@ -58,6 +59,7 @@ export function watchNodePods(
 interface KubeletDependencies {
   /** Retains the data of deleted volumes for a while, so that it can be recovered. */
   readonly trash: NodeTrash;
+  readonly savedFiles: SavedFiles | undefined;
   /**
    * Shrinks the disk image that holds the replicated volumes, to return its unused space to the host's disk. Never
    * throws.
@@ -95,6 +97,7 @@ export async function startKubelet(
     httpRoutes,
     series,
     trash,
+    savedFiles,
     shrinkPool,
     reclaimBuilds,
     storagePlugins,
@@ -118,6 +121,7 @@ export async function startKubelet(
       httpState: httpRoutes,
       networks: { podCidr, ...config },
     });
+  const podRuntime = await withImageVolumes({ access, pods, runtime, trash }, config, env, lifecycle);
   const kubelet = createKubelet({
     traffic: traffic && (() => traffic.report()),
     onUsage: (samples) => series.recordUsage(samples),
@@ -125,7 +129,7 @@ export async function startKubelet(
     adminClient: config.agent ? undefined : access.client,
     pods,
     networkClient: access.proxyClient,
-    runtime: await withImageVolumes({ access, pods, runtime, trash }, config, env, lifecycle),
+    runtime: savedFiles?.wrap(podRuntime) ?? podRuntime,
     imagePeers: access.imagePeers,
     imagesNamedByWorkloads: (images, signal) => access.imagesNamedByWorkloads(images, signal),
     imageOrigins,
@@ -158,6 +162,7 @@ export async function startKubelet(
     reclaimLogs: async (bytes) => env.nodeLogs?.free(bytes),
     reclaimVolumeSpace: async (threshold) => {
       await shrinkPool();
+      await savedFiles?.reclaim(threshold);
       await trash.reclaimDiskSpace(threshold);
     },
     nodeName: config.nodeName,

@@ -37,6 +37,7 @@ import type { ServerEnv } from "../server_env.ts";
 import { NodeShutdown } from "../shutdown/node_shutdown.ts";
 import { connectedServer } from "../tunnel/agent_protocol.ts";
 import { startFencing } from "../volumes/start_fencing.ts";
+import { startFiles } from "../volumes/start_files.ts";
 import { startVolumes } from "../volumes/start_volumes.ts";
 import type { NodeAccess } from "./node_access.ts";
 import { serveConnections } from "./serve_connections.ts";
@@ -124,6 +125,7 @@ export async function startNode(
   const { client } = access;
   const imageOrigins = new ImageOrigins(env.podFiles, config.dataDir, runtime, env.clock);
   let isDockerDown = () => false;
+  const savedFiles = startFiles({ client, handlers, pods, config, env, lifecycle }, namespaces);
   const volumes = await startVolumes({
     isDockerDown: () => isDockerDown(),
     imageOrigins,
@@ -187,6 +189,7 @@ export async function startNode(
     httpRoutes: () => httpRoutes,
     series,
     reclaimBuilds,
+    savedFiles,
     podsToDrain: () => shutdown.podsToDrain(),
     ...volumes,
   };

@@ -15,6 +15,7 @@ import { nodeService } from "../../cluster/installation/service.ts";
 import { containsNode } from "../../cluster/installation/service_setup.ts";
 import { installationOfProcess } from "../../cluster/upgrade/real/this_process.ts";
 import { restoredSettingsFile } from "../../data/backup/restored_settings.ts";
+import { realLayers } from "../../data/files/node/real/layers.ts";
 import { dockerFreezer } from "../../data/volumes/backup/real/freezer.ts";
 import { lazyRestic } from "../../data/volumes/backup/real/lazy_restic.ts";
 import { GuardProcess, guardDirectory } from "../../data/volumes/fencing/real/guard_process.ts";
@@ -315,6 +316,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       collectTransferGarbage: transferGarbageCollector(),
       commandRunner: realCommandRunner,
       restoreFiles: realRestoreFiles,
+      layers: realLayers,
       readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
       nodeLogs: new RealNodeLogs({
         ...selfCommand("log-worker"),

@@ -140,7 +140,10 @@ export class SimRuntime implements ContainerRuntime {
       ({ state, config }) => state === "running" && config.mounts.some(({ hostPath }) => hostPath.includes(path)),
     );
   imageDirectory = async () => "/var/lib/containerd";
-  writableLayer = async (id: string) => ({ directory: `/var/lib/containerd/${id}` });
+  writableLayer = async (id: string) => ({
+    directory: `/var/lib/containerd/${id}`,
+    lowerDirectories: ["/var/lib/containerd/image"],
+  });
 
   #sandbox(id: string): SimSandbox {
     const sandbox = this.#docker.sandboxes.get(id);

@@ -20,6 +20,8 @@ export const WrittenFile = z.object({
   journalOf: z.optional(z.string()),
   /** The SHA-256 of a saved file, in hex. */
   digest: z.optional(z.string()),
+  /** Whether `--restore` has copied it into a volume. */
+  isRestored: z.optional(z.boolean()),
 });
 export type WrittenFile = z.infer<typeof WrittenFile>;
 

@@ -10,6 +10,7 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { failoverAfterAnnotation, isReplicated } from "../../../kinds/storage/replicated.ts";
+import { overridingRuntime } from "../../../node/container/overriding_runtime.ts";
 import { type ContainerRuntime, RuntimeError, type SandboxConfig } from "../../../node/container/runtime.ts";
 import type { Freezer } from "../backup/freezer.ts";
 import type { Fence } from "./fence.ts";
@@ -87,12 +88,7 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       await runtime.removePodSandbox(id);
     },
   };
-  return new Proxy(runtime, {
-    get(target, key) {
-      const member: unknown = Reflect.get(key in overrides ? overrides : target, key);
-      return typeof member === "function" ? member.bind(target) : member;
-    },
-  });
+  return overridingRuntime(runtime, overrides);
 }
 
 /**

@@ -12,13 +12,15 @@ import { message, repeated, string } from "../../../protocols/protobuf/schema.ts
 import { RuntimeError, type WritableLayer } from "../../container/runtime.ts";
 import { callPlugin } from "../../csi/plugin_call.ts";
 import { dockerError } from "../errors.ts";
-import { imageStoreOf, upperDirectoryOf } from "../image_store.ts";
+import { imageStoreOf, rootOverlayOf } from "../image_store.ts";
 import type { Info } from "../responses.ts";
 import { type DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 
 const InspectResponse = z.object({
   State: z.object({ Pid: z.number() }),
-  GraphDriver: z.object({ Data: z.object({ UpperDir: z.string().optional() }).nullish() }).nullish(),
+  GraphDriver: z
+    .object({ Data: z.object({ UpperDir: z.string().optional(), LowerDir: z.string().optional() }).nullish() })
+    .nullish(),
 });
 const InspectSizeResponse = z.object({ SizeRw: z.number().nonnegative() });
 
@@ -107,10 +109,10 @@ export class DockerStorage {
     const path = `/containers/${containerId}/json`;
     try {
       const { State, GraphDriver } = InspectResponse.parse(await connection.request("GET", path));
-      const directory = await pathIfVisible(
-        GraphDriver?.Data?.UpperDir ?? (await this.#upperDirectory(containerId, State.Pid)),
-      );
-      if (directory !== undefined) return { directory };
+      const { UpperDir: upper, LowerDir: lower } = GraphDriver?.Data ?? {};
+      const overlay = upper ? { upper, lower: lower?.split(":") } : await this.#rootOverlay(containerId, State.Pid);
+      const directory = await pathIfVisible(overlay?.upper);
+      if (directory !== undefined) return { directory, lowerDirectories: overlay?.lower ?? [] };
       // As a last resort, have Docker measure the layer. That works with any storage driver, but has two drawbacks:
       // Docker does not lower its I/O priority for it, and measures only one container at a time.
       const response = await connection.request("GET", path, {
@@ -125,10 +127,10 @@ export class DockerStorage {
     }
   }
 
-  async #upperDirectory(containerId: string, pid: number): Promise<string | undefined> {
+  async #rootOverlay(containerId: string, pid: number): Promise<ReturnType<typeof rootOverlayOf>> {
     const read = (file: string) => readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
     const [mountinfo, cgroups] = await Promise.all([read("mountinfo"), read("cgroup")]);
     // Check that the process still belongs to the container, because the PID may have been reused.
-    return cgroups.includes(containerId) ? upperDirectoryOf(mountinfo) : undefined;
+    return cgroups.includes(containerId) ? rootOverlayOf(mountinfo) : undefined;
   }
 }

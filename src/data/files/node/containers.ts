@@ -1,0 +1,299 @@
+/** Follows the containers of apps on this node, and has the files of each saved before it is removed. */
+import { type Clock, sleep, withinTime } from "../../../env/clock.ts";
+import type { Disk } from "../../../env/disk.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { overridingRuntime } from "../../../node/container/overriding_runtime.ts";
+import type { ContainerRuntime, ObservedContainer } from "../../../node/container/runtime.ts";
+import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
+import type { KernelFiles } from "../../../node/metrics/kernel_files.ts";
+import { helperLabel, imagePullLabel, oneOffLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import type { FilesGap } from "../../../wherry_api/storage/app_files.ts";
+import { composeServiceOf } from "../../../wherry_api/storage/image_volumes.ts";
+import type { Layers } from "./layers.ts";
+import { ContainerRecord, type Origin, RecordDirectory } from "./records.ts";
+import type { SavedSets } from "./saved_sets.ts";
+import { type Scan, Scanner } from "./scan.ts";
+import { serviceContainerOf, shortStartMs, startEndOf } from "./start_end.ts";
+
+export interface AppContainersOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly disk: Disk;
+  readonly layers: Layers;
+  readonly kernelFiles: KernelFiles;
+  readonly directory: string;
+  readonly retentionMs: number;
+  readonly sets: SavedSets;
+  readonly signal: AbortSignal;
+  /** Resolves when `podOf` and `isFork` know the cluster's objects. */
+  readonly synced: Promise<unknown>;
+  podOf(identity: ObservedContainer["pod"]): Observed<Pod> | undefined;
+  isFork(namespace: string): boolean;
+  onLost(origin: Origin, message: string): void;
+}
+
+export interface AppContainer {
+  record: ContainerRecord;
+  /** Resolves when `record.overlay` is known, if it can be. */
+  located: Promise<void>;
+  /** When its start was last looked at, on the monotonic clock. */
+  watchedMs?: number;
+  stoppedMs?: number;
+  /** Set once it has stopped. Never rejects. */
+  saving?: Promise<void>;
+  /** Set once the kubelet has removed it. It is then missing from the kubelet's lists. */
+  removal?: Promise<void>;
+  /** Whether another program has removed it. Its directory may then belong to another container. */
+  isGone?: boolean;
+  scanner?: Scanner;
+  scanning?: Promise<void> | undefined;
+  lastScan?: Scan & { readonly atMs: number };
+}
+
+const startupWaitMs = 5000;
+const retryMs = 10_000;
+/** A start that was last looked at longer ago has not been watched. */
+const maxWatchPauseMs = 3000;
+const unsupportedGap: FilesGap = {
+  reason: "unsupported",
+  isData: true,
+  message: "nothing is kept, because Wherry cannot locate the container's files. Docker must use overlayfs",
+};
+
+export class AppContainers {
+  readonly #options: AppContainersOptions;
+  readonly #records: RecordDirectory<ContainerRecord>;
+  readonly #containers = new Map<string, AppContainer>();
+  /** Every container of the latest lists, with the PID of its sandbox. */
+  readonly #observed = new Map<string, { readonly container: ObservedContainer; readonly pid: number | undefined }>();
+  readonly #mutex = new KeyedMutex();
+  #runtime: ContainerRuntime | undefined;
+  #isSynced = false;
+  readonly loaded: Promise<void>;
+  readonly #ready: Promise<void>;
+
+  constructor(options: AppContainersOptions) {
+    this.#options = options;
+    this.#records = new RecordDirectory(options.disk, `${options.directory}/containers`, ContainerRecord);
+    this.loaded = this.#load().catch((error: unknown) => this.#warn("cannot read the saved files", error));
+    this.#ready = Promise.all([this.loaded, options.synced]).then(() => {
+      this.#isSynced = true;
+      this.updatePod();
+    });
+  }
+
+  async #load(): Promise<void> {
+    for await (const record of this.#records.load(this.#options.log))
+      this.#containers.set(record.origin.id, { record, located: Promise.resolve() });
+    await this.#options.sets.load();
+  }
+
+  /** The containers whose files are not saved yet. */
+  unsaved(): AppContainer[] {
+    return [...this.#containers.values()].filter(({ record }) => !record.isSaved);
+  }
+
+  /** Returns a runtime whose `removeContainer` returns at once for an app's container, and removes it once saved. */
+  wrap(runtime: ContainerRuntime): ContainerRuntime {
+    this.#runtime = runtime;
+    return overridingRuntime(runtime, {
+      list: async (podUids) => {
+        await this.loaded;
+        const known = new Map(this.#containers);
+        const { sandboxes, containers: all } = await runtime.list(podUids);
+        const containers = all.filter(({ id }) => !known.get(id)?.removal);
+        for (const [id, { container }] of this.#observed)
+          if (podUids?.includes(container.pod.uid) ?? true) this.#observed.delete(id);
+        for (const container of containers)
+          this.#observed.set(container.id, {
+            container,
+            pid: sandboxes.find(({ id }) => id === container.sandboxId)?.pid,
+          });
+        for (const [id, tracked] of podUids === undefined ? known : [])
+          if (!all.some((one) => one.id === id)) this.#remove(Object.assign(tracked, { isGone: true }));
+        for (const container of containers) this.#update(container);
+        return { sandboxes, containers };
+      },
+      removeContainer: async (id) => {
+        if (!this.#isSynced) await withinTime(this.#options.clock, startupWaitMs, this.#ready);
+        const tracked = this.#containers.get(id);
+        if (tracked === undefined) return runtime.removeContainer(id);
+        if (tracked.saving === undefined) await runtime.stopContainer(id, 0);
+        this.#remove(tracked);
+      },
+    });
+  }
+
+  /** Looks again at the containers of a pod that has changed, or of all pods. */
+  updatePod(uid?: string): void {
+    for (const { container } of this.#observed.values())
+      if ((uid ?? container.pod.uid) === container.pod.uid) this.#update(container);
+  }
+
+  /** Resolves when the containers that the kubelet has removed so far are gone. */
+  removals(): Promise<unknown> {
+    return Promise.all([...this.#containers.values()].map(({ removal }) => removal));
+  }
+
+  #update(container: ObservedContainer): void {
+    const tracked = this.#containers.get(container.id) ?? this.#track(container);
+    if (tracked === undefined) return;
+    if (container.state === "exited") void this.#save(tracked);
+    else if (this.#isSynced && tracked.watchedMs === undefined) void this.#watchStart(tracked);
+    else if (this.#isSynced) this.#checkStart(tracked);
+  }
+
+  #track(container: ObservedContainer): AppContainer | undefined {
+    const { id, name, state, createdAtMs, startedAtMs = createdAtMs } = container;
+    const pod = this.#isSynced && state !== "created" ? this.#options.podOf(container.pod) : undefined;
+    const service = pod && composeServiceOf(pod);
+    if (pod === undefined || service === undefined || !isServiceContainer(pod, name)) return undefined;
+    const { namespace, project: app } = service;
+    if (this.#options.isFork(namespace)) return undefined;
+    const origin = { id, namespace, app, service: name, createdMs: createdAtMs, startedMs: startedAtMs };
+    const tracked: AppContainer = { record: { origin }, located: Promise.resolve() };
+    this.#containers.set(id, tracked);
+    tracked.located = this.#locate(tracked);
+    return tracked;
+  }
+
+  async #locate(tracked: AppContainer): Promise<void> {
+    const layer = await this.#runtime
+      ?.writableLayer(tracked.record.origin.id)
+      .catch((error: unknown) => this.#warn("cannot locate a container's files", error));
+    if (layer && "directory" in layer) await this.#record(tracked, { overlay: layer });
+  }
+
+  async #watchStart(tracked: AppContainer): Promise<void> {
+    const { clock, signal } = this.#options;
+    const { id, startedMs } = tracked.record.origin;
+    while (!signal.aborted && this.#observed.has(id) && this.#checkStart(tracked))
+      await sleep(clock, Math.min(Math.max((clock.now() - startedMs) / 20, 50), 500), signal);
+  }
+
+  /** Records the end of the start, if it has come. Returns whether the container is still starting. */
+  #checkStart(tracked: AppContainer): boolean {
+    const { clock, kernelFiles, podOf } = this.#options;
+    const { origin, startEndMs: knownMs } = tracked.record;
+    const observed = this.#observed.get(origin.id);
+    if (knownMs !== undefined || tracked.saving !== undefined || observed === undefined) return false;
+    const { container, pid: sandboxPid } = observed;
+    const nowMs = clock.now();
+    const pauseMs =
+      tracked.watchedMs === undefined ? nowMs - origin.startedMs : clock.monotonicMs() - tracked.watchedMs;
+    tracked.watchedMs = clock.monotonicMs();
+    const isWatched = pauseMs < maxWatchPauseMs;
+    const startEndMs = startEndOf(kernelFiles, { container, pod: podOf(container.pod), sandboxPid, nowMs, isWatched });
+    if (startEndMs !== undefined) void this.#record(tracked, { startEndMs });
+    return startEndMs === undefined;
+  }
+
+  /** Scans the container, unless a scan is running or is recent enough. Never rejects. */
+  async scan(tracked: AppContainer, maxAgeMs: number): Promise<void> {
+    const { clock } = this.#options;
+    const oldestMs = clock.monotonicMs() - maxAgeMs;
+    const isFresh = () => tracked.lastScan !== undefined && tracked.lastScan.atMs >= oldestMs;
+    if (!isFresh()) await tracked.scanning;
+    if (isFresh()) return;
+    const atMs = clock.monotonicMs();
+    tracked.scanning ??= this.#scan(tracked).then((scan) => {
+      tracked.lastScan = { ...scan, atMs };
+      tracked.scanning = undefined;
+    });
+    await tracked.scanning;
+  }
+
+  async #scan(tracked: AppContainer): Promise<Scan> {
+    const { layers, clock } = this.#options;
+    await tracked.located;
+    const isData = tracked.lastScan?.files.some(({ kind }) => kind !== undefined);
+    const unreadable = (message: string, isData = false): Scan => ({
+      files: [],
+      gaps: [{ reason: "unreadable", isData, message }],
+    });
+    if (tracked.isGone) return unreadable("another program removed the container before its files were saved", isData);
+    if (tracked.record.overlay === undefined) await this.#locate(tracked);
+    const { overlay, origin, startEndMs } = tracked.record;
+    if (overlay === undefined) return { files: [], gaps: [unsupportedGap] };
+    tracked.scanner ??= new Scanner(layers, clock, overlay);
+    // A container that was watched until now, and never listened, has written nothing but what its start makes.
+    const endMs = startEndMs ?? (tracked.watchedMs === undefined ? origin.startedMs + shortStartMs : Infinity);
+    return tracked.scanner
+      .scan(origin.createdMs, endMs)
+      .catch((error: unknown) =>
+        unreadable(`the container's files cannot be read: ${describeError(error)}`, isData ?? true),
+      );
+  }
+
+  #save(tracked: AppContainer): Promise<void> {
+    const { clock, layers, sets, retentionMs, signal, onLost } = this.#options;
+    const { origin } = tracked.record;
+    tracked.stoppedMs ??= this.#observed.get(origin.id)?.container.finishedAtMs ?? clock.now();
+    const { stoppedMs } = tracked;
+    const save = async () => {
+      if (retentionMs === 0 || sets.list().some((set) => set.origin.id === origin.id)) return;
+      await tracked.scanning;
+      const { files, gaps } = await this.#scan(tracked);
+      const { overlay } = tracked.record;
+      // With the containerd image store, a container that exits at once is never located.
+      if (files.length + gaps.length === 0 || (!overlay && stoppedMs - origin.startedMs < shortStartMs)) return;
+      const open = (path: string) => layers.open(overlay?.directory ?? "", path);
+      await sets.save({ origin, stoppedMs, savedMs: clock.now(), files, gaps }, open, signal);
+    };
+    const saveOnce = async () => {
+      if (tracked.record.isSaved) return;
+      await save().catch(
+        (error: unknown) => signal.aborted || onLost(origin, `saving failed: ${describeError(error)}`),
+      );
+      if (signal.aborted) return;
+      delete tracked.lastScan;
+      delete tracked.scanner;
+      await this.#record(tracked, { isSaved: true });
+    };
+    tracked.saving ??= saveOnce();
+    return tracked.saving;
+  }
+
+  /** Removes the container in the background. After a restart, the kubelet finds it and asks again. */
+  #remove(tracked: AppContainer): void {
+    const { clock, signal } = this.#options;
+    const { id } = tracked.record.origin;
+    const remove = async () => {
+      await this.#save(tracked);
+      while (!signal.aborted)
+        try {
+          await this.#runtime?.removeContainer(id);
+          await this.#mutex.run(id, () => this.#records.remove(id));
+          this.#observed.delete(id);
+          this.#containers.delete(id);
+          return;
+        } catch (error) {
+          this.#warn("cannot remove a stopped container; retrying", error);
+          await sleep(clock, retryMs, signal);
+        }
+    };
+    tracked.removal ??= remove();
+  }
+
+  /** A record that cannot be written still serves this process. */
+  #record(tracked: AppContainer, change: Partial<ContainerRecord>): Promise<void> {
+    tracked.record = { ...tracked.record, ...change };
+    return this.#mutex
+      .run(tracked.record.origin.id, () => this.#records.write(tracked.record))
+      .catch((error: unknown) => this.#warn("cannot record where a container's files are", error));
+  }
+
+  #warn(message: string, error: unknown): undefined {
+    this.#options.log.warn(message, { error: describeError(error) });
+  }
+}
+
+function isServiceContainer({ metadata, spec }: Observed<Pod>, name: string): boolean {
+  const isJob = metadata.ownerReferences?.some(({ kind }) => kind === "Job");
+  const isTemporary = [oneOffLabel, helperLabel, imagePullLabel].some(
+    (label) => metadata.labels?.[label] !== undefined,
+  );
+  return !isJob && !isTemporary && serviceContainerOf(spec, name) !== undefined;
+}

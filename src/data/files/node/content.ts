@@ -1,0 +1,48 @@
+/** Says which directories are skipped, and which files are data. */
+import type { DataKind } from "../../../wherry_api/storage/app_files.ts";
+
+const skippedDirectories = [
+  /\/(\.?(tmp|temp|caches?)|logs?|__pycache__)$/,
+  // What package managers and frameworks download or compile.
+  /\/(node_modules|site-packages|storage\/framework|go\/pkg)$/,
+  /\/\.(npm|yarn|pnpm-store|bun|m2|gradle|cargo|bundle|composer|next|nuxt)$/,
+  /^\/(dev|proc|sys|run|var\/(run|lock|lib\/(apt|dpkg|nginx|php)))$/,
+];
+
+export const isSkippedDirectory = (path: string): boolean => skippedDirectories.some((pattern) => pattern.test(path));
+
+/** Matched against the first bytes, read as Latin-1. The first match counts. */
+const signatures: readonly (readonly [DataKind, readonly string[]])[] = [
+  ["database", ["SQLite format 3\\0"]],
+  [
+    "picture",
+    [
+      "\xff\xd8\xff|\x89PNG\r\n|GIF8[79]a|RIFF.{4}WEBP|II\\*\\0|MM\\0\\*|BM.{4}\\0{4}|8BPS|\\0{3}\fJXL ",
+      ".{4}ftyp(avi[fs]|hei[cx]|m[is]f1)",
+      "(\xef\xbb\xbf)?(\\s|<[?!][^>]*>)*<svg[\\s>]",
+    ],
+  ],
+  [
+    "document",
+    ["%PDF-|\\{\\\\rtf|\xd0\xcf\x11\xe0", "PK\x03\x04.{26}(\\[Content_Types\\]|_rels/|docProps/|word/|xl/|mimetype)"],
+  ],
+  ["media", ["ID3[\x02-\x04]|\xff[\xfb\xf3\xf2\xf1\xf9]|OggS|fLaC|RIFF.{4}(WAVE|AVI )|\x1aE\xdf\xa3|.{4}(ftyp|moov)"]],
+  ["archive", ["PK\x03\x04|\x1f\x8b\x08|BZh\\d1AY|\xfd7zXZ|\\(\xb5/\xfd|7z\xbc\xaf|Rar!\x1a|.{257}ustar"]],
+];
+const patterns = signatures.map(([kind, parts]) => [kind, new RegExp(`^(?:${parts.join("|")})`, "s")] as const);
+
+/** Archives that are packages, rotated logs or precompressed assets. */
+const derivedArchive = /\.(jar|war|whl|egg)$|\.(log[-.\d]*|m?js|css|html|svg|map)\.(gz|zst)$/;
+
+export function dataKindOf(path: string, head: Uint8Array): DataKind | undefined {
+  const text = Buffer.from(head).toString("latin1");
+  const kind = patterns.find(([, pattern]) => pattern.test(text))?.[0];
+  return kind === "archive" && derivedArchive.test(path) ? undefined : kind;
+}
+
+/** The path of the database, if `path` is named like one of SQLite's journals. */
+export const databaseOfJournal = (path: string): string | undefined => /^(.+)-(?:wal|shm|journal)$/s.exec(path)?.[1];
+
+/** Whether the bytes begin a write-ahead log or a rollback journal. Their database may still be an empty file. */
+export const isJournal = (head: Uint8Array): boolean =>
+  /^(377f068[23]|d9d505f9)/.test(Buffer.from(head.subarray(0, 4)).toString("hex"));

@@ -1,0 +1,110 @@
+/** What a node stores about containers and their saved files, and how it describes them to others. */
+import * as z from "zod/mini";
+import type { Disk } from "../../../env/disk.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { type DataPlace, FilesGap, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
+
+export const FoundFile = z.extend(WrittenFile, {
+  /** Whether it has not changed since the container finished starting. */
+  isFromStart: z.boolean(),
+  /** Present for data. */
+  place: z.optional(z.object({ path: z.string(), isBesideCode: z.boolean() })),
+});
+export type FoundFile = z.infer<typeof FoundFile>;
+
+const Origin = z.object({
+  /** The container's whole ID. */
+  id: z.string(),
+  namespace: z.string(),
+  app: z.string(),
+  service: z.string(),
+  createdMs: z.number(),
+  startedMs: z.number(),
+});
+export type Origin = z.infer<typeof Origin>;
+
+/** Exists as long as its container does. */
+export const ContainerRecord = z.object({
+  origin: Origin,
+  /** Absent if the runtime cannot locate the layers. */
+  overlay: z.optional(z.object({ directory: z.string(), lowerDirectories: z.readonly(z.array(z.string())) })),
+  /** When the container had finished starting. Absent until then. */
+  startEndMs: z.optional(z.number()),
+  isSaved: z.optional(z.boolean()),
+});
+export type ContainerRecord = z.infer<typeof ContainerRecord>;
+
+export const SetRecord = z.object({
+  origin: Origin,
+  stoppedMs: z.number(),
+  /** The retention counts from here, because a server may have been down for longer than it. */
+  savedMs: z.number(),
+  files: z.readonly(z.array(FoundFile)),
+  gaps: z.readonly(z.array(FilesGap)),
+});
+export type SetRecord = z.infer<typeof SetRecord>;
+
+/** A directory with one JSON file for each container. */
+export class RecordDirectory<Item extends { readonly origin: Origin }> {
+  readonly #disk: Disk;
+  readonly #path: string;
+  readonly #schema: z.ZodMiniType<Item>;
+
+  constructor(disk: Disk, path: string, schema: z.ZodMiniType<Item>) {
+    this.#disk = disk;
+    this.#path = path;
+    this.#schema = schema;
+  }
+
+  /** Call it only at the start, because it deletes the temporary files of interrupted writes. */
+  async *load(log: Log): AsyncGenerator<Item> {
+    for (const name of (await this.#disk.exists(this.#path)) ? await this.#disk.list(this.#path) : [])
+      try {
+        if (name.endsWith(".json")) yield await this.read(name.slice(0, -".json".length));
+        else await this.#disk.remove(`${this.#path}/${name}`);
+      } catch (error) {
+        log.warn("skipping an unreadable record", { path: `${this.#path}/${name}`, error: describeError(error) });
+      }
+  }
+
+  async read(id: string): Promise<Item> {
+    return this.#schema.parse(JSON.parse(new TextDecoder().decode(await this.#disk.readFile(this.#fileOf(id)))));
+  }
+
+  async write(item: Item): Promise<void> {
+    await makeDurableDirectory(this.#disk, this.#path);
+    await this.#disk.writeFileAtomic(this.#fileOf(item.origin.id), new TextEncoder().encode(JSON.stringify(item)));
+  }
+
+  remove(id: string): Promise<void> {
+    return this.#disk.remove(this.#fileOf(id));
+  }
+
+  #fileOf(id: string): string {
+    return `${this.#path}/${id}.json`;
+  }
+}
+
+export async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
+  if (await disk.exists(path)) return;
+  const parent = path.slice(0, path.lastIndexOf("/")) || "/";
+  await makeDurableDirectory(disk, parent);
+  await disk.makeDirectory(path);
+  await disk.syncDirectory(parent);
+}
+
+export const totalBytesOf = (files: readonly { readonly bytes: number }[]): number =>
+  files.reduce((sum, { bytes }) => sum + bytes, 0);
+
+/** Leaves out the files that were restored. */
+export function placesOf(files: readonly FoundFile[]): DataPlace[] {
+  const data = files.filter(({ place, isRestored }) => place !== undefined && !isRestored);
+  return [...Map.groupBy(data, ({ place }) => place?.path ?? "")].map(([path, group]) => ({
+    path,
+    isDatabase: group.some(({ kind }) => kind === "database"),
+    isBesideCode: group.some(({ place }) => place?.isBesideCode),
+    kinds: [...new Set(group.flatMap(({ kind }) => kind ?? []))],
+    count: group.filter(({ journalOf }) => journalOf === undefined).length,
+    bytes: totalBytesOf(group),
+  }));
+}

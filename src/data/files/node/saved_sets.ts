@@ -1,0 +1,272 @@
+/** The saved files of a node's stopped containers. See "Saving" in ../DESIGN.md. */
+import type { Clock } from "../../../env/clock.ts";
+import type { Disk } from "../../../env/disk.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
+import { isMet } from "../../../node/eviction/pressure.ts";
+import { availableBytesOf, realSpaceBytes } from "../../../node/eviction/ranking.ts";
+import type { Threshold } from "../../../node/eviction/thresholds.ts";
+import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
+import type { DataPlace, FilesGap } from "../../../wherry_api/storage/app_files.ts";
+import { ExpiryTracker } from "../../volumes/trash/expiry.ts";
+import { Allowance, appLimit, pressureRefusal, type Refusal } from "./allowance.ts";
+import { chunksOf, type LayerFile } from "./layers.ts";
+import { digestOf, Objects } from "./objects.ts";
+import { type FoundFile, type Origin, placesOf, RecordDirectory, SetRecord, totalBytesOf } from "./records.ts";
+
+export interface SavedSetsOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly disk: Disk;
+  readonly diskStats: Pick<DiskStats, "fileSystem">;
+  /** It is created at the first write, in a directory that exists. */
+  readonly directory: string;
+  readonly retentionMs: number;
+  readonly thresholds: readonly Threshold[];
+  /** Called when files that may be data were not saved, or were purged early. */
+  onLost(origin: Origin, message: string): void;
+}
+
+/** A set without its files, which stay on the disk. */
+export interface SetSummary extends Omit<SetRecord, "files"> {
+  readonly places: DataPlace[];
+  readonly count: number;
+  readonly bytes: number;
+  readonly restoredCount: number;
+}
+
+type OpenFile = (path: string) => Promise<LayerFile | undefined>;
+
+const saveTimeoutMs = 300_000;
+const timeRefusal: Refusal = { reason: "time", message: "saving takes at most 5 minutes" };
+const maxSetsPerApp = 500;
+/** Less than this does not relieve even a disk that is completely full. */
+const negligibleBytes = 16 * 2 ** 20;
+
+const isData = ({ kind }: FoundFile) => kind !== undefined;
+const isSameApp = (a: Origin, b: Origin) => a.namespace === b.namespace && a.app === b.app;
+
+/** Databases first, then the other data, then what changed after the start. Each database comes with its journals. */
+function inSavingOrder(files: readonly FoundFile[]): FoundFile[][] {
+  const rankOf = (group: readonly FoundFile[]) =>
+    Math.min(...group.map(({ kind, isFromStart }) => (kind === "database" ? 0 : kind ? 1 : isFromStart ? 3 : 2)));
+  const groups = [...Map.groupBy(files, ({ path, journalOf }) => journalOf ?? path).values()];
+  return groups.sort((a, b) => rankOf(a) - rankOf(b) || totalBytesOf(a) - totalBytesOf(b));
+}
+
+/** Returns the sets of one service that a crash loop has made superfluous. `sets` are sorted, the oldest first. */
+function superfluousOf(sets: readonly SetRecord[]): SetRecord[] {
+  const byWorth = Object.groupBy(sets, ({ files, gaps }) => {
+    if (files.some((file) => isData(file) && !file.isFromStart)) return "data";
+    if (gaps.some((gap) => gap.isData)) return "gap";
+    return files.some((file) => isData(file) || !file.isFromStart) ? "some" : "none";
+  });
+  const { gap = [], some = [], none = [] } = byWorth;
+  return [...gap.slice(5, -5), ...some.slice(5, -5), ...none.slice(0, -1)];
+}
+
+function withGap(gaps: readonly FilesGap[], { reason, message }: Refusal, files: readonly FoundFile[]): FilesGap[] {
+  const isDataGap = files.some(isData);
+  const text = `${isDataGap ? "data was" : "files other than data were"} not kept, because ${message}`;
+  const count = files.length + (gaps.find((gap) => gap.message === text)?.count ?? 0);
+  return [...gaps.filter((gap) => gap.message !== text), { reason, isData: isDataGap, count, message: text }];
+}
+
+export class SavedSets {
+  readonly #options: SavedSetsOptions;
+  readonly #records: RecordDirectory<SetRecord>;
+  readonly #objects: Objects;
+  readonly #expiry: ExpiryTracker;
+  readonly #mutex = new KeyedMutex();
+  readonly #summaries = new Map<string, SetSummary>();
+
+  constructor(options: SavedSetsOptions) {
+    this.#options = options;
+    this.#records = new RecordDirectory(options.disk, `${options.directory}/sets`, SetRecord);
+    this.#objects = new Objects(options.disk, `${options.directory}/objects`);
+    this.#expiry = new ExpiryTracker(options.clock, options.retentionMs);
+  }
+
+  /** Reads the sets, and deletes what an interrupted save or purge has left. */
+  async load(): Promise<void> {
+    for await (const record of this.#records.load(this.#options.log)) this.#summarize(record);
+    await this.#change(async () => {});
+  }
+
+  /** Oldest first. */
+  list(): SetSummary[] {
+    return [...this.#summaries.values()].sort((a, b) => a.stoppedMs - b.stoppedMs);
+  }
+
+  async filesOf(id: string): Promise<readonly FoundFile[]> {
+    return (await this.#records.read(id)).files;
+  }
+
+  open(digest: string): Promise<LayerFile> {
+    return this.#objects.open(digest);
+  }
+
+  /** Saves as many of the set's files as fit. If `signal` is aborted, it throws and saves nothing. */
+  save(found: SetRecord, open: OpenFile, signal: AbortSignal): Promise<void> {
+    const { clock, onLost } = this.#options;
+    const { origin } = found;
+    return this.#change(async (sets) => {
+      const deadlineMs = clock.monotonicMs() + saveTimeoutMs;
+      const isLate = () => signal.aborted || clock.monotonicMs() > deadlineMs;
+      const { files, gaps } = await this.#copy(found, sets, open, isLate);
+      signal.throwIfAborted();
+      await this.#objects.sync();
+      await this.#write(sets, { ...found, files: files.sort((a, b) => (a.path < b.path ? -1 : 1)), gaps });
+      for (const gap of gaps) if (gap.isData) onLost(origin, gap.message);
+      const isSameService = (other: Origin) => isSameApp(other, origin) && other.service === origin.service;
+      for (const set of superfluousOf([...sets.values()].filter((set) => isSameService(set.origin))))
+        await this.#remove(sets, set.origin.id);
+    });
+  }
+
+  async #copy(found: SetRecord, sets: Map<string, SetRecord>, open: OpenFile, isLate: () => boolean) {
+    const { diskStats, directory, thresholds } = this.#options;
+    const own = () => [...sets.values()].filter(({ origin }) => isSameApp(origin, found.origin));
+    const files: FoundFile[] = [];
+    let gaps = found.gaps;
+    let allowance = new Allowance([...sets.values()], own());
+    async function* contentOf({ path }: FoundFile): AsyncGenerator<Uint8Array> {
+      const file = await open(path);
+      if (file === undefined) throw new Error("it no longer exists");
+      try {
+        for await (const chunk of chunksOf(file, path)) {
+          if (isLate()) throw new Error(timeRefusal.message);
+          yield chunk;
+        }
+      } finally {
+        await file.close();
+      }
+    }
+    const keep = async (unhashed: readonly FoundFile[]): Promise<Refusal | undefined> => {
+      const group: (FoundFile & { readonly digest: string })[] = [];
+      // A file above the limit is refused without being read.
+      for (const file of unhashed)
+        group.push({ ...file, digest: file.bytes > appLimit.maxQuantity ? "" : await digestOf(contentOf(file)) });
+      for (;;) {
+        const refusal = allowance.refusalOf(group, await diskStats.fileSystem(directory), thresholds);
+        if (refusal === undefined) break;
+        const giver = (refusal.isOwn ? own() : [...sets.values()]).find((set) => !set.files.every(isData));
+        if (giver === undefined || !group.some(isData)) return refusal;
+        await this.#dropOtherFiles(sets, giver, refusal);
+        allowance = new Allowance([...sets.values()], own());
+        allowance.add(files);
+        await this.#objects.retainOnly(allowance);
+      }
+      for (const file of group) if (!allowance.has(file.digest)) await this.#objects.put(file.digest, contentOf(file));
+      allowance.add(group);
+      files.push(...group);
+      return undefined;
+    };
+    const countRefusal: Refusal | undefined =
+      own().length < maxSetsPerApp
+        ? undefined
+        : { reason: "entries", message: `an app keeps the files of at most ${maxSetsPerApp} containers` };
+    const refusalOf = (error: unknown): Refusal =>
+      isLate() ? timeRefusal : { reason: "unreadable", message: `copying failed: ${describeError(error)}` };
+    for (const group of inSavingOrder(found.files)) {
+      const refusal = countRefusal ?? (isLate() ? timeRefusal : await keep(group).catch(refusalOf));
+      if (refusal !== undefined) gaps = withGap(gaps, refusal, group);
+    }
+    return { files, gaps };
+  }
+
+  markRestored(id: string, paths: readonly string[] | undefined): Promise<void> {
+    const chosen = paths && new Set(paths);
+    return this.#change(async (sets) => {
+      const set = sets.get(id);
+      const mark = (file: FoundFile) => (chosen?.has(file.path) === false ? file : { ...file, isRestored: true });
+      if (set !== undefined) await this.#write(sets, { ...set, files: set.files.map(mark) });
+    });
+  }
+
+  /** Permanently deletes the sets. An unknown ID is no error. */
+  purge(ids: readonly string[]): Promise<void> {
+    return this.#change(async (sets) => {
+      for (const id of ids) await this.#remove(sets, id);
+    });
+  }
+
+  async purgeExpired(): Promise<void> {
+    this.#expiry.retainOnly([...this.#summaries.keys()]);
+    const expired = this.list().filter(({ origin, savedMs }) => this.#expiry.isExpired(origin.id, savedMs));
+    if (expired.length > 0) await this.purge(expired.map(({ origin }) => origin.id));
+  }
+
+  /** Purges until the threshold is no longer met. Data stays if all of it together holds no real space. */
+  async reclaim(threshold: Threshold): Promise<void> {
+    const { diskStats, directory, onLost } = this.#options;
+    const helpfulBytes = async () => {
+      const disk = await diskStats.fileSystem(directory);
+      if (disk === undefined) return undefined;
+      const observation = threshold.signal.endsWith(".inodesFree")
+        ? { available: disk.freeInodes, capacity: disk.inodes }
+        : { available: disk.availableBytes, capacity: disk.sizeBytes };
+      if (observation.capacity === 0 || !isMet(threshold, observation, true)) return undefined;
+      const shortage = { threshold, observation };
+      return Math.min(realSpaceBytes(shortage), Math.max(availableBytesOf(shortage), negligibleBytes));
+    };
+    const isHelpful = async () => totalBytesOf(this.list()) >= ((await helpfulBytes()) ?? Number.POSITIVE_INFINITY);
+    if (!(await isHelpful())) return;
+    await this.#change(async (sets) => {
+      for (const set of [...sets.values()].filter(({ files }) => !files.every(isData)))
+        await this.#dropOtherFiles(sets, set, pressureRefusal).catch(() => undefined);
+      await this.#sweep(sets);
+      const isNeeded = ({ files }: SetRecord) => files.some((file) => isData(file) && !file.isRestored);
+      const order = (a: SetRecord, b: SetRecord) =>
+        Number(isNeeded(a)) - Number(isNeeded(b)) || totalBytesOf(b.files) - totalBytesOf(a.files);
+      for (const set of [...sets.values()].sort(order)) {
+        if (!(await isHelpful())) return;
+        // The record is removed first, because the disk may have no room for its replacement yet.
+        await this.#remove(sets, set.origin.id);
+        await this.#sweep(sets);
+        if (!isNeeded(set)) continue;
+        onLost(set.origin, `its saved data was purged early, because ${pressureRefusal.message}`);
+        await this.#write(sets, { ...set, files: [], gaps: withGap(set.gaps, pressureRefusal, set.files) });
+      }
+    });
+  }
+
+  #dropOtherFiles(sets: Map<string, SetRecord>, set: SetRecord, why: Refusal): Promise<void> {
+    const others = set.files.filter((file) => !isData(file));
+    return this.#write(sets, { ...set, files: set.files.filter(isData), gaps: withGap(set.gaps, why, others) });
+  }
+
+  /** Runs one change at a time on all sets, the oldest first. Afterwards, deletes the contents that no set names. */
+  #change(work: (sets: Map<string, SetRecord>) => Promise<void>): Promise<void> {
+    return this.#mutex.run("", async () => {
+      const sets = new Map<string, SetRecord>();
+      for (const { origin } of this.list()) sets.set(origin.id, await this.#records.read(origin.id));
+      await work(sets).finally(() => this.#sweep(sets));
+    });
+  }
+
+  #sweep(sets: ReadonlyMap<string, SetRecord>): Promise<void> {
+    return this.#objects.retainOnly(new Allowance([...sets.values()], []));
+  }
+
+  async #write(sets: Map<string, SetRecord>, set: SetRecord): Promise<void> {
+    await this.#records.write(set);
+    sets.set(set.origin.id, set);
+    this.#summarize(set);
+  }
+
+  async #remove(sets: Map<string, SetRecord>, id: string): Promise<void> {
+    if (!sets.has(id)) return;
+    await this.#records.remove(id);
+    sets.delete(id);
+    this.#summaries.delete(id);
+    // A record that came back after a power cut would name contents that are gone.
+    await this.#options.disk.syncDirectory(`${this.#options.directory}/sets`);
+  }
+
+  #summarize({ files, ...set }: SetRecord): void {
+    const restoredCount = files.filter(({ isRestored }) => isRestored).length;
+    const summary = { ...set, places: placesOf(files), count: files.length, bytes: totalBytesOf(files), restoredCount };
+    this.#summaries.set(set.origin.id, summary);
+  }
+}

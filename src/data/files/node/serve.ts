@@ -1,0 +1,156 @@
+/** Serves the operations of ../operations.ts. */
+import type { OperationHandlers } from "../../../cluster/rpc/operation.ts";
+import { type Clock, withinTime } from "../../../env/clock.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import type { FileSet, FilesGap, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
+import {
+  type AppScope,
+  type ListRequest,
+  listFilesOperation,
+  markRestoredOperation,
+  readFilesDownload,
+  type Selection,
+} from "../operations.ts";
+import { appLimit } from "./allowance.ts";
+import type { AppContainer, AppContainers } from "./containers.ts";
+import { chunksOf, type LayerFile, type Layers } from "./layers.ts";
+import { type FoundFile, type Origin, placesOf } from "./records.ts";
+import type { SavedSets } from "./saved_sets.ts";
+
+export interface NodeFiles {
+  readonly clock: Clock;
+  readonly layers: Layers;
+  readonly containers: AppContainers;
+  readonly sets: SavedSets;
+  readonly nodeName: string;
+  readonly retentionMs: number;
+}
+
+const saveWaitMs = 60_000;
+
+export const shortIdOf = ({ id }: Origin): string => id.slice(0, 12);
+const isInScope = (origin: Origin, { namespace, app, sinceMs }: AppScope) =>
+  origin.namespace === namespace && origin.app === app && origin.createdMs >= sinceMs;
+const isWithinLimit = ({ bytes }: FoundFile) => bytes <= appLimit.maxQuantity;
+const describeFile = ({ isFromStart: _isFromStart, place: _place, ...file }: FoundFile): WrittenFile => file;
+
+export function serveFiles(handlers: OperationHandlers, node: NodeFiles): void {
+  handlers.handle(listFilesOperation, async (request) => ({ sets: await listSets(node, request) }));
+  handlers.serve(readFilesDownload, (selection) => readSet(node, selection));
+  handlers.handle(markRestoredOperation, async (selection) => {
+    await node.containers.loaded;
+    await node.sets.markRestored(savedIdOf(node, selection), selection.paths);
+    return {};
+  });
+}
+
+export async function listSets(
+  node: NodeFiles,
+  { apps, withFiles, maxAgeMs, waitMs }: ListRequest,
+): Promise<FileSet[]> {
+  const { clock, containers, sets, nodeName, retentionMs } = node;
+  const isAsked = (origin: Origin) => apps.some((scope) => isInScope(origin, scope));
+  const unsaved = () => containers.unsaved().filter(({ record }) => isAsked(record.origin));
+  await containers.loaded;
+  await withinTime(clock, waitMs, Promise.all(unsaved().map((one) => one.saving ?? containers.scan(one, maxAgeMs))));
+  const headOf = (origin: Origin) => {
+    const { namespace, app, service, startedMs } = origin;
+    return { id: shortIdOf(origin), node: nodeName, namespace, app, service, startedMs };
+  };
+  const saved = sets.list().filter(({ origin }) => isAsked(origin));
+  const live = unsaved().filter(({ record }) => !saved.some(({ origin }) => origin.id === record.origin.id));
+  const result: FileSet[] = [];
+  for (const { origin, stoppedMs, savedMs, restoredCount, places, gaps } of saved) {
+    const files = withFiles ? (await sets.filesOf(origin.id)).map(describeFile) : undefined;
+    const times = { stoppedMs, expiresMs: savedMs + retentionMs };
+    result.push({ ...headOf(origin), state: "saved", ...times, restoredCount, places, gaps: [...gaps], files });
+  }
+  for (const container of live) {
+    const { record, stoppedMs, lastScan: { files: found = [] } = {} } = container;
+    const gaps = liveGapsOf(container, retentionMs);
+    if (stoppedMs === undefined && found.length + gaps.length === 0) continue;
+    const files = withFiles ? found.filter(isWithinLimit).map(describeFile) : undefined;
+    const state = stoppedMs === undefined ? "running" : "saving";
+    result.push({ ...headOf(record.origin), state, stoppedMs, places: placesOf(found), gaps, files });
+  }
+  return result;
+}
+
+function liveGapsOf({ lastScan, stoppedMs }: AppContainer, retentionMs: number): FilesGap[] {
+  if (stoppedMs !== undefined) return [];
+  if (lastScan === undefined)
+    return [{ reason: "time", isData: false, message: "its files are still being looked at" }];
+  const gaps = [...lastScan.gaps];
+  const huge = lastScan.files.filter((file) => !isWithinLimit(file));
+  const hasData = (files: readonly FoundFile[]) => files.some(({ kind }) => kind !== undefined);
+  if (huge.length > 0) {
+    const message = `files above ${formatBytes(appLimit.maxQuantity)} are neither listed nor saved`;
+    gaps.push({ reason: "size", isData: hasData(huge), count: huge.length, message });
+  }
+  if (retentionMs === 0 && hasData(lastScan.files))
+    gaps.push({ reason: "unsupported", isData: true, message: "nothing is kept, because --trash-retention is 0" });
+  return gaps;
+}
+
+function savedIdOf({ sets, nodeName }: NodeFiles, { scope, id }: Selection): string {
+  const set = sets.list().find(({ origin }) => shortIdOf(origin) === id && isInScope(origin, scope));
+  if (set !== undefined) return set.origin.id;
+  throw new StatusError(
+    404,
+    "NotFound",
+    `${nodeName} has no saved files of the container ${id}: they may have expired`,
+  );
+}
+
+export async function readSet(node: NodeFiles, selection: Selection): Promise<AsyncIterable<Uint8Array>> {
+  const { clock, containers, layers, sets } = node;
+  const paths = selection.paths && new Set(selection.paths);
+  const isChosen = (file: FoundFile) => isWithinLimit(file) && (paths?.has(file.path) ?? true);
+  await containers.loaded;
+  const live = containers
+    .unsaved()
+    .find(({ record: { origin } }) => shortIdOf(origin) === selection.id && isInScope(origin, selection.scope));
+  if (live !== undefined && live.saving === undefined) {
+    await containers.scan(live, 0);
+    const files = live.lastScan?.files.filter(isChosen) ?? [];
+    return archiveOf(files, ({ path }) => layers.open(live.record.overlay?.directory ?? "", path));
+  }
+  if (
+    live?.saving !== undefined &&
+    !(await withinTime(
+      clock,
+      saveWaitMs,
+      live.saving.then(() => true),
+    ))
+  )
+    throw new StatusError(
+      409,
+      "Conflict",
+      `the files of the container ${selection.id} are still being saved: try again`,
+    );
+  const files = await sets.filesOf(savedIdOf(node, selection));
+  return archiveOf(files.filter(isChosen), ({ digest = "" }) => sets.open(digest));
+}
+
+/** Leaves out a file that a running container has deleted since the scan. */
+async function* archiveOf(
+  files: readonly FoundFile[],
+  open: (file: FoundFile) => Promise<LayerFile | undefined>,
+): AsyncGenerator<Uint8Array> {
+  for (const found of files) {
+    const file = await open(found);
+    if (file === undefined) continue;
+    const { path, mode, uid, gid, modifiedMs } = found;
+    const modifiedAt = Math.min(Math.max(Math.floor(modifiedMs / 1000), 0), 8 ** 11 - 1);
+    try {
+      yield tarHeader({ path: path.slice(1), type: "file", size: file.bytes, mode, uid, gid, modifiedAt });
+      yield* chunksOf(file, path);
+      yield tarPadding(file.bytes);
+    } finally {
+      await file.close();
+    }
+  }
+  yield tarEnd;
+}

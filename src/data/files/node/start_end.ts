@@ -1,0 +1,50 @@
+/** Finds the moment at which a container has finished starting. */
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { listeningSockets } from "../../../lib/socket_table.ts";
+import type { ObservedContainer } from "../../../node/container/runtime.ts";
+import type { KernelFiles } from "../../../node/metrics/kernel_files.ts";
+import { isSidecar } from "../../../node/pod/actions.ts";
+
+/** How long a container that never listens counts as starting. */
+export const shortStartMs = 10_000;
+/** How long Wherry waits for a container with a port or a health check. */
+const maxStartMs = 300_000;
+
+export interface StartObservation {
+  readonly container: ObservedContainer;
+  readonly pod: Observed<Pod> | undefined;
+  readonly sandboxPid: number | undefined;
+  readonly nowMs: number;
+  /** False if Wherry has not seen the container for a while, so its port may have opened long ago. */
+  readonly isWatched: boolean;
+}
+
+/** Services that share a network are the containers and sidecars of one pod. */
+export const serviceContainerOf = ({ containers, initContainers }: Observed<Pod>["spec"], name: string) =>
+  [...containers, ...(initContainers ?? []).filter(isSidecar)].find((container) => container.name === name);
+
+/** Returns undefined while the container is starting. */
+export function startEndOf(kernelFiles: KernelFiles, observation: StartObservation): number | undefined {
+  const { container, pod, sandboxPid, nowMs, isWatched } = observation;
+  const startedMs = container.startedAtMs ?? container.createdAtMs;
+  const spec = pod && serviceContainerOf(pod.spec, container.name);
+  const hasProbe = (spec?.startupProbe ?? spec?.readinessProbe) !== undefined;
+  const statuses = [...(pod?.status.containerStatuses ?? []), ...(pod?.status.initContainerStatuses ?? [])];
+  const isReady = statuses.some((one) => one.ready && one.containerID?.endsWith(container.id));
+  const listens = (table: string) =>
+    listeningSockets(kernelFiles.read(`/proc/${sandboxPid}/net/${table}`) ?? "").some(
+      ({ address }) => !/^(127\.|::1$)/.test(address),
+    );
+  const isRunning = container.state === "running";
+  if (isRunning && ((hasProbe && isReady) || listens("tcp") || listens("tcp6"))) {
+    if (isWatched) return nowMs;
+    // A condition's time is rounded down to a second.
+    const readyMs = timeMs(pod?.status.conditions?.find(({ type }) => type === "ContainersReady")?.lastTransitionTime);
+    const isPlausible = hasProbe && isReady && readyMs !== undefined && readyMs < startedMs + maxStartMs;
+    return Math.min(nowMs, isPlausible ? readyMs + 1000 : startedMs + shortStartMs);
+  }
+  const limitMs = isRunning && (hasProbe || spec?.ports?.length) ? maxStartMs : shortStartMs;
+  return nowMs >= startedMs + limitMs ? startedMs + shortStartMs : undefined;
+}
