@@ -1,0 +1,150 @@
+import { expect, test } from "bun:test";
+import { execFileSync } from "node:child_process";
+import { renameSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";
+import { realClock } from "../../../env/real/clock.ts";
+import { dataKindOf } from "./content.ts";
+import { png, sqlite, temporaryDirectory, wal, writeFiles } from "./node.test_support.ts";
+import { realLayers } from "./real/layers.ts";
+import { placesOf } from "./records.ts";
+import { type ScanLimits, Scanner } from "./scan.ts";
+
+type Files = Readonly<Record<string, string>>;
+interface Options {
+  readonly image?: Files;
+  readonly isStarting?: boolean;
+  readonly limits?: ScanLimits;
+  prepare?(upper: string, lower: string): void;
+}
+
+async function scan(files: Files, { image = { "/app/server.js": "code" }, isStarting, limits, prepare }: Options = {}) {
+  using directory = temporaryDirectory();
+  const [upper, lower] = [`${directory.path}/upper`, `${directory.path}/lower`];
+  writeFiles(lower, image);
+  writeFiles(upper, files);
+  prepare?.(upper, lower);
+  const scanner = new Scanner(realLayers, realClock, { directory: upper, lowerDirectories: [lower] }, limits);
+  const { files: found, gaps } = await scanner.scan(2_000_000, isStarting ? Number.POSITIVE_INFINITY : 0);
+  return {
+    kinds: Object.fromEntries(found.map(({ path, kind }) => [path, kind ?? "other"])),
+    places: placesOf(found).map(({ path, isBesideCode }) => `${path}${isBesideCode ? " beside code" : ""}`),
+    gaps: gaps.map(({ reason }) => reason),
+    found,
+  };
+}
+
+test.each([
+  ["a", "\xff\xd8\xff\xe0", "picture"],
+  ["a", "RIFF\n\0\0\0WEBP", "picture"],
+  ["a", "\0\0\0\x1cftypavif", "picture"],
+  ["a", '<?xml version="1.0"?>\n<!-- logo -->\n<svg xmlns="">', "picture"],
+  ["a", "%PDF-1.7", "document"],
+  ["a", `PK\x03\x04${"\0".repeat(26)}[Content_Types].xml`, "document"],
+  ["a", "\0\0\0\x20ftypisom", "media"],
+  ["a", "ID3\x04", "media"],
+  ["a.sql.gz", "\x1f\x8b\x08", "archive"],
+  ["a.png", "<!doctype html><html><svg >", undefined],
+  ["a.txt", "BMW and ID3 tags", undefined],
+  ["a.pyc", "\xcb\r\r\n", undefined],
+  ["a.js.gz", "\x1f\x8b\x08", undefined],
+  ["app.log.1.gz", "\x1f\x8b\x08", undefined],
+  ["a.jar", "PK\x03\x04", undefined],
+] as const)("the content decides the kind: %s %j", (name, head, kind) => {
+  expect(dataKindOf(name, Buffer.from(head, "latin1"))).toBe(kind);
+});
+
+test("directories for temporary files, caches and logs are skipped", async () => {
+  const skipped = ["/tmp", "/app/tmp", "/app/.next/server", "/root/.cache", "/var/log", "/app/storage/framework"];
+  const files = Object.fromEntries([...skipped, "/app/templates"].map((directory) => [`${directory}/a`, png]));
+  expect((await scan(files)).kinds).toEqual({ "/app/templates/a": "picture" });
+});
+
+test("of what a container made as it started, only databases are data", async () => {
+  const { kinds } = await scan({ "/app/static/a.png": png, "/app/db": sqlite }, { isStarting: true });
+  expect(kinds).toEqual({ "/app/static/a.png": "other", "/app/db": "database" });
+});
+
+test("a journal counts with its database, even if that is still empty", async () => {
+  const { found, places } = await scan({
+    "/app/db": "",
+    "/app/db-wal": wal,
+    "/app/db-shm": "x",
+    "/app/my-journal": "x",
+  });
+  expect(found.map(({ path, kind, journalOf }) => [path, kind, journalOf])).toEqual([
+    ["/app/db", "database", undefined],
+    ["/app/db-shm", "database", "/app/db"],
+    ["/app/db-wal", "database", "/app/db"],
+    ["/app/my-journal", undefined, undefined],
+  ]);
+  expect(places).toEqual(["/app/db beside code"]);
+});
+
+test("a file that was only copied up is left out, unless its journal has changes", async () => {
+  const image = { "/app/logo": png, "/app/opened": sqlite, "/app/written": sqlite };
+  const journals = { "/app/opened-wal": "", "/app/opened-shm": "x", "/app/written-wal": wal };
+  const prepare = (upper: string, lower: string) => {
+    for (const path of Object.keys(image)) for (const layer of [upper, lower]) utimesSync(`${layer}${path}`, 1, 1);
+    utimesSync(`${upper}/app/unpacked`, 1, 1);
+  };
+  const { kinds } = await scan({ ...image, ...journals, "/app/unpacked": png }, { image, prepare });
+  expect(Object.keys(kinds).filter((path) => kinds[path] !== "other")).toEqual([
+    "/app/unpacked",
+    "/app/written",
+    "/app/written-wal",
+  ]);
+  expect(kinds).not.toContainKey("/app/logo");
+});
+
+test.each<[string, Files, string]>([
+  ["/app/media/2027/01/a", {}, "/app/media"],
+  ["/app/uploads/1/a", { "/app/uploads/.gitkeep": "x", "/app/uploads/samples/b.png": png }, "/app/uploads"],
+  ["/app/public/uploads/a", { "/app/public/logo.png": png }, "/app/public/uploads"],
+  ["/app/lib/a", { "/app/lib/deep/er/util.rb": "code" }, "/app/lib beside code"],
+  ["/app/storage/app/public/a", { "/app/storage/framework/views/.gitignore": "*" }, "/app/storage/app"],
+  ["/var/lib/shop/files/a", {}, "/var/lib/shop"],
+  ["/etc/a", {}, "/etc beside code"],
+  ["/a", {}, "/ beside code"],
+])("the place of %s hides no code", async (path, image, place) => {
+  expect((await scan({ [path]: png }, { image: { "/app/server.js": "code", ...image } })).places).toEqual([place]);
+});
+
+test("a database is beside code if its directory has code, also code that was fetched at the start", async () => {
+  const files = { "/app/prisma/dev.db": sqlite, "/app/data/db": sqlite, "/site/db": sqlite, "/site/main.py": "code" };
+  const { places } = await scan(files, { image: { "/app/prisma/schema.prisma": "model" }, isStarting: true });
+  expect(places).toEqual(["/app/data/db", "/app/prisma/dev.db beside code", "/site/db beside code"]);
+});
+
+test("links and FIFOs are skipped, and a name that is not UTF-8 is reported", async () => {
+  const prepare = (upper: string, lower: string) => {
+    symlinkSync(`${lower}/app`, `${upper}/app/directory`);
+    symlinkSync(`${lower}/app/server.js`, `${upper}/app/file`);
+    execFileSync("mkfifo", [`${upper}/app/fifo`]);
+    writeFileSync(Buffer.from(`${upper}/app/caf\xe9`, "latin1"), "x");
+  };
+  expect(await scan({ "/app/two\nlines": png }, { prepare })).toMatchObject({
+    found: [{ path: "/app/two\nlines", kind: "picture" }],
+    gaps: ["unreadable"],
+  });
+});
+
+test("a directory that became a link, or a file that became a FIFO, is not opened", async () => {
+  using directory = temporaryDirectory();
+  const upper = `${directory.path}/upper`;
+  writeFiles(upper, { "/uploads/a": png });
+  renameSync(`${upper}/uploads`, `${directory.path}/outside`);
+  symlinkSync(`${directory.path}/outside`, `${upper}/absolute`);
+  symlinkSync("../outside", `${upper}/relative`);
+  execFileSync("mkfifo", [`${upper}/fifo`]);
+  for (const path of ["/absolute/a", "/relative/a", "/fifo"])
+    expect(await realLayers.open(upper, path)).toBeUndefined();
+  for (const path of ["/absolute", "/relative", "/fifo"]) expect(await realLayers.list(upper, path, 9)).toBeUndefined();
+});
+
+test("each limit is reported, and a large tree does not hide the database beside it", async () => {
+  const files = { ...Object.fromEntries([1, 2, 3, 4, 5].map((n) => [`/app/a/${n}`, png])), "/app/z.db": sqlite };
+  const limits = { entries: 100, depth: 9, timeMs: 60_000 };
+  const few = await scan(files, { limits: { ...limits, entries: 5 } });
+  expect([few.found.length, few.kinds["/app/z.db"], few.gaps]).toEqual([3, "database", ["entries"]]);
+  expect((await scan(files, { limits: { ...limits, depth: 2 } })).gaps).toEqual(["entries"]);
+  expect((await scan(files, { limits: { ...limits, timeMs: -1 } })).gaps).toEqual(["time"]);
+});
