@@ -123,6 +123,8 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/files/dismiss", "users", callerRights, "Ends the notices about a path, or brings them back"],
     ["POST /wherry/v1/files/list", "users", execInPods, "Lists an app's files outside volumes, running and saved"],
     ["POST /wherry/v1/files/read", "users", execInPods, "Streams one container's files"],
+    ["POST /wherry/v1/files/plan-restore", "users", execInPods, "Lists the saved files that can go into the app's volumes"],
+    ["POST /wherry/v1/files/restore", "users", execInPods, "Stops the app's writers, and copies saved files into its volumes"],
 
     ["POST /wherry/v1/builds/:namespace", "builders", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],
     ["POST /wherry/v1/builds/:namespace/context", "builders", "The same, as the user who started the build", "Uploads a piece of a build's context"],

@@ -5,6 +5,7 @@
 
 import { loadCa } from "../api/credentials.ts";
 import { ControllerMetrics } from "../client/controller_meters.ts";
+import type { RestClient } from "../client/rest/api_connection.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
 import { urlHostOf } from "../lib/node_ipv6.ts";
 import { accountRoutes } from "./access/account_routes.ts";
@@ -12,6 +13,7 @@ import { assertNotAgentDirectory } from "./agent/agent_files.ts";
 import { openAgentHub } from "./agent_hub/agent_hub.ts";
 import { serveApi } from "./api/api_port.ts";
 import { openApiServer } from "./api/api_server.ts";
+import { componentIdentity } from "./api/in_process_transport.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
 import { createRequestFilters } from "./api/request_filters.ts";
 import { openApiAddress, startApiAddress } from "./api_address/api_address.ts";
@@ -137,6 +139,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
     nodeName: config.nodeName,
     clock: env.clock,
   });
+  const serverApi = (): RestClient => clientAs(componentIdentity("system:wherry", "system:masters"));
   const { port: apiPort, clientAs } = await serveApi(
     {
       api,
@@ -160,6 +163,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
           core: api.core,
           retentionMs: config.trashRetentionMs,
           client: api.admin,
+          serverApi,
           nodeRpc: rpc.nodeRpc,
           env,
           stopSignal,

@@ -20,6 +20,7 @@ import { mosquitto } from "./apps/mosquitto.ts";
 import { nodeRed } from "./apps/node_red.ts";
 import { wagtail } from "./apps/wagtail.ts";
 import { wordpress } from "./apps/wordpress.ts";
+import { forgottenVolumes } from "./forgotten_volumes.ts";
 import { forks } from "./forks.ts";
 import { frameworksCheck } from "./frameworks/check.ts";
 import { javaProjects } from "./frameworks/java_projects.ts";
@@ -48,7 +49,7 @@ const apps = [wordpress, gitea, nodeRed, wagtail, mediawiki, mosquitto, fastapi]
 const rehearsals = { name: "rehearsals", app: wagtail, appSteps: rehearsalSteps };
 /** Each group is a part of the release check. */
 const groups = {
-  apps: [...apps, rehearsals, ...forks],
+  apps: [...apps, rehearsals, ...forks, ...forgottenVolumes],
   load: [...matrices, busyDeploys, goodDeploys],
   journeys,
   frameworks: [...frameworks, ...phpProjects, ...javaProjects],
@@ -93,15 +94,16 @@ interface ServerCheck {
   readonly images: RealApp["images"];
   readonly run: (host: DockerInNamespace) => Promise<boolean>;
   readonly createHost?: (name: string) => Promise<DockerInNamespace>;
+  readonly dockerd?: () => readonly string[];
   /** For `wherry up`. */
   readonly flags?: readonly string[];
 }
 
-async function onNewServer({ images, run, createHost, flags = [] }: ServerCheck): Promise<boolean> {
+async function onNewServer({ images, run, createHost, dockerd, flags = [] }: ServerCheck): Promise<boolean> {
   const host = await (createHost ?? DockerInNamespace.create)(`real-apps-${process.pid}`);
   const destroy = cleanUpOnInterrupt(() => host.destroy());
   try {
-    await host.startDocker();
+    await host.startDocker(dockerd?.());
     if (Object.keys(images).length > 0) await loadImages(host, images);
     await host.startNode({ program: ["env", `PATH=${pathForBuilds()}`, executable], flags });
     return await run(host);

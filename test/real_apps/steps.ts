@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
+import { FileListing } from "../../src/wherry_api/storage/app_files_api.ts";
 import { eventually } from "../e2e/support/command.ts";
 import type { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
 import type { Owner } from "./owner.ts";
@@ -73,6 +74,12 @@ export const steps: Readonly<Record<string, (journey: Journey) => Promise<void>>
     await app.logIn?.(visitor);
     await publish(journey, "first");
     await checkServing(journey, app.firstVersion);
+  },
+
+  async "find no data outside the volumes"({ app, owner }) {
+    const { sets } = FileListing.parse(JSON.parse(await owner.mustRun("files", app.name, "-o", "json")));
+    const findings = sets.flatMap(({ places, gaps }) => [...places, ...gaps.filter(({ isData }) => isData)]);
+    assert.deepEqual(findings, []);
   },
 
   async "deploy again, without a note or a restart"(journey) {

@@ -8,6 +8,7 @@ export type FailureCode =
   | ("Invalid" | "Forbidden" | "Hazard" | "Conflict" | "BuildFailed" | "RehearsalFailed")
   // A step has failed.
   | ("PullFailed" | "ApplyFailed" | "DependencyFailed" | "ConversionFailed" | "UpgradeFailed" | "ImportFailed")
+  | "RestoreFailed"
   // The app was not judged.
   | ("Unreachable" | "Interrupted" | "Replaced")
   // The app did not serve in time, or a domain answers worse than before.

@@ -4,7 +4,7 @@ import type { Download, Operation } from "../../cluster/rpc/operation.ts";
 import { FileSet } from "../../wherry_api/storage/app_files.ts";
 
 /** An app as it exists now. Containers that were created before `sinceMs` belong to an earlier app of that name. */
-const AppScope = z.object({ namespace: z.string(), app: z.string(), sinceMs: z.number() });
+export const AppScope = z.object({ namespace: z.string(), app: z.string(), sinceMs: z.number() });
 export type AppScope = z.infer<typeof AppScope>;
 
 const ListRequest = z.object({
@@ -36,10 +36,13 @@ export const readFilesDownload: Download<Selection> = {
   request: Selection,
 };
 
+/** `isDeclined` if another copy of the paths was restored. */
+const MarkRequest = Selection.extend({ isDeclined: z.boolean().optional() });
+
 /** Records that saved files are now in a volume. They stay in the trash until they expire. */
-export const markRestoredOperation: Operation<Selection, Record<string, never>> = {
+export const markRestoredOperation: Operation<z.infer<typeof MarkRequest>, Record<string, never>> = {
   name: "mark-app-files-restored",
   allowed: "servers",
-  request: Selection,
+  request: MarkRequest,
   result: z.object({}),
 };

@@ -5,6 +5,7 @@ import { recordLabel } from "../../apps/deploy/record/keys.ts";
 import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
 import { parseRecord } from "../../apps/deploy/record/store.ts";
 import type { Client } from "../../client/client.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { AppScope } from "../../data/files/operations.ts";
 import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
@@ -20,6 +21,8 @@ export interface FilesRouteOptions {
   readonly core: Pick<ApiServer["core"], "authorizer" | "connect">;
   /** Has the server's own rights. */
   readonly client: Client;
+  /** Has them too. A restore stops the app with it, because the right to open a shell is enough for that. */
+  serverApi(): RestClient;
   readonly nodeRpc: NodeRpcClient;
   readonly env: Pick<ServerEnv, "clock" | "random" | "log" | "collectTransferGarbage">;
   readonly retentionMs: number;

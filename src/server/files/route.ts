@@ -12,6 +12,7 @@ import { parametersOf } from "../api/query_parameters.ts";
 import { authorizeFiles, type FilesRouteOptions, listCurrentApps } from "./access.ts";
 import { askNodes, freshList } from "./ask_nodes.ts";
 import { summarize } from "./summary.ts";
+import { servePlan, serveRestore } from "./restore.ts";
 
 type Action = (options: FilesRouteOptions, request: Request, caller: Caller) => Promise<Response>;
 
@@ -67,12 +68,22 @@ const read: Action = async (options, request, caller) => {
   return streamResponse(body, [], "application/octet-stream");
 };
 
+const planRestore: Action = async (options, request, caller) =>
+  servePlan(options, await authorizeFiles(options, caller, parametersOf(request, Target)), request);
+
+const restore: Action = async (options, request, caller) => {
+  const scope = await authorizeFiles(options, caller, parametersOf(request, Target));
+  return serveRestore(options, scope, request, caller.identity.name);
+};
+
 export async function serveFiles(options: FilesRouteOptions, request: Request, caller: Caller): Promise<Response> {
   const action = new Map([
     ["summary", summary],
     ["dismiss", dismiss],
     ["list", list],
     ["read", read],
+    ["plan-restore", planRestore],
+    ["restore", restore],
   ]).get(/([\w-]+)\/?$/.exec(new URL(request.url).pathname)?.[1] ?? "");
   if (action === undefined) return pathNotFound();
   if (request.method !== (action === summary ? "GET" : "POST")) throw methodNotAllowed();

@@ -4,7 +4,7 @@ import { DataPlace, FileSet } from "./app_files.ts";
 
 export const filesPath = "/wherry/v1/files";
 
-export type FilesAction = "summary" | "list" | "read" | "dismiss";
+export type FilesAction = "summary" | "list" | "read" | "plan-restore" | "restore" | "dismiss";
 
 export interface FilesTarget {
   readonly namespace: string;

@@ -220,9 +220,9 @@ export class DockerInNamespace {
   }
 
   /** Starts the network and Docker after `cutPower`. */
-  async powerOn(): Promise<void> {
+  async powerOn(dockerd?: readonly string[]): Promise<void> {
     await this.#createNetwork();
-    await this.startDocker();
+    await this.startDocker(dockerd);
   }
 
   nodeLog(): string {

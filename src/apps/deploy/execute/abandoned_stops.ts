@@ -11,7 +11,7 @@ import type { Random } from "../../../env/random.ts";
 import { type Deployment, deploymentKind } from "../../../kinds/apps/deployment.ts";
 import type { ConfigMap } from "../../../kinds/core/config_map.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { composeProjectLabel, stoppedForAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import { pauseOf } from "../../../wherry_api/deploy/databases.ts";
 import { objectName } from "../../compose/names.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
@@ -47,10 +47,11 @@ export async function endAbandonedStops(options: Options, signal: AbortSignal): 
   const onDeployment = (deployment: Observed<Deployment>) => {
     if (pauseOf(deployment) !== undefined) queue.add(keyOf(deployment));
   };
-  // A step can stop a workload of any kind, but only during a release that is not deployed yet.
+  // A step can stop a workload of any kind, but only during a release that is not deployed yet, or a restore of files.
   const onRecord = async (record: Observed<ConfigMap>) => {
     const [release] = appliedReleases(parseReleases(record.data?.[releasesKey]));
-    if (release === undefined || release.outcome === "deployed") return;
+    const isRestoring = record.metadata.annotations?.[stoppedForAnnotation] !== undefined;
+    if (!isRestoring && (release === undefined || release.outcome === "deployed")) return;
     const id = await import("../record/store.ts").then(({ parseRecord }) => parseRecord(record)?.id).catch(() => {});
     if (id !== undefined && id.namespace === record.metadata.namespace)
       queue.addAfter(`${id.namespace}/${objectName(id.name)}`, deployMs);

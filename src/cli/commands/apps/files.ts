@@ -6,6 +6,8 @@ import { ExitError, UsageError } from "../../errors.ts";
 import { dismissPath } from "../../files/dismiss.ts";
 import { downloadFiles } from "../../files/download.ts";
 import { setLines } from "../../files/listing.ts";
+import { collect } from "../../flags.ts";
+import { restoreFiles } from "../../files/restore.ts";
 import { listFiles, selectFilesTarget } from "../../files/select.ts";
 
 const earlierHint = ". For those from before a removal, an administrator adds --earlier";
@@ -16,6 +18,16 @@ export function define(cli: Cli) {
     .description("List the files that an app's containers have written outside volumes, running and saved")
     .argument("<app>", appArgumentHelp)
     .option("--to <dir>", "Copy the files into a directory, with one new subdirectory for each container")
+    .addOption(
+      new Option(
+        "--restore",
+        "Copy the saved files whose paths are now in a volume into it. Its writers are stopped meanwhile",
+      ).conflicts(["to", "output", "dismiss", "undismiss"]),
+    )
+    .option("--move <from=to>", "Restore a saved file or directory to another path; repeatable", collect)
+    .option("--from <container>", "Restore this container's copy where copies differ; repeatable", collect)
+    .option("-y, --yes", "Let --restore replace files in a volume without asking. They are kept")
+    .option("--dry-run", "Show what --restore would copy, and change nothing")
     .option("--earlier", "Include the saved files of removed apps of this name. Only for administrators")
     .addOption(
       new Option("--dismiss <path>", "End the warnings about data in a path. It is still saved").conflicts(others),
@@ -24,11 +36,14 @@ export function define(cli: Cli) {
     .addOption(new Option("-o, --output <format>", "Output format, with every file").choices(["json"]).conflicts("to"))
     .addHelpText(
       "after",
-      "\nA container's files are saved when it stops, and kept as long as the trash keeps volumes. Reading them needs the right to open a shell in the app. Exits with 1 if a server has not answered, or a copy is incomplete.\n\nExamples:\n  wherry files shop\n  wherry files shop --to rescued\n  wherry files shop --dismiss /app/previews",
+      "\nA container's files are saved when it stops, and kept as long as the trash keeps volumes. Reading them needs the right to open a shell in the app. Exits with 1 if a server has not answered, or a copy is incomplete.\n\nExamples:\n  wherry files shop\n  wherry files shop --to rescued\n  wherry files shop --restore\n  wherry files shop --restore --move /app/db.sqlite3=/data/db.sqlite3\n  wherry files shop --dismiss /app/previews",
     )
     .action(async (name, flags) => {
       if (flags.to === "") throw new UsageError("--to needs a directory, such as rescued");
+      if (!flags.restore && (flags.move ?? flags.from ?? flags.dryRun))
+        throw new UsageError("--move, --from and --dry-run need --restore");
       const target = await selectFilesTarget(cli, name, flags.earlier);
+      if (flags.restore) return restoreFiles(cli, target, flags);
       const path = flags.dismiss ?? flags.undismiss;
       if (path !== undefined) return dismissPath(cli, target, path, flags.dismiss === undefined);
       const listing = await listFiles(cli, target);

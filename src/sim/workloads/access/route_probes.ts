@@ -163,6 +163,8 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "files/dismiss":
     case "files/list":
     case "files/read":
+    case "files/plan-restore":
+    case "files/restore":
       return perNamespace((namespace) => ({
         setup: [{ method: "POST", path: "/wherry/v1/deploy/apply", body: { files: composeFiles, namespace } }],
         query: `namespace=${namespace}&app=filed&node=absent&id=0123456789ab&path=/cache`,

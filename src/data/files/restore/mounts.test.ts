@@ -1,0 +1,47 @@
+import { expect, test } from "bun:test";
+import type { InventoryInput } from "../../../cluster/inventory/inventory.ts";
+import { holdAnnotations } from "../../volumes/hold/hold.ts";
+import { destinationsOf } from "./mounts.ts";
+
+const labels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "web" };
+const onNode = { nodeSelectorTerms: [{ matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["n2"] }] }] };
+
+/** A stopped service. */
+function destinations({ level = "privileged", claimUid = "u1", annotations = {} } = {}) {
+  const volumeMounts = [
+    { name: "data", mountPath: "/data/", subPath: "web" },
+    { name: "data", mountPath: "/data/fixed", readOnly: true },
+    ...["scratch", "media", "etc"].map((name) => ({ name, mountPath: `/data/${name}` })),
+  ];
+  const volumes = [
+    { name: "data", persistentVolumeClaim: { claimName: "data" } },
+    { name: "scratch", emptyDir: {} },
+    { name: "media", hostPath: { path: "/srv/media" } },
+    { name: "etc", hostPath: { path: "/etc" } },
+  ];
+  const spec = { containers: [{ name: "web", volumeMounts }], volumes, nodeSelector: { "kubernetes.io/hostname": "n2" } };
+  const claimRef = { namespace: "shop", name: "data", uid: claimUid };
+  const input = {
+    namespaces: [{ metadata: { name: "shop", labels: { "pod-security.kubernetes.io/enforce": level } } }],
+    deployments: [{ metadata: { namespace: "shop", name: "web" }, spec: { replicas: 0, template: { metadata: { labels }, spec } } }],
+    claims: [{ metadata: { ...claimRef, uid: "u1" }, spec: { volumeName: "pv" } }],
+    volumes: [{ metadata: { name: "pv", annotations }, spec: { claimRef, local: { path: "/pv" }, nodeAffinity: { required: onNode } }, status: {} }],
+  };
+  return destinationsOf(input as unknown as InventoryInput, "shop");
+}
+
+test("a path goes to its deepest mount, if that is a writable volume", () => {
+  const find = destinations();
+  expect(find("web", "/data/a")).toMatchObject({ node: "n2", storagePath: "claim/data/web/", mount: { path: "/pv", mountPath: "/data" } });
+  expect(find("web", "/data/media/a")).toMatchObject({ node: "n2", storagePath: "host/srv/media/" });
+  expect(find("web", "/data/fixed/a")).toContain("read-only");
+  expect(find("web", "/data/etc/a")).toContain("system directory");
+  expect([find("web", "/data/scratch/a"), find("web", "/database"), find("other", "/data/a")]).toEqual([undefined, undefined, undefined]);
+});
+
+test("a template leads to nothing that its pod would not get", () => {
+  expect(destinations({ level: "baseline" })("web", "/data/media/a")).toBeString();
+  expect(destinations({ claimUid: "another" })("web", "/data/a")).toBeString();
+  const annotations = holdAnnotations({ operation: "move", reason: "it is being moved" }, 0);
+  expect(destinations({ annotations })("web", "/data/a")).toContain("being moved");
+});

@@ -1,0 +1,127 @@
+/** Decides which saved files go where. It is pure. */
+import { badRequest } from "../../../kinds/meta/status_error.ts";
+import type { FileSet, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
+import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
+import type {
+  Decision,
+  Move,
+  PlannedPath,
+  PlanRequest,
+  Version,
+} from "../../../wherry_api/storage/restore_files_api.ts";
+import type { Destination, FindDestination } from "./mounts.ts";
+import { journalSuffixes } from "./operations.ts";
+
+/** One container's file, followed by its journals. */
+export interface Copy {
+  readonly set: FileSet;
+  readonly files: readonly [WrittenFile, ...WrittenFile[]];
+}
+
+/** A file in a volume, and the copies that could go there. Services that share the volume share its steps. */
+export interface Step {
+  readonly service: string;
+  readonly path: string;
+  readonly destination: Destination;
+  readonly copies: readonly Copy[];
+  readonly existing: readonly WrittenFile[];
+}
+
+export interface Omission {
+  readonly path: string;
+  /** Undefined if the path is in no volume. */
+  readonly reason: string | undefined;
+}
+
+function copiesIn(set: FileSet): Copy[] {
+  const byPath = new Map(set.files?.map((file) => [file.path, file]));
+  const journalsOf = (path: string) => journalSuffixes.flatMap((suffix) => byPath.get(path + suffix) ?? []);
+  const journals = new Set([...byPath.keys()].flatMap(journalsOf));
+  return [...byPath.values()].flatMap((file) =>
+    journals.has(file) ? [] : { set, files: [file, ...journalsOf(file.path)] },
+  );
+}
+
+function moved(path: string, moves: readonly Move[]): string {
+  const [move] = moves.filter(({ from }) => isWithin(path, from)).sort((a, b) => b.from.length - a.from.length);
+  return move === undefined ? path : move.to + path.slice(move.from.length);
+}
+
+/** `sets` has the newest first. The steps have no `existing` files yet. */
+export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest, find: FindDestination) {
+  const saved = sets.filter(({ state }) => state === "saved");
+  const all = saved.flatMap(copiesIn);
+  const unknown = from.find((id) => !saved.some((set) => set.id === id));
+  if (unknown !== undefined) throw badRequest(`--from ${unknown} names no container with saved files`);
+  const idle = moves.find((move) => !all.some(({ files }) => isWithin(files[0].path, move.from)));
+  if (idle !== undefined) throw badRequest(`--move names ${idle.from}, but no saved file has that path`);
+
+  const steps = new Map<string, Step>();
+  const omissions: Omission[] = [];
+  for (const copy of all) {
+    const [{ service, id }, [file]] = [copy.set, copy.files];
+    const isSettled = file.isRestored || file.isDeclined;
+    if (isSettled && !from.includes(id)) continue;
+    const path = moved(file.path, moves);
+    const found = find(service, path) ?? (path === file.path ? undefined : `${service} has no volume there`);
+    const isOrphan = file.journalOf !== undefined || /-(wal|shm)$/.test(path);
+    const destination = found && isOrphan ? "it is a journal whose database was not saved" : found;
+    if (typeof destination !== "object") {
+      if (!isSettled && (file.kind || destination)) omissions.push({ path, reason: destination });
+      continue;
+    }
+    const key = destination.node + destination.storagePath + path.slice(destination.mount.mountPath.length + 1);
+    const step = steps.get(key) ?? { service, path, destination, copies: [], existing: [] };
+    if (step.copies.some(({ set }) => set === copy.set)) throw badRequest(`--move sends two files of ${id} to ${path}`);
+    steps.set(key, { ...step, copies: [...step.copies, copy] });
+  }
+  return { steps: [...steps.values()], omissions };
+}
+
+/** What was restored once comes again only if it is gone, because the app has changed it since. */
+export function withOpenCopies(step: Step): Step[] {
+  const copies = step.copies.filter(({ files }) => step.existing.length === 0 || !files[0].isRestored);
+  return copies.length === 0 ? [] : [{ ...step, copies }];
+}
+
+/** SQLite rebuilds the shared memory file, and ignores an empty journal. */
+const contentOf = (files: readonly WrittenFile[]) =>
+  files
+    .filter(({ path, bytes }, index) => index === 0 || (bytes > 0 && !path.endsWith("-shm")))
+    .map(({ digest }) => digest ?? "unknown")
+    .join();
+
+export const isInVolume = ({ existing }: Step, { files }: Copy): boolean => contentOf(existing) === contentOf(files);
+const needsChoice = ({ copies }: Step) => new Set(copies.map(({ files }) => contentOf(files))).size > 1;
+
+export const versionOf = (files: readonly WrittenFile[]): Version => ({
+  bytes: files.reduce((sum, { bytes }) => sum + bytes, 0),
+  modifiedMs: Math.max(...files.map(({ modifiedMs }) => modifiedMs)),
+});
+
+export const describeStep = (step: Step): PlannedPath => ({
+  service: step.service,
+  path: step.path,
+  copies: step.copies.map((copy) => ({
+    ...versionOf(copy.files),
+    container: copy.set.id,
+    isInVolume: isInVolume(step, copy),
+  })),
+  needsChoice: needsChoice(step),
+  ...(step.existing.length > 0 && { existing: versionOf(step.existing) }),
+});
+
+export interface DecidedStep extends Step {
+  readonly copy: Copy;
+  readonly replaces: boolean;
+}
+
+/** Returns undefined if the step needs an answer that `decision` does not give. */
+export function decide(step: Step, decision: Decision | undefined): DecidedStep | undefined {
+  const only = needsChoice(step) ? undefined : step.copies[0];
+  const copy = decision === undefined ? only : step.copies.find(({ set }) => set.id === decision.container);
+  const replaces = decision?.replaces ?? false;
+  return copy && (replaces || step.existing.length === 0 || isInVolume(step, copy))
+    ? { ...step, copy, replaces }
+    : undefined;
+}

@@ -1,0 +1,80 @@
+/** Carries saved files from the node that has them to the node that has the volume. */
+import type { NodeRpcClient } from "../../../cluster/rpc/operation.ts";
+import { readTar } from "../../../lib/tar.ts";
+import { type AppScope, readFilesDownload } from "../operations.ts";
+import { type Piece, type Placed, placeFilesOperation, stageFilesOperation, type Target } from "./operations.ts";
+import type { DecidedStep, Step } from "./plan.ts";
+
+/** A request between servers may have 4 MiB. A path can have 4 KiB, and a unit has up to five. */
+const [stepsPerCall, pieceBytesPerCall] = [150, 1 << 20];
+export const callTimeoutMs = 10 * 60_000;
+
+export interface TransferContext {
+  readonly nodeRpc: NodeRpcClient;
+  readonly scope: AppScope;
+  readonly signal: AbortSignal;
+  readonly countGarbage?: ((bytes: number) => void) | undefined;
+}
+
+/** Splits `items` into lists with one key each, which fit into a call. */
+export function* batchesOf<T>(items: readonly T[], keyOf: (item: T) => unknown): Generator<[T, ...T[]]> {
+  for (const group of Map.groupBy(items, keyOf).values())
+    for (
+      let [first, ...rest] = group.splice(0, stepsPerCall);
+      first !== undefined;
+      [first, ...rest] = group.splice(0, stepsPerCall)
+    )
+      yield [first, ...rest];
+}
+
+/** If the service has no container, its files tell who it runs as. */
+export function targetOf({ path, destination, copies }: Step): Target {
+  const { uid = -1, gid = -1 } = copies[0]?.files[0] ?? {};
+  return { path, user: destination.user ?? { uid, gid, supplementalGroups: [] } };
+}
+
+/** The steps have one destination and one source. `beforePlacing` can refuse once the files are staged. */
+export async function transfer(
+  { nodeRpc, scope, signal, countGarbage }: TransferContext,
+  steps: readonly [DecidedStep, ...DecidedStep[]],
+  beforePlacing: () => Promise<void>,
+): Promise<Placed> {
+  const [{ service, copy, destination }] = steps;
+  const [{ node, mount }, limits] = [destination, { signal, timeoutMs: callTimeoutMs }];
+  const paths = steps.flatMap((step) => step.copy.files.map(({ path }) => path));
+  const units = steps.map((step) => ({
+    ...targetOf(step),
+    replaces: step.replaces,
+    files: step.copy.files.map((file) => ({
+      ...file,
+      path: step.path + file.path.slice(step.copy.files[0].path.length),
+    })),
+  }));
+  const cleanUp = () =>
+    nodeRpc.call(node, placeFilesOperation, { mount, scope, service, units: [] }, { timeoutMs: 30_000 });
+  let [pieces, pendingBytes] = [[] as Piece[], 0];
+  const flush = async () => {
+    await nodeRpc.call(node, stageFilesOperation, { mount, pieces }, limits);
+    countGarbage?.(pendingBytes);
+    [pieces, pendingBytes] = [[], 0];
+  };
+  await cleanUp();
+  try {
+    const archive = await nodeRpc.stream(copy.set.node, readFilesDownload, { scope, id: copy.set.id, paths }, signal);
+    for await (const { path, content } of readTar(archive)) {
+      const file = paths.indexOf(`/${path}`);
+      pieces.push({ file, base64: "" });
+      for await (const chunk of content) {
+        pieces.push({ file, base64: Buffer.from(chunk).toString("base64") });
+        pendingBytes += chunk.length;
+        if (pendingBytes >= pieceBytesPerCall) await flush();
+      }
+    }
+    await flush();
+    await beforePlacing();
+    return await nodeRpc.call(node, placeFilesOperation, { mount, scope, service, units }, limits);
+  } catch (error) {
+    await cleanUp().catch(() => undefined);
+    throw error;
+  }
+}

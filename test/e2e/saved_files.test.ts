@@ -1,0 +1,80 @@
+/** Tests that the files of an app without a volume survive a deploy and a crash, and can be restored into a volume. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { mkdir, readdir, writeFile } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { eventually, must } from "./support/command.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
+import { executable } from "./support/node_under_test.ts";
+
+const timeoutMs = 180_000;
+
+describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", () => {
+  let host: DockerInNamespace;
+  const attempt = (...args: string[]) => host.client(executable, args, { cwd: join(host.directory, "shop"), timeoutMs });
+  async function wherry(...args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await attempt(...args);
+    if (code !== 0) throw new Error(`wherry ${args.join(" ")} exited with ${code}:\n${stdout}${stderr}`);
+    return stdout + stderr;
+  }
+  const docker = async (...args: string[]) => (await must("docker", ["-H", `unix://${host.socket}`, ...args])).trim();
+  const container = () => docker("ps", "-q", "-f", "label=io.kubernetes.container.name=web");
+  const inside = async (script: string) => docker("exec", await container(), "sh", "-ec", script);
+
+  async function deploy(settings: object): Promise<string> {
+    const web = { image: "busybox:1.36", command: ["sleep", "3600"], init: true, restart: "always", ...settings };
+    const volumes = "volumes" in settings ? { data: {} } : {};
+    await writeFile(join(host.directory, "shop/compose.yaml"), JSON.stringify({ services: { web }, volumes }));
+    return wherry("deploy");
+  }
+
+  async function use(word: string): Promise<string> {
+    await inside(`mkdir -p /app /srv/uploads/2027; cd /srv/uploads/2027
+      printf '%%PDF-1.7 ${word}' >${word}.pdf; chown 1234:56 ${word}.pdf; chmod 4640 ${word}.pdf
+      { printf 'SQLite format 3\\0'; yes ${word} | head -c 4080; } >/app/shop.db; echo ${word} >/app/shop.db-wal`);
+    return container();
+  }
+
+  beforeAll(async () => {
+    host = await DockerInNamespace.create("wfiles");
+    await mkdir(join(host.directory, "shop"));
+    await host.startDocker();
+    await host.importImage("busybox:1.36");
+    await host.startNode();
+  }, timeoutMs);
+
+  afterAll(() => host?.destroy(), timeoutMs);
+
+  test(
+    "they are saved after a deploy and a crash, listed, copied out, and restored",
+    async () => {
+      await deploy({});
+      const first = await use("first");
+      expect(await deploy({ environment: { EDITION: "2" } })).toContain("/srv/uploads");
+      const second = await use("second");
+      await docker("kill", second);
+      await eventually("the restart", async () => ![second, ""].includes(await container()), timeoutMs);
+
+      const listing = await wherry("files", "shop");
+      for (const text of [first, second, "/app/shop.db"]) expect(listing).toContain(text);
+      await wherry("files", "shop", "--to", "../copies");
+      const copies = (await readdir(join(host.directory, "copies"), { recursive: true })).map((one) => basename(one));
+      expect(copies.filter((name) => /\.(pdf|db)$/.test(name)).sort().join()).toBe("first.pdf,second.pdf,shop.db,shop.db");
+
+      expect(await deploy({ volumes: ["./uploads:/srv/uploads", "data:/data"] })).toMatch(/wherry files .*--restore/);
+      await inside("echo empty >/data/shop.db; echo stale >/data/shop.db-journal");
+      const restore = ["files", "shop", "--restore", "--move", "/app/shop.db=/data/shop.db"];
+      expect(await attempt(...restore, "--yes")).toMatchObject({ code: 1, stderr: expect.stringContaining("--from") });
+      expect(await attempt(...restore, "--from", first)).toMatchObject({ code: 1, stderr: expect.stringContaining("--yes") });
+      const kept = /--from (\w+)/.exec(await wherry(...restore, "--from", first, "--yes"))?.[1] ?? "";
+      expect(await inside("cd /srv/uploads; stat -c '%n %u:%g %a' * */*; ls -A /data; cat /data/*-wal */second.pdf")).toBe(
+        "2027 1234:56 755\n2027/first.pdf 1234:56 640\n2027/second.pdf 1234:56 640\nshop.db\nshop.db-wal\nfirst\n%PDF-1.7 second",
+      );
+
+      await inside("echo newer >>/data/shop.db-wal");
+      expect(await wherry(...restore, "--from", first, "--yes")).toContain("nothing is left");
+      await wherry("files", "shop", "--restore", "--from", kept, "--yes");
+      expect(await inside("cat /data/*")).toBe("empty\nstale");
+    },
+    timeoutMs,
+  );
+});
