@@ -3,6 +3,7 @@ import type { Git } from "../apps/sources/git/git.ts";
 import type { NodeUpgradeHandler } from "../cluster/upgrade/node_protocol.ts";
 import type { Lego } from "../control/ingress/acme/dns_challenges.ts";
 import type { Layers } from "../data/files/node/layers.ts";
+import type { VolumeWriter } from "../data/files/restore/operations.ts";
 import type { Freezer } from "../data/volumes/backup/freezer.ts";
 import type { Restic } from "../data/volumes/backup/restic.ts";
 import type { Guard } from "../data/volumes/fencing/guard.ts";
@@ -43,6 +44,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly nodeLogs?: NodeLogs;
   /** Reads the files that containers have written. If absent, none are saved. */
   readonly layers?: Layers;
+  /** Loads the code that restores saved files into volumes. */
+  readonly loadVolumeWriter?: () => Promise<VolumeWriter>;
   /** Runs restic for volume backups. */
   readonly restic?: Restic;
   /** Runs lego for DNS challenges. */

@@ -10,7 +10,8 @@ const timeoutMs = 180_000;
 
 describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", () => {
   let host: DockerInNamespace;
-  const attempt = (...args: string[]) => host.client(executable, args, { cwd: join(host.directory, "shop"), timeoutMs });
+  const attempt = (...args: string[]) =>
+    host.client(executable, args, { cwd: join(host.directory, "shop"), timeoutMs });
   async function wherry(...args: string[]): Promise<string> {
     const { code, stdout, stderr } = await attempt(...args);
     if (code !== 0) throw new Error(`wherry ${args.join(" ")} exited with ${code}:\n${stdout}${stderr}`);
@@ -58,15 +59,25 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
       for (const text of [first, second, "/app/shop.db"]) expect(listing).toContain(text);
       await wherry("files", "shop", "--to", "../copies");
       const copies = (await readdir(join(host.directory, "copies"), { recursive: true })).map((one) => basename(one));
-      expect(copies.filter((name) => /\.(pdf|db)$/.test(name)).sort().join()).toBe("first.pdf,second.pdf,shop.db,shop.db");
+      expect(
+        copies
+          .filter((name) => /\.(pdf|db)$/.test(name))
+          .sort()
+          .join(),
+      ).toBe("first.pdf,second.pdf,shop.db,shop.db");
 
       expect(await deploy({ volumes: ["./uploads:/srv/uploads", "data:/data"] })).toMatch(/wherry files .*--restore/);
       await inside("echo empty >/data/shop.db; echo stale >/data/shop.db-journal");
       const restore = ["files", "shop", "--restore", "--move", "/app/shop.db=/data/shop.db"];
       expect(await attempt(...restore, "--yes")).toMatchObject({ code: 1, stderr: expect.stringContaining("--from") });
-      expect(await attempt(...restore, "--from", first)).toMatchObject({ code: 1, stderr: expect.stringContaining("--yes") });
+      expect(await attempt(...restore, "--from", first)).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining("--yes"),
+      });
       const kept = /--from (\w+)/.exec(await wherry(...restore, "--from", first, "--yes"))?.[1] ?? "";
-      expect(await inside("cd /srv/uploads; stat -c '%n %u:%g %a' * */*; ls -A /data; cat /data/*-wal */second.pdf")).toBe(
+      expect(
+        await inside("cd /srv/uploads; stat -c '%n %u:%g %a' * */*; ls -A /data; cat /data/*-wal */second.pdf"),
+      ).toBe(
         "2027 1234:56 755\n2027/first.pdf 1234:56 640\n2027/second.pdf 1234:56 640\nshop.db\nshop.db-wal\nfirst\n%PDF-1.7 second",
       );
 

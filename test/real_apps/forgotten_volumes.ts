@@ -96,7 +96,8 @@ async function run(host: DockerInNamespace, dockerd: readonly string[]): Promise
   assert.deepEqual(databases.map(rowsOf).sort(), [...django.photos.keys()].sort());
   // Only the write-ahead log of the container that lost its power has this row.
   const row = [...django.photos.keys()][2];
-  const container = /[0-9a-f]{12}(?=[^/]*\/app\/)/.exec(databases.find((path) => rowsOf(path) === row) ?? "")?.[0] ?? "";
+  const container =
+    /[0-9a-f]{12}(?=[^/]*\/app\/)/.exec(databases.find((path) => rowsOf(path) === row) ?? "")?.[0] ?? "";
   const volumes = ["--volume", "data:/data", "--volume", "media:/app/media", "-e", "SQLITE_PATH=/data/db.sqlite3"];
   await django.owner.mustRun("deploy", ...volumes);
   const restore = ["files", "album", "--restore", "--move", "/app/db.sqlite3=/data/db.sqlite3", "--yes"];

@@ -1,5 +1,6 @@
 /** `wherry files --restore`: shows the server's plan, asks what it leaves open, and runs it. */
 import { posix } from "node:path";
+import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
@@ -16,7 +17,6 @@ import {
 import type { Cli } from "../cli.ts";
 import { ExitError, UsageError } from "../errors.ts";
 import { ask } from "../hazard_prompt.ts";
-import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
 import { rethrowPlainly } from "./select.ts";
 
 export interface RestoreFlags {
@@ -29,7 +29,9 @@ export interface RestoreFlags {
 function parseMove(text: string): Move {
   const [from = "", to = "", ...rest] = text.split(/=(?=\/)/).map((path) => posix.normalize(path).replace(/\/$/, ""));
   if (rest.length === 0 && [from, to].every((path) => ContainerPath.safeParse(path).success)) return { from, to };
-  throw new UsageError(`--move ${visibleText(text)} needs two absolute paths, such as /app/db.sqlite3=/data/db.sqlite3`);
+  throw new UsageError(
+    `--move ${visibleText(text)} needs two absolute paths, such as /app/db.sqlite3=/data/db.sqlite3`,
+  );
 }
 
 const versionText = ({ bytes, modifiedMs }: Version) => `${formatBytes(bytes)}, changed ${rfc3339(modifiedMs)}`;

@@ -1,6 +1,5 @@
 /** The actions of `wherry files --restore`. See "Restoring" in data/files/DESIGN.md. */
 import { z } from "zod";
-import { badRequest } from "../../kinds/meta/status_error.ts";
 import { jsonResponse } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import type { DeployContext } from "../../apps/deploy/context.ts";
@@ -15,6 +14,7 @@ import { describeStep } from "../../data/files/restore/plan.ts";
 import { planRestore, type RestoreContext, restoreFiles } from "../../data/files/restore/restore.ts";
 import { describeError } from "../../env/log.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
+import { badRequest } from "../../kinds/meta/status_error.ts";
 import { PlanRequest, RestoreRequest } from "../../wherry_api/storage/restore_files_api.ts";
 import { eventStream } from "../forks/event_stream.ts";
 import type { FilesRouteOptions } from "./access.ts";

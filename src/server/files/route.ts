@@ -11,8 +11,8 @@ import type { Caller } from "../api/caller_routes.ts";
 import { parametersOf } from "../api/query_parameters.ts";
 import { authorizeFiles, type FilesRouteOptions, listCurrentApps } from "./access.ts";
 import { askNodes, freshList } from "./ask_nodes.ts";
-import { summarize } from "./summary.ts";
 import { servePlan, serveRestore } from "./restore.ts";
+import { summarize } from "./summary.ts";
 
 type Action = (options: FilesRouteOptions, request: Request, caller: Caller) => Promise<Response>;
 

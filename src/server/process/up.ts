@@ -317,6 +317,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       commandRunner: realCommandRunner,
       restoreFiles: realRestoreFiles,
       layers: realLayers,
+      loadVolumeWriter: async () => (await import("../../data/files/restore/real/volume_writer.ts")).volumeWriter,
       readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
       nodeLogs: new RealNodeLogs({
         ...selfCommand("log-worker"),

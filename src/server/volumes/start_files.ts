@@ -6,6 +6,7 @@ import type { Origin } from "../../data/files/node/records.ts";
 import { SavedSets } from "../../data/files/node/saved_sets.ts";
 import { serveFiles, shortIdOf } from "../../data/files/node/serve.ts";
 import { listFilesOperation } from "../../data/files/operations.ts";
+import { serveFileRestores } from "../../data/files/restore/serve.ts";
 import { sleepUntilNextTick, withinTime } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
@@ -65,6 +66,9 @@ export function startFiles(
   });
   pods.on({ update: ({ metadata }) => containers.updatePod(metadata.uid) });
   serveFiles(handlers, { ...common, containers, sets });
+  const { loadVolumeWriter } = env;
+  if (loadVolumeWriter !== undefined)
+    serveFileRestores(handlers, { ...common, sets, loadWriter: () => containers.loaded.then(loadVolumeWriter) });
   const warn = (error: unknown) => log.warn("cannot purge saved files", { error: describeError(error) });
   const expire = async () => {
     await containers.loaded;

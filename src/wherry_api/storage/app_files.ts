@@ -22,6 +22,8 @@ export const WrittenFile = z.object({
   digest: z.optional(z.string()),
   /** Whether `--restore` has copied it into a volume. */
   isRestored: z.optional(z.boolean()),
+  /** Whether `--restore` has put another copy in its place. */
+  isDeclined: z.optional(z.boolean()),
 });
 export type WrittenFile = z.infer<typeof WrittenFile>;
 

@@ -6,9 +6,9 @@ import { ExitError, UsageError } from "../../errors.ts";
 import { dismissPath } from "../../files/dismiss.ts";
 import { downloadFiles } from "../../files/download.ts";
 import { setLines } from "../../files/listing.ts";
-import { collect } from "../../flags.ts";
 import { restoreFiles } from "../../files/restore.ts";
 import { listFiles, selectFilesTarget } from "../../files/select.ts";
+import { collect } from "../../flags.ts";
 
 const earlierHint = ". For those from before a removal, an administrator adds --earlier";
 const others = ["to", "output", "earlier"];

@@ -96,9 +96,9 @@ export async function makeDurableDirectory(disk: Disk, path: string): Promise<vo
 export const totalBytesOf = (files: readonly { readonly bytes: number }[]): number =>
   files.reduce((sum, { bytes }) => sum + bytes, 0);
 
-/** Leaves out the files that were restored. */
+/** Leaves out the files that a restore has dealt with. */
 export function placesOf(files: readonly FoundFile[]): DataPlace[] {
-  const data = files.filter(({ place, isRestored }) => place !== undefined && !isRestored);
+  const data = files.filter(({ place, isRestored, isDeclined }) => place !== undefined && !isRestored && !isDeclined);
   return [...Map.groupBy(data, ({ place }) => place?.path ?? "")].map(([path, group]) => ({
     path,
     isDatabase: group.some(({ kind }) => kind === "database"),

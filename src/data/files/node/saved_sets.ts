@@ -43,7 +43,8 @@ const maxSetsPerApp = 500;
 /** Less than this does not relieve even a disk that is completely full. */
 const negligibleBytes = 16 * 2 ** 20;
 
-const isData = ({ kind }: FoundFile) => kind !== undefined;
+/** What a restore has replaced was in a volume, so it is data whatever its content. */
+const isData = ({ kind, isDeclined = false }: FoundFile) => kind !== undefined || isDeclined;
 const isSameApp = (a: Origin, b: Origin) => a.namespace === b.namespace && a.app === b.app;
 
 /** Databases first, then the other data, then what changed after the start. Each database comes with its journals. */
@@ -175,11 +176,12 @@ export class SavedSets {
     return { files, gaps };
   }
 
-  markRestored(id: string, paths: readonly string[] | undefined): Promise<void> {
+  markRestored(id: string, paths: readonly string[] | undefined, isDeclined = false): Promise<void> {
     const chosen = paths && new Set(paths);
     return this.#change(async (sets) => {
       const set = sets.get(id);
-      const mark = (file: FoundFile) => (chosen?.has(file.path) === false ? file : { ...file, isRestored: true });
+      const mark = (file: FoundFile) =>
+        chosen?.has(file.path) === false ? file : { ...file, isRestored: !isDeclined, isDeclined };
       if (set !== undefined) await this.#write(sets, { ...set, files: set.files.map(mark) });
     });
   }

@@ -41,7 +41,7 @@ export function serveFiles(handlers: OperationHandlers, node: NodeFiles): void {
   handlers.serve(readFilesDownload, (selection) => readSet(node, selection));
   handlers.handle(markRestoredOperation, async (selection) => {
     await node.containers.loaded;
-    await node.sets.markRestored(savedIdOf(node, selection), selection.paths);
+    await node.sets.markRestored(savedIdOf(node, selection), selection.paths, selection.isDeclined);
     return {};
   });
 }

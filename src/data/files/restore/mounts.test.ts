@@ -4,7 +4,9 @@ import { holdAnnotations } from "../../volumes/hold/hold.ts";
 import { destinationsOf } from "./mounts.ts";
 
 const labels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "web" };
-const onNode = { nodeSelectorTerms: [{ matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["n2"] }] }] };
+const onNode = {
+  nodeSelectorTerms: [{ matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["n2"] }] }],
+};
 
 /** A stopped service. */
 function destinations({ level = "privileged", claimUid = "u1", annotations = {} } = {}) {
@@ -19,24 +21,44 @@ function destinations({ level = "privileged", claimUid = "u1", annotations = {} 
     { name: "media", hostPath: { path: "/srv/media" } },
     { name: "etc", hostPath: { path: "/etc" } },
   ];
-  const spec = { containers: [{ name: "web", volumeMounts }], volumes, nodeSelector: { "kubernetes.io/hostname": "n2" } };
+  const spec = {
+    containers: [{ name: "web", volumeMounts }],
+    volumes,
+    nodeSelector: { "kubernetes.io/hostname": "n2" },
+  };
   const claimRef = { namespace: "shop", name: "data", uid: claimUid };
   const input = {
     namespaces: [{ metadata: { name: "shop", labels: { "pod-security.kubernetes.io/enforce": level } } }],
-    deployments: [{ metadata: { namespace: "shop", name: "web" }, spec: { replicas: 0, template: { metadata: { labels }, spec } } }],
+    deployments: [
+      { metadata: { namespace: "shop", name: "web" }, spec: { replicas: 0, template: { metadata: { labels }, spec } } },
+    ],
     claims: [{ metadata: { ...claimRef, uid: "u1" }, spec: { volumeName: "pv" } }],
-    volumes: [{ metadata: { name: "pv", annotations }, spec: { claimRef, local: { path: "/pv" }, nodeAffinity: { required: onNode } }, status: {} }],
+    volumes: [
+      {
+        metadata: { name: "pv", annotations },
+        spec: { claimRef, local: { path: "/pv" }, nodeAffinity: { required: onNode } },
+        status: {},
+      },
+    ],
   };
   return destinationsOf(input as unknown as InventoryInput, "shop");
 }
 
 test("a path goes to its deepest mount, if that is a writable volume", () => {
   const find = destinations();
-  expect(find("web", "/data/a")).toMatchObject({ node: "n2", storagePath: "claim/data/web/", mount: { path: "/pv", mountPath: "/data" } });
+  expect(find("web", "/data/a")).toMatchObject({
+    node: "n2",
+    storagePath: "claim/data/web/",
+    mount: { path: "/pv", mountPath: "/data" },
+  });
   expect(find("web", "/data/media/a")).toMatchObject({ node: "n2", storagePath: "host/srv/media/" });
   expect(find("web", "/data/fixed/a")).toContain("read-only");
   expect(find("web", "/data/etc/a")).toContain("system directory");
-  expect([find("web", "/data/scratch/a"), find("web", "/database"), find("other", "/data/a")]).toEqual([undefined, undefined, undefined]);
+  expect([find("web", "/data/scratch/a"), find("web", "/database"), find("other", "/data/a")]).toEqual([
+    undefined,
+    undefined,
+    undefined,
+  ]);
 });
 
 test("a template leads to nothing that its pod would not get", () => {

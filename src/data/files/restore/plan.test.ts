@@ -21,13 +21,22 @@ const onlyStep = (sets: FileSet[], existing: WrittenFile[] = [], from: string[] 
 const answer = (container: string, replaces = false) => ({ service: "web", path: "/data/db", container, replaces });
 
 test("uploads of several containers are merged, and running containers are ignored", () => {
-  const sets = [set("c", [file("/data/c", "3")], { state: "running" }), set("b", [file("/data/b", "2"), file("/data/a", "1")])];
+  const sets = [
+    set("c", [file("/data/c", "3")], { state: "running" }),
+    set("b", [file("/data/b", "2"), file("/data/a", "1")]),
+  ];
   const { steps } = plan([...sets, set("a", [file("/data/a", "1")])]);
-  expect(steps.map((step) => `${step.path} ${decide(step, undefined)?.copy.set.id}`)).toEqual(["/data/b b", "/data/a b"]);
+  expect(steps.map((step) => `${step.path} ${decide(step, undefined)?.copy.set.id}`)).toEqual([
+    "/data/b b",
+    "/data/a b",
+  ]);
 });
 
 test("databases that differ only in their logs need a choice, also between services that share a volume", () => {
-  const sets = [set("b", [file("/data/db", "1")], { service: "worker" }), set("a", [file("/data/db", "1"), file("/data/db-wal", "2")])];
+  const sets = [
+    set("b", [file("/data/db", "1")], { service: "worker" }),
+    set("a", [file("/data/db", "1"), file("/data/db-wal", "2")]),
+  ];
   const steps = onlyStep(sets);
   expect(steps.map((step) => [describeStep(step).needsChoice, decide(step, undefined)])).toEqual([[true, undefined]]);
   expect(steps.map((step) => decide(step, answer("a"))?.copy.files.length)).toEqual([2]);
@@ -44,7 +53,10 @@ test("another file is replaced only with consent, and an equal one needs none", 
 });
 
 test("a restored file comes again only if it is named and gone, and a declined one if it is named", () => {
-  const sets = [set("b", [file("/data/db", "2", { isDeclined: true })]), set("a", [file("/data/db", "1", { isRestored: true })])];
+  const sets = [
+    set("b", [file("/data/db", "2", { isDeclined: true })]),
+    set("a", [file("/data/db", "1", { isRestored: true })]),
+  ];
   const changed = [file("/data/db", "3")];
   expect([onlyStep(sets), onlyStep(sets, changed, ["a"])]).toEqual([[], []]);
   expect([...onlyStep(sets, [], ["a"]), ...onlyStep(sets, changed, ["b"])]).toHaveLength(2);
@@ -56,7 +68,15 @@ test("the most specific move wins, and what stays outside volumes is reported", 
     const [from = "", to = ""] = text.split("=");
     return { from, to };
   });
-  const { steps, omissions } = plan([set("a", files.map((path) => file(path, "1")))], { moves });
+  const { steps, omissions } = plan(
+    [
+      set(
+        "a",
+        files.map((path) => file(path, "1")),
+      ),
+    ],
+    { moves },
+  );
   expect(steps.map(({ path }) => path)).toEqual(["/data/x", "/data/up/a"]);
   expect(omissions).toEqual([
     { path: "/app/db2", reason: undefined },

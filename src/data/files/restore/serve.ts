@@ -6,7 +6,15 @@ import type { Pool } from "../../volumes/pool/pool.ts";
 import { dataKindOf } from "../node/content.ts";
 import { type Layers, readHead } from "../node/layers.ts";
 import type { SavedSets } from "../node/saved_sets.ts";
-import { inspectTargetsOperation, type LocalMount, type Mount, type PlaceRequest, placeFilesOperation, stageFilesOperation, type VolumeWriter } from "./operations.ts";
+import {
+  inspectTargetsOperation,
+  type LocalMount,
+  type Mount,
+  type PlaceRequest,
+  placeFilesOperation,
+  stageFilesOperation,
+  type VolumeWriter,
+} from "./operations.ts";
 
 export interface RestoreEffects extends Pick<Env, "clock" | "random"> {
   readonly pool: Pick<Pool, "dataPath">;

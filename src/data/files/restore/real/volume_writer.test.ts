@@ -26,14 +26,22 @@ const keepAll: KeepFiles = async (files) => {
 /** Restores one unit, and returns its problem. */
 async function restore(
   contents: Record<string, string>,
-  { replaces = false, keep = keepAll, user = { uid, gid, supplementalGroups: [] } as User, extra = "", subPath = "" } = {},
+  {
+    replaces = false,
+    keep = keepAll,
+    user = { uid, gid, supplementalGroups: [] } as User,
+    extra = "",
+    subPath = "",
+  } = {},
 ) {
   const mount = { path: volume, mountPath: "/data", subPath };
   const files = Object.entries(contents).map(([path, text]) => {
     const digest = createHash("sha256").update(text).digest("hex");
     return { path, digest, bytes: text.length, modifiedMs: 5000, mode: 0o6750, uid, gid };
   });
-  const pieces = Object.values(contents).flatMap((text, file) => ["", btoa(text + extra)].map((base64) => ({ file, base64 })));
+  const pieces = Object.values(contents).flatMap((text, file) =>
+    ["", btoa(text + extra)].map((base64) => ({ file, base64 })),
+  );
   await volumeWriter.stage(mount, pieces);
   const units = [{ path: files[0]?.path ?? "", user, files, replaces }];
   return Object.values((await volumeWriter.place(mount, units, keep, new AbortController().signal)).problems)[0];
@@ -49,11 +57,16 @@ test("a database replaces another only with consent, after that and its journals
   for (const name of ["db", "db-journal", "db-wal"]) await writeFile(join(volume, name), `old ${name}`);
   const unit = { "/data/db": "new", "/data/db-wal": "log" };
   expect(await restore(unit)).toContain("just created");
-  await expect(restore(unit, { replaces: true, keep: () => Promise.reject(new Error("full")) })).rejects.toThrow("full");
+  await expect(restore(unit, { replaces: true, keep: () => Promise.reject(new Error("full")) })).rejects.toThrow(
+    "full",
+  );
   expect(await restore(unit, { replaces: true, extra: "!" })).toContain("damaged");
   expect(await restore(unit, { replaces: true })).toBeUndefined();
   expect(kept).toEqual({ "/data/db": "old db", "/data/db-wal": "old db-wal", "/data/db-journal": "old db-journal" });
-  expect([(await readdir(volume)).sort(), await readFile(join(volume, "db-wal"), "utf8")]).toEqual([["db", "db-wal"], "log"]);
+  expect([(await readdir(volume)).sort(), await readFile(join(volume, "db-wal"), "utf8")]).toEqual([
+    ["db", "db-wal"],
+    "log",
+  ]);
 });
 
 test("a file that changes after it was kept is not replaced", async () => {
