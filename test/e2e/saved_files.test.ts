@@ -22,16 +22,20 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
   const inside = async (script: string) => docker("exec", await container(), "sh", "-ec", script);
 
   async function deploy(settings: object): Promise<string> {
-    const web = { image: "busybox:1.36", command: ["sleep", "3600"], init: true, restart: "always", ...settings };
+    const web = { image: "busybox:1.36", command: ["httpd", "-f"], init: true, restart: "always", ...settings };
     const volumes = "volumes" in settings ? { data: {} } : {};
     await writeFile(join(host.directory, "shop/compose.yaml"), JSON.stringify({ services: { web }, volumes }));
     return wherry("deploy");
   }
 
   async function use(word: string): Promise<string> {
-    await inside(`mkdir -p /app /srv/uploads/2027; cd /srv/uploads/2027
+    const write = () =>
+      inside(`mkdir -p /app /srv/uploads/2027; cd /srv/uploads/2027
       printf '%%PDF-1.7 ${word}' >${word}.pdf; chown 1234:56 ${word}.pdf; chmod 4640 ${word}.pdf
       { printf 'SQLite format 3\\0'; yes ${word} | head -c 4080; } >/app/shop.db; echo ${word} >/app/shop.db-wal`);
+    // What the container writes before Wherry has seen its open port counts as made by its start.
+    const isData = async () => new RegExp(`document .*${word}.pdf`).test(await wherry("files", "shop"));
+    await eventually("the upload to count as data", () => write().then(isData), timeoutMs);
     return container();
   }
 

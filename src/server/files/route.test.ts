@@ -93,6 +93,9 @@ async function start(...sets: FileSet[]) {
   };
   const decide = (attributes: Attributes) => ({ allowed: state.allows(attributes) });
   const route = filesRoute({
+    serverApi: () => {
+      throw new Error("no test restores");
+    },
     core: {
       connect: (request) => core.connect(request),
       authorizer: { decide, rulesOf: () => ({ rules: [], problems: [] }) },

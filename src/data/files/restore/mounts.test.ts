@@ -64,6 +64,6 @@ test("a path goes to its deepest mount, if that is a writable volume", () => {
 test("a template leads to nothing that its pod would not get", () => {
   expect(destinations({ level: "baseline" })("web", "/data/media/a")).toBeString();
   expect(destinations({ claimUid: "another" })("web", "/data/a")).toBeString();
-  const annotations = holdAnnotations({ operation: "move", reason: "it is being moved" }, 0);
+  const annotations = holdAnnotations({ operation: "move", reason: "it is being moved", finish: "" }, 0);
   expect(destinations({ annotations })("web", "/data/a")).toContain("being moved");
 });
