@@ -9,7 +9,7 @@ interface Rule {
 
 /** No .gitignore can bring these back. */
 const alwaysIgnored =
-  /(^|\/)(\.git|node_modules|\.env|\.env[^/]*\.local|\.npmrc|\.yarnrc\.yml|\.netrc|\.venv|__pycache__)$/;
+  /(^|\/)(\.git|node_modules|\.env|\.env[^/]*\.local(\.php)?|\.npmrc|\.yarnrc\.yml|\.netrc|\.venv|__pycache__)$/;
 
 /** Whether a composer.json is Symfony's, whose .env has the defaults that the app needs to boot, and no secrets. */
 export const needsDotEnv = (composerJson = ""): boolean =>

@@ -25,7 +25,10 @@ export function findSourceCode(input: Files, path: string): SourceCode | undefin
     return { directory: posix.join(path.slice(0, -chosen.length), "./."), marker: path, isChosen: true };
   }
   const paths = new Set(pathsOf(input));
-  const marker = [...languageByMarker.keys()].find((name) => paths.has(posix.join(path, name)));
+  const has = (...parts: string[]) => paths.has(posix.join(path, ...parts));
+  // With a composer.json beside it, web/index.php is a project in a subdirectory.
+  const isOwn = (name: string) => !name.includes("/") || !has(name, "../composer.json");
+  const marker = [...languageByMarker.keys()].find((name) => has(name) && isOwn(name));
   if (marker === undefined || describeOtherProject(namesIn(input, path)) !== undefined) return undefined;
   return { directory: posix.join(path, "./."), marker: posix.join(path, marker), isChosen: false };
 }

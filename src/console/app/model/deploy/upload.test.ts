@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { maxRequestBytes } from "../../../../apps/deploy/route/protocol.ts";
 import { filesToUpload } from "./upload.ts";
 
 const project = [".env", ".gitignore", ".npmrc", "package.json", "secret.txt", "node_modules/a/index.js"];
@@ -23,4 +24,10 @@ test("what is left out is named, and the Dockerfiles of libraries and of Quarkus
 test("Symfony's .env is uploaded, and its .env.local is not", async () => {
   const { ignored } = await upload({ "composer.json": '"symfony/framework-bundle"', ".env": "", ".env.local": "" });
   expect(ignored).toEqual([".env.local"]);
+});
+
+test("beside a Compose file, ignored libraries stay behind if they make the upload too large", async () => {
+  const files = { "compose.yaml": "", ".gitignore": "/vendor\n.env", ".env": "" };
+  expect((await upload({ ...files, "vendor/a": "" })).ignored).toEqual([]);
+  expect((await upload({ ...files, "vendor/a": "a".repeat(maxRequestBytes) })).ignored).toEqual(["vendor"]);
 });
