@@ -22,7 +22,7 @@ test("a tracked file is kept, unless it has credentials", async () => {
 });
 
 test("if Git cannot tell, what is left out is reported", async () => {
-  expect((await walk(project)).leftOut).toContain("lib");
+  expect((await walk(project)).leftOut).toEqual(["lib"]);
 });
 
 test("Symfony's .env is kept if it is tracked, or if nothing says that it is not", async () => {

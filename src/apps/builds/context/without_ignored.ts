@@ -50,7 +50,8 @@ export async function* withoutIgnored(
   for await (const entry of walk((path) => isKept(path, true))) {
     const isDirectory = entry.type === "directory";
     if (!isKept(entry.path, isDirectory)) {
-      if (!isTracked && !defaults.excludes(entry.path)) leftOut.push(entry.path);
+      const isOutermost = !rules.excludes(inTree(entry.path.replace(/\/?[^/]*$/, "")), true);
+      if (!isTracked && isOutermost && !defaults.excludes(entry.path)) leftOut.push(entry.path);
       continue;
     }
     if (isDirectory) rules.add(inTree(entry.path), await textOf(posix.join(directory, entry.path)));

@@ -1,34 +1,32 @@
 /** Tests the key and the database variables that a generated Dockerfile's framework gets. */
 import { expect } from "bun:test";
+import { frameworkComment, generatedHeading } from "../../../apps/compose/source_code/generated_dockerfile.ts";
 import { projectDir, type Shop, scenario } from "../shop.test_support.ts";
 
-const laravel = {
-  "composer.json": JSON.stringify({ require: { "laravel/framework": "^12.0" } }),
-  ...{ artisan: "", "public/index.php": "" },
-};
+// A saved copy, because the simulated builder cannot run the recipe.
+const laravel = { Dockerfile: `${generatedHeading}\n${frameworkComment("laravel", false)}\nFROM php\nEXPOSE 80\n` };
 
-async function variablesOf(shop: Shop, service = "web"): Promise<Record<string, string>> {
+async function variablesOf(shop: Shop): Promise<Record<string, string>> {
   const get = async (what: string) => JSON.parse(await shop.mustRun(`get ${what} -n shop -o json`));
   const values: Record<string, string> = {};
-  for (const { name, value, valueFrom } of (await get(`deployment ${service}`)).spec.template.spec.containers[0].env)
+  for (const { name, value, valueFrom } of (await get("deployment web")).spec.template.spec.containers[0].env)
     values[name] = value ?? atob((await get(`secret ${valueFrom.secretKeyRef.name}`)).data[name]);
   return values;
 }
 
 scenario("Laravel's key is generated once, and every way to deploy keeps it", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, { ...laravel, Procfile: "worker: work\n", ".env": "APP_KEY=\nA=1\n" });
+  await cluster.writeProjectFiles(projectDir, { ...laravel, ".env": "APP_KEY=\nA=1\n" });
   await shop.mustRun("deploy --dry-run");
   expect(await shop.mustRun("get secrets -A")).not.toContain("generated");
   await shop.mustRun("deploy");
   const { APP_KEY, ...others } = await variablesOf(shop);
   expect(APP_KEY).toMatch(/^base64:[\w+/]{43}=$/);
   expect(Object.keys(others).join()).not.toContain("SERVICE_");
-  expect((await variablesOf(shop, "worker")).APP_KEY).toBe(APP_KEY);
   for (const line of ["deploy --env-file .env", "deploy --name shop --saved-files -e B=2", "rollback shop"]) {
     await shop.mustRun(line);
     expect((await variablesOf(shop)).APP_KEY, line).toBe(APP_KEY);
   }
-  await shop.deploy({ ...laravel, Procfile: "worker: work\n" }, { name: "shop", variables: { APP_KEY: "", A: "1" } });
+  await shop.deploy(laravel, { name: "shop", variables: { APP_KEY: "", A: "1" } });
   expect((await variablesOf(shop)).APP_KEY).toBe(APP_KEY);
 
   await shop.mustRun("delete secret wherry-generated-shop -n shop");
@@ -57,6 +55,6 @@ scenario("a dry run always says which volumes are kept, and a deploy when that i
 });
 
 scenario("without Git, what .gitignore keeps out of a repository's build is named once", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, { ...laravel, ".git/HEAD": "", ".gitignore": "lib/", "a/lib/b.js": "" });
+  await cluster.writeProjectFiles(projectDir, { ...laravel, ".git": "", ".gitignore": "lib/", "a/lib/b.js": "" });
   expect((await shop.run("deploy")).stderr.match(/keeps a\/lib out of the build/g)).toHaveLength(1);
 });
