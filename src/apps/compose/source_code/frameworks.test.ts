@@ -63,6 +63,9 @@ test("an empty variable is filled in, and one that agrees is no obstacle", () =>
 });
 
 test("the last known image is the app's language", () => {
-  expect(recipesOf(`${generatedHeading}\nFROM node:24 AS node\nFROM php:8.4 AS base\nFROM base`)).toEqual(["php", "node"]);
+  expect(recipesOf(`${generatedHeading}\nFROM node:24 AS node\nFROM php:8.4 AS base\nFROM base`)).toEqual([
+    "php",
+    "node",
+  ]);
   expect(recipesOf(`${generatedHeading}\nFROM maven:3 AS build\nFROM eclipse-temurin:21-jre`)[0]).toBe("java");
 });

@@ -37,7 +37,8 @@ scenario("the owner's key is used, and is not replaced without a question", asyn
   await cluster.writeProjectFiles(projectDir, laravel);
   await shop.mustRun("deploy -e APP_KEY=base64:own");
   expect((await variablesOf(shop)).APP_KEY).toBe("base64:own");
-  for (const flag of ["APP_KEY=", "APP_KEY-"]) expect((await shop.run(`deploy -e ${flag}`)).stderr).toContain("--allow");
+  for (const flag of ["APP_KEY=", "APP_KEY-"])
+    expect((await shop.run(`deploy -e ${flag}`)).stderr).toContain("--allow");
   expect((await variablesOf(shop)).APP_KEY).toBe("base64:own");
 });
 
