@@ -40,7 +40,7 @@ export function phpRecipe(project: Project): Recipe {
     ...extensionLines(project, composer),
     !version.startsWith("8.5") && "RUN docker-php-ext-enable opcache",
     ...apacheLines(hasFrontController, framework !== undefined),
-    usesComposer && "COPY --from=composer /usr/bin/composer /usr/local/bin/",
+    usesComposer && "COPY --from=composer /usr/bin/composer /usr/bin/",
     framework && `ENV ${framework.environment}`,
     "WORKDIR /app",
     "",
