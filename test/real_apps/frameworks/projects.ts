@@ -67,6 +67,15 @@ export const frameworks: readonly Framework[] = [
     pages: { "/": /Django/, "/admin/login/": /csrfmiddlewaretoken/, "/static/admin/css/base.css": /body/ },
   },
   {
+    // Gunicorn 20 imports pkg_resources, and Flask 2.0 accepts a Werkzeug with which it cannot start.
+    name: "flask-pinned",
+    language: "python",
+    make: `printf '%s\\n' Flask==2.0.3 gunicorn==20.0.4 psycopg2-binary==2.9.5 Pillow==9.4.0 >requirements.txt
+      (echo 'import psycopg2, PIL.Image'; ${flaskApp}) >app.py`,
+    prints: /Python 3.11 with pip and Flask/,
+    pages: { "/": /Hello, Flask/ },
+  },
+  {
     name: "fastapi-uv",
     language: "python",
     make: `pip install -q uv && uv init --name shop --no-package --vcs none && uv add --no-sync fastapi && ${fastApiApp} >main.py`,

@@ -7,11 +7,11 @@ const servers = [
   /^[\w-]+( run)? (dev|develop)( |$)/,
   /^(vite(?! (build|optimize))|parcel(?! build)|nodemon|ts-node-dev|live-server|webpack-dev-server)( |$)|^(next|nuxt)( \d+)?$/,
   /^(astro preview|(ng|nx|webpack|vue-cli-service) serve|(expo|react-scripts|react-app-rewired|craco|docusaurus) start)\b/,
-  /^(manage\.py|django-admin|django) runserver|^flask (\S+ )?run\b|^artisan serve\b/,
+  /^(manage\.py|django-admin|django) runserver|^flask (\S+ )?run\b/,
 ];
-const watchers = /\s(--reload|--watch)(?![\w-])|\btsx watch\b|\beleventy\b.*--serve|\bphp\b.* -S /;
+const watchers = /\s(--reload|--watch)(?![\w-])|\btsx watch\b|\beleventy\b.*--serve/;
 const wrappers =
-  /^(?:(?:\w+=\S*|cross-env|env|exec|npx|bunx|concurrently|node|php|python[\d.]*|(?:uv|poetry|pipenv) run) +)*/;
+  /^(?:(?:\w+=\S*|cross-env|env|exec|npx|bunx|concurrently|node|python[\d.]*|(?:uv|poetry|pipenv) run) +)*/;
 
 /** Matches Python code that calls Flask's own server, or one that reloads. */
 const startsServer =

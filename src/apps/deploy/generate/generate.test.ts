@@ -113,6 +113,10 @@ test.each<[string, Files]>([
   ["COPY . .\nRUN npm install", server({ dependencies: { own: "file:own" } })],
   ["COPY . .\nRUN npm run postinstall", server({ scripts: { start: "a", postinstall: "b" } })],
   ["RUN --mount=type=secret,id=npmrc,target=/app/.npmrc npm", server({}, { ".npmrc": "", ".gitignore": ".npmrc" })],
+  [
+    "FROM node:16-slim AS build\nWORKDIR",
+    node({ scripts: { build: "b" }, dependencies: { "react-scripts": "4.0.3" } }),
+  ],
   ["RUN npm install &&", server({}, { "bun.lockb": "", "package-lock.json": "" })],
   ["pnpm@11.0.0", server({ devEngines: { packageManager: { name: "pnpm", version: "^11.0.0" } } })],
   ["pnpm@11", server({}, { "pnpm-lock.yaml": `patchedDependencies:\n  ms@2.1.3: ${"a".repeat(64)}` })],
@@ -295,6 +299,7 @@ test("a Procfile's last program receives signals", () => {
 test.each<[string, Files]>([
   ["-e DEBUG=False", django('DEBUG = os.environ.get("DEBUG", "True") == "True"')],
   ["-e DJANGO_DEBUG=False", django("DEBUG = os.environ.get('DJANGO_DEBUG', '') != 'False'")],
+  ["need Python 3.9, which gets no", { ...flask, "requirements.txt": "flask\nPillow==8.1.0" }],
   ["yarn.lock is ignored", server({}, { "yarn.lock": "", "package-lock.json": "" })],
   ["client/package.json is not built", server({}, { "client/package.json": '{"scripts": {"build": "b"}}' })],
   [".env.local is not read, so the build lacks NEXT_PUBLIC_A", built("next", { ".env.local": "NEXT_PUBLIC_A=1" })],

@@ -47,7 +47,7 @@ interface Framework {
 }
 
 /** Node.js has its own CA certificates, but the programs that some packages bring use the system's. */
-const certificates = `RUN test -e /etc/ssl/certs/ca-certificates.crt || (${aptCommand(["ca-certificates"])})`;
+const certificateLine = `RUN test -e /etc/ssl/certs/ca-certificates.crt || (${aptCommand(["ca-certificates"])})`;
 
 /** The start scripts that no release has run. Apps that run any other one keep it, so this must not grow. */
 const neverRun =
@@ -77,6 +77,8 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
   const buildScript = ["heroku-postbuild", "build"].find((name) => scripts[name]);
   const needsTsc = !buildScript && uses("typescript") && /\b(dist|build)\//.test(start?.command ?? "");
   const run = runWithSecrets(project, "npmrc", "yarnrc");
+  // Earlier images are on a Debian release whose packages are no longer served.
+  const certificates = Number(version) >= 18 && certificateLine;
   const buildLines = [
     `FROM node:${version}${manager.needsCompiler ? "" : "-slim"} AS build`,
     certificates,
@@ -175,6 +177,9 @@ function withScripts(command: string, scripts: PackageJson["scripts"], depth = 0
     .replace(/\b(?:(?:npm|pnpm|yarn|bun)(?: run)? |npm:)([\w:-]+)/g, expand);
 }
 
+/** These tools fail on Node.js 17 and later. They only build a site, so the old version serves no visitor. */
+const usesWebpack4 = /"(react-scripts|@vue\/cli-service)": *"[~^]?[0-4]\.|"@angular\/cli": *"[~^]?(\d|1[0-2])\./;
+
 const ltsVersions = { gallium: "16", hydrogen: "18", iron: "20", jod: "22", krypton: "24" };
 
 export function nodeVersion(project: Project, { engines, volta, devEngines: { runtime } }: PackageJson) {
@@ -193,7 +198,8 @@ export function nodeVersion(project: Project, { engines, volta, devEngines: { ru
   const fits = (one: string) =>
     runtime?.name === "node" && validRange(runtime.version) && intersects(runtime.version, one);
   const usual = ["24", "22", "26", "20", "18", "16"];
-  const version = chooseVersion(project, [...usual.filter(fits), ...usual], requirements.map(majorOf));
+  const old = usesWebpack4.test(project.read("package.json") ?? "") && !serverFilesOf(project).length ? ["16"] : [];
+  const version = chooseVersion(project, [...usual.filter(fits), ...old, ...usual], requirements.map(majorOf));
   return { version, versionAdvice: versionAdviceOf("Node.js", version, requirements.map(majorOf), ".nvmrc") };
 }
 

@@ -1,4 +1,5 @@
 /** Builds a Python project, and runs its WSGI or ASGI application. */
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { DeployError } from "../context.ts";
 import { djangoOf } from "./django.ts";
 import { type Packages, packagesOf } from "./python_packages.ts";
@@ -87,10 +88,16 @@ export function pythonRecipe(project: Project): Recipe {
   ];
   const framework = django ? "Django" : applications.find(({ basis }) => basis === start.basis)?.framework;
   const script = /^python3? (\S+\.py)$/.exec(start.command)?.[1];
+  const notes = [
+    ...(django?.notes ?? []),
+    /^3\.(9|10)$/.test(version) &&
+      version === newestPythonFor(packages.pins) &&
+      noteOf`OldPython: the pinned dependencies need Python ${version}, which gets no security fixes. Update them, and then set a later version in .python-version`,
+  ];
   return {
     title: `Python ${version} with ${manager}${framework ? ` and ${framework}` : ""}`,
     port: fixedPortIn([start.command, project.read(script ?? "gunicorn.conf.py")]) ?? 8000,
-    ...{ version, versionAdvice, start, lines, user: "app", notes: django?.notes ?? [] },
+    ...{ version, versionAdvice, start, lines, user: "app", notes },
   };
 }
 

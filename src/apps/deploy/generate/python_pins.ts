@@ -43,7 +43,7 @@ const firstReleases: Readonly<Record<string, string>> = {
 /** A pin, its first release without the fault, and what it then needs, although it does not say so. */
 const undeclaredLimits = [
   ["flask", "2", ["werkzeug<2.1", "jinja2<3.1", "itsdangerous<2.1", "markupsafe<2.1"]],
-  ["flask", "2.3", ["werkzeug<3"]],
+  ["flask", "2.2.5", ["werkzeug<3"]],
   ["flask-sqlalchemy", "3", ["sqlalchemy<2"]],
   ["pandas", "2.2.2", ["numpy<2"]],
 ] as const;

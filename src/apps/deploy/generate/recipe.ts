@@ -111,7 +111,7 @@ export const aptInstall = (packages: readonly string[]): string | false =>
   packages.length > 0 && `RUN ${aptCommand(packages)}`;
 
 /** Debian 13 has moved names such as US/Eastern to a package that Debian 12 does not have. */
-export const legacyTimeZones = `RUN grep -qE '^1[0-2]\\.' /etc/debian_version || (${aptCommand(["tzdata-legacy"])})`;
+export const legacyTimeZones = `RUN grep -qE '^(9|1[0-2])\\.' /etc/debian_version || (${aptCommand(["tzdata-legacy"])})`;
 
 export const addUser = "RUN useradd --uid 1000 --create-home app";
 

@@ -1,10 +1,11 @@
 /** Builds the assets of a package.json beside the build file, unless Maven or Gradle does. */
+import type { Note } from "../../../../wherry_api/deploy/note.ts";
 import { nodeVersion } from "../node.ts";
 import { installLines, managerLines, managerOf, readPackageJson } from "../node_packages.ts";
 import { type Lines, type Project, runWithSecrets } from "../recipe.ts";
 
 /** Returns the stage before the build's, and the lines that copy the project into the build. */
-export function assetsOf(project: Project, buildText: string): { stage: Lines; copy: Lines } {
+export function assetsOf(project: Project, buildText: string): { stage: Lines; copy: Lines; note?: Note | false } {
   const bringsNode = /frontend-maven-plugin|com\.vaadin|org\.siouan|\bdownload(\s*=\s*|\.set\()true/.test(buildText);
   const callsNode = /node-gradle|quarkus-quinoa|(<executable>|commandLine\W+)np[mx]\b/.test(buildText);
   const manifest = bringsNode ? undefined : readPackageJson(project);
@@ -17,5 +18,6 @@ export function assetsOf(project: Project, buildText: string): { stage: Lines; c
   return {
     stage: [...base, "WORKDIR /app", ...installLines(project, manifest, manager), build, ""],
     copy: ["COPY --from=node /app ."],
+    note: manager.note,
   };
 }

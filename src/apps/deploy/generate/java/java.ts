@@ -83,7 +83,15 @@ export function javaRecipe(project: Project): Recipe {
   return {
     title: `Java ${version} with ${tool.name}${title ? ` and ${title}` : ""}`,
     port: fixedPortIn([start.command, ownPort]) ?? (tool.text.includes("com.sparkjava") ? 4567 : 8080),
-    ...{ version, versionAdvice, start, lines, framework, user: "app", notes: configNotes(project, config) },
+    ...{
+      version,
+      versionAdvice,
+      start,
+      lines,
+      framework,
+      user: "app",
+      notes: [...configNotes(project, config), assets.note ?? false],
+    },
   };
 }
 

@@ -72,6 +72,7 @@ export function phpRecipe(project: Project): Recipe {
     ...{ version, start, lines, user: "app", framework: framework?.id },
     notes: [
       ...notes,
+      assets?.note ?? false,
       ...(framework?.notes ?? []),
       version < "8.1" &&
         noteOf`OldPhp: the project allows nothing newer than PHP ${version}, which gets no security fixes, and whose Debian packages may be gone. Allow a newer one in composer.json, and run composer update`,
@@ -90,6 +91,7 @@ function assetsOf(project: Project) {
   const manager = managerOf(project, manifest);
   const { version } = nodeVersion({ ...project, earlier: undefined }, manifest);
   return {
+    note: manager.note,
     image: `FROM node:${version}-slim AS node`,
     tools: [
       "COPY --from=node /usr/local /usr/local",
