@@ -117,6 +117,10 @@ test.each<[string, Files]>([
     "FROM node:16-slim AS build\nWORKDIR",
     node({ scripts: { build: "b" }, dependencies: { "react-scripts": "4.0.3" } }),
   ],
+  [
+    "rewrite ^/shop(",
+    node({ homepage: "https://a.test/shop", scripts: { build: "b" }, dependencies: { "react-scripts": "5" } }),
+  ],
   ["RUN npm install &&", server({}, { "bun.lockb": "", "package-lock.json": "" })],
   ["pnpm@11.0.0", server({ devEngines: { packageManager: { name: "pnpm", version: "^11.0.0" } } })],
   ["pnpm@11", server({}, { "pnpm-lock.yaml": `patchedDependencies:\n  ms@2.1.3: ${"a".repeat(64)}` })],

@@ -252,7 +252,11 @@ function frameworkOf(project: Project, manifest: PackageJson, uses: (name: strin
   if (/\bssr: *false/.test(configOf("react-router")))
     return { ...singlePage("React Router", "build/client"), isOnlyStatic: true };
   if (uses("expo")) return singlePage("Expo", "dist");
-  if (uses("react-scripts")) return singlePage("Create React App", "build");
+  if (uses("react-scripts")) {
+    const { variables, buildArgs } = project.settings;
+    const homepage = variables?.PUBLIC_URL ?? buildArgs?.PUBLIC_URL ?? manifest.homepage;
+    return { ...singlePage("Create React App", "build"), base: homepage.replace(/^https?:\/\/[^/]+/, "") };
+  }
   if (uses("@vue/cli-service")) return singlePage("Vue CLI", "dist");
   if (uses("@angular/core")) {
     const text = project.read("angular.json") ?? "";

@@ -21,6 +21,7 @@ const DevEngine = z.preprocess((value) => [value].flat()[0], Engine.optional()).
 const PackageJson = z.object({
   ...{ scripts: Texts, engines: Texts, volta: Texts, dependencies: Texts, devDependencies: Texts },
   main: z.string().catch(""),
+  homepage: z.string().catch(""),
   module: z.string().catch(""),
   packageManager: z.string().catch(""),
   devEngines: z.object({ runtime: DevEngine, packageManager: DevEngine }).partial().catch({}),
