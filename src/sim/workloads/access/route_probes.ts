@@ -3,6 +3,7 @@
  * (matrix.ts) sends the probes as different identities to check who may use each route.
  */
 
+import { projectRecordName, recordKey, recordLabel } from "../../../apps/deploy/record/keys.ts";
 import { operations } from "../../../registry/operations.ts";
 import { type Route, routes } from "../../../registry/routes.ts";
 import { settingsOf } from "../../../server/members/join.ts";
@@ -52,6 +53,14 @@ function projectSetupRequests(namespace: string, isStopped: boolean): ApiRequest
   ];
 }
 
+/** Creates an app that has only its record. */
+function recordSetupRequest(namespace: string, name: string): ApiRequest {
+  const id = { type: "compose", name, namespace };
+  const data = { [recordKey]: JSON.stringify({ version: 1, id, owner: { type: "user" }, objects: [], services: [] }) };
+  const metadata = { name: projectRecordName(name), labels: { [recordLabel]: "compose" } };
+  return { method: "POST", path: `/api/v1/namespaces/${namespace}/configmaps`, body: { metadata, data } };
+}
+
 const pathParameterValues: Readonly<Record<string, string>> = {
   ":file": "app.js",
   ":group": "apps",
@@ -78,8 +87,6 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
   const name = listener === "api" ? path.replace("/wherry/v1/", "") : "";
   const manifest = JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "deployed" } });
   const files = [{ path: "app.yaml", text: manifest }];
-  // An app with a record and without a pod.
-  const composeFiles = [{ path: "compose.yaml", text: "name: filed\nservices: {web: {image: 'nginx:1', scale: 0}}" }];
   const member = { nodeName: newNode, publicKey: `${"A".repeat(43)}=`, version, peerAddresses: ["192.0.2.9:6444"] };
   const perOperation = (variant: (operation: string) => Variants[string]) =>
     Object.fromEntries(operations.map(({ name }) => [name, variant(name)]));
@@ -166,7 +173,7 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "files/plan-restore":
     case "files/restore":
       return perNamespace((namespace) => ({
-        setup: [{ method: "POST", path: "/wherry/v1/deploy/apply", body: { files: composeFiles, namespace } }],
+        setup: [recordSetupRequest(namespace, "filed")],
         query: `namespace=${namespace}&app=filed&node=absent&id=0123456789ab&path=/cache`,
       }));
     case "deploy/saved":
