@@ -15,7 +15,7 @@ export async function dismissPath(cli: Cli, target: FilesTarget, path: string, i
   await api.json(filesRequest("dismiss", target, { path, isUndo })).catch(rethrowPlainly);
   if (isUndo) return cli.print(visibleText(`Wherry warns about data in ${path} again`));
   const { data = [] } = (await readOutsideData(cli, target, { isFresh: true }))?.apps[0] ?? {};
-  const around = data.find((one) => isWithin(posix.resolve(path), one.path));
+  const around = data.find((one) => !one.isDismissed && isWithin(posix.resolve(path), one.path));
   const undo = appCommand("files", app, "--undismiss", path);
   await cli.print(visibleText(`Dismissed ${path}. Its files are still saved. To undo this, run: ${undo}`));
   if (around !== undefined)

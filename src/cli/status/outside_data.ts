@@ -17,8 +17,13 @@ export async function readOutsideData(
   return FilesSummary.safeParse(await api.json(request).catch(() => undefined)).data;
 }
 
+const shownOf = (summary: FilesSummary | undefined) => ({
+  apps: summary?.apps.filter(({ notices }) => notices.length > 0) ?? [],
+  unsupported: summary?.unsupported ?? [],
+});
+
 export function outsideDataReport(summary: FilesSummary | undefined) {
-  const { apps = [], unsupported = [] } = summary ?? {};
+  const { apps, unsupported } = shownOf(summary);
   return {
     ...(apps.length > 0 && { outsideData: apps }),
     ...(unsupported.length > 0 && { savesNoFiles: unsupported }),
@@ -26,17 +31,17 @@ export function outsideDataReport(summary: FilesSummary | undefined) {
 }
 
 export function outsideDataLines(summary: FilesSummary | undefined): string[] {
-  const { apps = [], unsupported = [] } = summary ?? {};
+  const { apps, unsupported } = shownOf(summary);
   const lines = apps.slice(0, maxAppsShown).flatMap((app) => {
     const [path] = app.notices.flatMap(({ paths }) => paths.filter((one) => visibleText(one) === one));
-    const dismiss = appCommand("files", app, "--dismiss", path ?? "PATH");
+    const dismiss = path && appCommand("files", app, "--dismiss", path);
     return [
       ...app.notices.flatMap(({ text, advice, command }) => [
         `Warning:\t${text}`,
         `\t${advice}`,
         ...command.split("\n").map((line) => `\t  ${line}`),
       ]),
-      ...(app.data.length > 0 ? [`\tIf the app can do without a path's files, run: ${dismiss}`] : []),
+      ...(dismiss ? [`\tIf the app can do without a path's files, run: ${dismiss}`] : []),
     ];
   });
   const others = apps.slice(maxAppsShown).map(({ name }) => name);

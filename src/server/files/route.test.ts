@@ -225,11 +225,11 @@ test("a dismissed path is not named, but listed, until that is undone", async ()
   expect((await files("shop", "--dismiss", "uploads")).text).toContain("not an absolute path");
   expect((await files("shop", "--dismiss", "/app/uploads/a.png")).text).toContain("about /app/uploads stays");
   expect((await files("shop", "--dismiss", "/app/")).code).toBe(0);
-  expect((await summary()).apps).toEqual([]);
+  expect((await summary()).apps[0]?.notices).toEqual([]);
   expect((await files("shop")).text).toContain("/app/uploads/a.png");
   expect((await files("shop", "--undismiss", "/srv")).text).toContain("is not dismissed");
   await files("shop", "--undismiss", "/app");
-  expect((await summary()).apps).toHaveLength(1);
+  expect((await summary()).apps[0]?.notices).toHaveLength(1);
 });
 
 test("gaps are reported if they concern data, and an unsupported node once", async () => {

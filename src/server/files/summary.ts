@@ -1,6 +1,6 @@
 /** Tells `status`, the console and a deploy which data lies outside the apps' volumes. */
 import { objectName } from "../../apps/compose/names.ts";
-import { adviseOn, visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { adviseOn, isInVolume, visibleText } from "../../apps/deploy/outside_data/advice.ts";
 import { dismissedPathsOf } from "../../apps/deploy/outside_data/dismissed.ts";
 import { savedSettingsSecretName } from "../../apps/deploy/route/protocol.ts";
 import { parseSettingsSecret, settingsLabel } from "../../apps/deploy/settings/saved.ts";
@@ -20,7 +20,7 @@ import { type CurrentApp, cachedRead, type FilesRouteOptions } from "./access.ts
 import { askNodes } from "./ask_nodes.ts";
 
 /** Merges the places that several containers of a service have. Databases come first, and then the largest. */
-function dataOf(sets: readonly FileSet[]): OutsideData[] {
+function dataOf(sets: readonly FileSet[], dismissed: readonly string[]): OutsideData[] {
   const copies = sets.flatMap(({ service, state, places }) => places.map((place) => ({ ...place, service, state })));
   return [...Map.groupBy(copies, ({ service, path }) => `${service} ${path}`).values()]
     .map((same) => {
@@ -29,7 +29,7 @@ function dataOf(sets: readonly FileSet[]): OutsideData[] {
         ...largest,
         isBesideCode: same.some((one) => one.isBesideCode),
         isRunning: same.some(({ state }) => state === "running"),
-        isSaved: same.some(({ state }) => state !== "running"),
+        isDismissed: dismissed.some((directory) => isWithin(largest.path, directory)),
       };
     })
     .sort((a, b) => Number(b.isDatabase) - Number(a.isDatabase) || b.bytes - a.bytes);
@@ -50,7 +50,7 @@ async function describeApp(client: Client, current: CurrentApp, all: readonly Fi
     (set) => set.namespace === namespace && set.app === scope.app && services.some((one) => one.name === set.service),
   );
   const dismissed = dismissedPathsOf(configMap);
-  const data = dataOf(sets).filter(({ path }) => !dismissed.some((directory) => isWithin(path, directory)));
+  const data = dataOf(sets, dismissed).filter((one) => !(one.isDismissed && isInVolume({ services }, one)));
   const gaps = dismissed.includes("/") ? [] : gapNotices(current, sets);
   if (data.length + gaps.length === 0) return [];
   const { items } = await client.list(secretKind, { ...cachedRead, namespace, labelSelector: settingsLabel });

@@ -43,7 +43,11 @@ export const FileListing = z.object({
 export type FileListing = z.infer<typeof FileListing>;
 
 /** One place of a service, running or saved. The sizes are those of the largest copy. */
-export const OutsideData = z.extend(DataPlace, { service: z.string(), isRunning: z.boolean(), isSaved: z.boolean() });
+export const OutsideData = z.extend(DataPlace, {
+  service: z.string(),
+  isRunning: z.boolean(),
+  isDismissed: z.boolean(),
+});
 export type OutsideData = z.infer<typeof OutsideData>;
 
 /** What an owner is told. The texts contain names that a container chose, without control characters. */
@@ -65,13 +69,13 @@ export const AppData = z.object({
   isDockerfileApp: z.boolean(),
   /** Whether only the cluster has the app's files, as for a template. */
   hasOnlySavedFiles: z.boolean(),
-  /** Without what is dismissed or restored. */
+  /** Without what is restored, or is dismissed and has a volume. */
   data: z.array(OutsideData),
   notices: z.array(DataNotice),
 });
 export type AppData = z.infer<typeof AppData>;
 
-/** The answer to `summary`. It has only the apps with a notice. */
+/** The answer to `summary`. It has only the apps with data or a notice. */
 export const FilesSummary = z.object({
   apps: z.array(AppData),
   /** The nodes whose storage driver lets Wherry keep nothing. */

@@ -6,7 +6,7 @@ import { type AdvisedApp, adviseOn } from "./advice.ts";
 
 const place = (path: string, more: Partial<OutsideData> = {}): OutsideData => ({
   ...{ path, service: "web", isDatabase: path.endsWith(".db"), isBesideCode: false, kinds: ["picture"] },
-  ...{ count: 2, bytes: 3000, isRunning: true, isSaved: false, ...more },
+  ...{ count: 2, bytes: 3000, isRunning: true, isDismissed: false, ...more },
 });
 const volume = (name: string, path: string, isWritable = true): Mount => ({
   ...{ path, isWritable },
@@ -68,9 +68,15 @@ test.each([
 });
 
 test("data whose path is now in a writable volume is to be restored", () => {
-  const data = [place("/app/uploads/2026", { isRunning: false, isSaved: true })];
+  const data = [place("/app/uploads/2026", { isRunning: false })];
   const codeWith = (mount: Mount) => adviseOn(app({}, mount), data).map(({ code }) => code);
   expect(commands(app({}, volume("uploads", "/app/uploads")), data)).toEqual(["wherry files shop --restore"]);
   expect(codeWith(volume("uploads", "/app/uploads", false))).toEqual(["DataOutsideVolumes"]);
   expect(codeWith(volume("uploads", "/app/up"))).toEqual(["DataOutsideVolumes"]);
+});
+
+test("dismissed data is named only by the deploy that gives it a volume", () => {
+  const data = [place("/app/uploads", { isDismissed: true })];
+  expect(commands(app(), data)).toEqual([]);
+  expect(commands(app({}, volume("uploads", "/app/uploads")), data)).toEqual(["wherry files shop --restore"]);
 });

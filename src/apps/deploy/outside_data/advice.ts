@@ -42,7 +42,7 @@ const directoryOf = ({ path, isDatabase }: DataPlace) => (isDatabase ? posix.dir
 /** Other characters have a meaning in `--volume`, in YAML or in Compose's interpolation. */
 const canBeMounted = (one: DataPlace) => !one.isBesideCode && /^\/[\p{L}\p{N}_./@+ -]+$/u.test(directoryOf(one));
 
-function isInVolume({ services }: AdvisedApp, { service, path }: OutsideData): boolean {
+export function isInVolume({ services }: Pick<AdvisedApp, "services">, { service, path }: OutsideData): boolean {
   const { mounts = [], imageVolumes = [] } = services.find(({ name }) => name === service) ?? {};
   const kept = mounts.filter(({ isWritable, backing }) => isWritable && !/^(copy|none)$/.test(backing.type));
   return [...kept.map((one) => one.path), ...imageVolumes].some((directory) => isWithin(path, directory));
@@ -94,7 +94,7 @@ function listText({ services }: AdvisedApp, data: readonly OutsideData[]): strin
   return [...named, ...(data.length > maxNamed ? [`${data.length - maxNamed} more`] : [])].join("; ");
 }
 
-/** Returns at most one notice for each next step. */
+/** Returns at most one notice for each next step. Dismissed data counts only once a volume can take it. */
 export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNotice[] {
   const notice = (
     code: DataNotice["code"],
@@ -106,7 +106,7 @@ export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNot
       ? []
       : [{ code, paths: own.map(({ path }) => path), text: `${text}: ${listText(app, own)}`, ...step }];
   const inVolumes = data.filter((one) => isInVolume(app, one));
-  const outside = data.filter((one) => !inVolumes.includes(one));
+  const outside = data.filter((one) => !inVolumes.includes(one) && !one.isDismissed);
   const [mountable, besideCode] = [outside.filter(canBeMounted), outside.filter((one) => !canBeMounted(one))];
   const loses = `${app.name} has data outside its volumes, which it loses at each restart`;
   return [

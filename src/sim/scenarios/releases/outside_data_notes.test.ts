@@ -12,7 +12,7 @@ const summary: FilesSummary = {
   apps: [
     {
       ...{ name: "shop", namespace: "shop", isDockerfileApp: true, hasOnlySavedFiles: true },
-      data: [{ ...uploads, kinds: ["picture"], count: 2, bytes: 3000, isSaved: false }],
+      data: [{ ...uploads, kinds: ["picture"], count: 2, bytes: 3000, isDismissed: false }],
       notices: [{ code: "DataOutsideVolumes", ...notice }],
     },
   ],
