@@ -20,13 +20,12 @@ export function OutsideDataNotices({ project: { id, may } }: Pick<ProjectTabProp
     <>
       {value?.apps[0]?.notices.map(({ code, paths, text, advice, command }) => (
         <Notice key={code} tone="warning">
-          <div class="outside-data">
-            <p>{text}.</p>
-            <p>{advice}</p>
+          <div class="lines">
+            <p>{`${text}. ${advice}`}</p>
             <Command line={command} />
-            <div class="buttons">
+            <div class="buttons" style={{ marginTop: "0.6rem" }}>
               {[...new Set(may.operate ? paths : [])].slice(0, maxButtons).map((path) => (
-                <button key={path} type="button" disabled={isBusy} onClick={() => dismiss(path)}>
+                <button key={path} style={{ whiteSpace: "normal" }} type="button" disabled={isBusy} onClick={() => dismiss(path)}>
                   {strings.overview.dismiss(path)}
                 </button>
               ))}
