@@ -139,6 +139,7 @@ export async function startNode(
     runtime,
     fence,
     pods,
+    savedFiles,
     lifecycle,
   });
   msSinceHeld = volumes.msSinceHeld;

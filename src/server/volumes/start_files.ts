@@ -4,9 +4,10 @@ import type { Informer } from "../../client/informer.ts";
 import { AppContainers } from "../../data/files/node/containers.ts";
 import type { Origin } from "../../data/files/node/records.ts";
 import { SavedSets } from "../../data/files/node/saved_sets.ts";
-import { serveFiles, shortIdOf } from "../../data/files/node/serve.ts";
+import { filesTrashOf, serveFiles, shortIdOf } from "../../data/files/node/serve.ts";
 import { listFilesOperation } from "../../data/files/operations.ts";
 import { serveFileRestores } from "../../data/files/restore/serve.ts";
+import type { FilesTrash } from "../../data/volumes/trash/operations.ts";
 import { sleepUntilNextTick, withinTime } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
@@ -15,7 +16,7 @@ import type { Threshold } from "../../node/eviction/thresholds.ts";
 import { isFork } from "../../wherry_api/storage/fork_label.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export interface SavedFiles {
+export interface SavedFiles extends FilesTrash {
   /** Wraps the kubelet's runtime. It must be the outermost wrapper, so that nothing removes a container before it. */
   wrap(runtime: ContainerRuntime): ContainerRuntime;
   /** Frees disk space until the threshold is no longer met. Never throws. */
@@ -65,7 +66,8 @@ export function startFiles(
     isFork: (name) => isFork(namespaces.get(undefined, name)),
   });
   pods.on({ update: ({ metadata }) => containers.updatePod(metadata.uid) });
-  serveFiles(handlers, { ...common, containers, sets });
+  const files = { ...common, containers, sets };
+  serveFiles(handlers, files);
   const { loadVolumeWriter } = env;
   if (loadVolumeWriter !== undefined)
     serveFileRestores(handlers, { ...common, sets, loadWriter: () => containers.loaded.then(loadVolumeWriter) });
@@ -80,6 +82,7 @@ export function startFiles(
   lifecycle.trackTask("saved files", expire());
   return {
     wrap: (runtime) => containers.wrap(runtime),
+    ...filesTrashOf(files),
     async reclaim(threshold) {
       // The stopped containers that wait to be saved may hold the missing space.
       await withinTime(clock, reclaimWaitMs, containers.removals());

@@ -35,7 +35,7 @@ export function startTrash(context: VolumeContext): NodeTrash {
       events.report(node, hasOtherCopy ? "Normal" : "Warning", "TrashPurgedEarly", message);
     },
   });
-  serveTrash(handlers, trash, { client, diskStats, nodeName });
+  serveTrash(handlers, trash, { client, diskStats, nodeName, savedFiles: context.savedFiles });
   lifecycle.trackTask("trash", trash.run(lifecycle.stopSignal));
   return trash;
 }

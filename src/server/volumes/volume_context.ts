@@ -2,6 +2,7 @@ import type { Client } from "../../client/client.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { NodeRpcClient, OperationHandlers } from "../../cluster/rpc/operation.ts";
 import type { Fence } from "../../data/volumes/fencing/fence.ts";
+import type { FilesTrash } from "../../data/volumes/trash/operations.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
@@ -35,5 +36,6 @@ export interface VolumeContext {
   readonly fence: Fence;
   /** This node's pods. The informer may not have synced yet. */
   readonly pods: Informer<Pod>;
+  readonly savedFiles?: FilesTrash | undefined;
   readonly lifecycle: Lifecycle;
 }

@@ -57,7 +57,8 @@ export interface VolumeSummary {
 
 export interface TrashItem {
   readonly id: string;
-  readonly kind: "namespace" | "pvc" | "path";
+  /** "files" are what a stopped container wrote outside its volumes. They cannot be undeleted. */
+  readonly kind: "namespace" | "pvc" | "path" | "files";
   readonly namespace: string;
   readonly name: string;
   /** Why the item is in the trash: "deleted", or the name of the operation that replaced the data. */
@@ -69,6 +70,7 @@ export interface TrashItem {
   /** The number of saved API objects. */
   readonly objects: number;
   readonly volumes: readonly string[];
+  readonly fileCount?: number;
   readonly bytes?: number | undefined;
 }
 

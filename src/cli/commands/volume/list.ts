@@ -12,7 +12,7 @@ export function define(cli: Cli) {
   return new Command()
     .description("List volumes with their node, size, last good backup and standby copy")
     .addOption(allNamespacesOption)
-    .option("--trash", "List deleted volumes and replaced data instead")
+    .option("--trash", "List deleted volumes, replaced data and saved files instead")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
     .addHelpText("after", "\nExamples:\n  wherry volume list -A\n  wherry volume list --trash -n shop")
     .action(async ({ allNamespaces, trash, output }) => {
@@ -21,13 +21,12 @@ export function define(cli: Cli) {
       const namespaceHint = namespace === undefined ? "" : ` in namespace ${namespace} (-A lists all namespaces)`;
       if (trash) {
         const trashListing = await listDeletions(cluster, { withSizes: true });
-        const deletions = trashListing.deletions.filter(
-          (each) => namespace === undefined || each.namespace === namespace,
-        );
+        const isChosen = (each: { readonly namespace: string }) => namespace === undefined || each.namespace === namespace;
+        const [deletions, files] = [trashListing.deletions.filter(isChosen), trashListing.savedFiles.filter(isChosen)];
         await warnAboutUnreachableNodes(cli, trashListing);
-        if (output === "json") return cli.print(trashJson({ ...trashListing, deletions }));
-        if (deletions.length === 0) return cli.warn(`Nothing found in the trash${namespaceHint}.`);
-        return printTrashTable(cli, deletions);
+        if (output === "json") return cli.print(trashJson({ ...trashListing, deletions }, files));
+        if (deletions.length + files.length === 0) return cli.warn(`Nothing found in the trash${namespaceHint}.`);
+        return printTrashTable(cli, deletions, files);
       }
       const { volumes, warnings } = await listVolumes(cluster, namespace);
       if (output === "json") await cli.print(JSON.stringify({ items: volumes }, undefined, 2));

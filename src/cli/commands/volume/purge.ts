@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { readLines } from "../../../client/rest/watch.ts";
 import { isMissingPrimaryData, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
+import { purgeFromTrash } from "../../../data/volumes/trash/operations.ts";
 import { selectForPurge } from "../../../data/volumes/trash/purge_selection.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -11,11 +12,11 @@ import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Permanently delete volumes, and the objects that were kept with them, from the trash. This includes data that never expires, such as data that a restore replaced",
+      "Permanently delete volumes, and the objects that were kept with them, from the trash. This includes the files that were saved from containers, and data that never expires, such as data that a restore replaced",
     )
-    .argument("[type]", "namespace (includes its claims that were deleted separately), pvc or path")
+    .argument("[type]", "namespace (includes its saved files, and claims that were deleted separately), pvc or path")
     .argument("[name]", "Name of the deleted namespace or claim, or the path")
-    .option("--id <id>", 'Purge one deletion, as listed by "wherry undelete --list"')
+    .option("--id <id>", 'Purge one entry, as listed by "wherry volume list --trash"')
     .option("--all", "Purge the trash of all namespaces, or of the one given with -n")
     .option("-y, --yes", "Do not ask for confirmation")
     .addHelpText("after", "\nExamples:\n  wherry volume purge namespace shop\n  wherry volume purge --all --yes")
@@ -27,24 +28,28 @@ export function define(cli: Cli) {
       if (target === undefined) rejectEmptyNamespace(cli.flags);
       const namespace = target?.namespace ?? cli.flags.namespace;
       const cluster = await connectVolumeCluster(cli);
+      const isInScope = (each: { readonly id: string; readonly namespace: string }) =>
+        (id === undefined || each.id === id) && (namespace === undefined || each.namespace === namespace);
+      const isWholeNamespace = target === undefined || target.kind === "namespace";
       const { trash, selected, pendingIds } = await selectForPurge(
         { ...cluster, print: cli.print, warn: cli.warn },
-        (each) =>
-          (id === undefined || each.id === id) &&
-          (namespace === undefined || each.namespace === namespace) &&
-          (target === undefined ||
-            target.kind === "namespace" ||
-            (each.kind === target.kind && each.name === target.name)),
+        (each) => isInScope(each) && (isWholeNamespace || (each.kind === target.kind && each.name === target.name)),
       );
       await warnAboutUnreachableNodes(cli, trash);
-      if (selected.length === 0 && !all)
-        throw new Error("nothing in the trash matches. To see what is there: wherry undelete --list");
-      if (selected.length === 0) await cli.print("There is nothing to purge.");
-      else if (!yes && !(await confirm(cli, trashTable(selected, cli.env.clock.now()))))
+      const files = isWholeNamespace ? trash.savedFiles.filter(isInScope) : [];
+      const isEmpty = selected.length + files.length === 0;
+      if (isEmpty && !all)
+        throw new Error("nothing in the trash matches. To see what is there: wherry volume list --trash -A");
+      if (isEmpty) await cli.print("There is nothing to purge.");
+      else if (!yes && !(await confirm(cli, trashTable(selected, cli.env.clock.now(), files))))
         return cli.print("Nothing was purged.");
       for (const deletion of selected.filter((each) => !pendingIds.includes(each.id))) {
         await purgeDeletion(cluster, deletion);
         await cli.print(`${deletion.kind}/${deletion.name} purged (${deletion.id})`);
+      }
+      for (const { nodeName, app, service, id } of files) {
+        await cluster.nodeRpc.call(nodeName, purgeFromTrash, { id });
+        await cli.print(`files/${app}/${service} purged (${id})`);
       }
       if (pendingIds.length > 0)
         throw new Error(

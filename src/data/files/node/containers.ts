@@ -40,6 +40,7 @@ export interface AppContainer {
   located: Promise<void>;
   /** When its start was last looked at, on the monotonic clock. */
   watchedMs?: number;
+  assumedStartEndMs?: number;
   stoppedMs?: number;
   /** Set once it has stopped. Never rejects. */
   saving?: Promise<void>;
@@ -170,7 +171,7 @@ export class AppContainers {
     const { clock, signal } = this.#options;
     const { id, startedMs } = tracked.record.origin;
     while (!signal.aborted && this.#observed.has(id) && this.#checkStart(tracked))
-      await sleep(clock, Math.min(Math.max((clock.now() - startedMs) / 20, 50), 500), signal);
+      await sleep(clock, Math.min(Math.max((clock.now() - startedMs) / 20, 50), 750), signal);
   }
 
   /** Records the end of the start, if it has come. Returns whether the container is still starting. */
@@ -185,9 +186,10 @@ export class AppContainers {
       tracked.watchedMs === undefined ? nowMs - origin.startedMs : clock.monotonicMs() - tracked.watchedMs;
     tracked.watchedMs = clock.monotonicMs();
     const isWatched = pauseMs < maxWatchPauseMs;
-    const startEndMs = startEndOf(kernelFiles, { container, pod: podOf(container.pod), sandboxPid, nowMs, isWatched });
-    if (startEndMs !== undefined) void this.#record(tracked, { startEndMs });
-    return startEndMs === undefined;
+    const end = startEndOf(kernelFiles, { container, pod: podOf(container.pod), sandboxPid, nowMs, isWatched });
+    tracked.assumedStartEndMs = end.atMs;
+    if (end.isFinal) void this.#record(tracked, { startEndMs: end.atMs });
+    return !end.isFinal;
   }
 
   /** Scans the container, unless a scan is running or is recent enough. Never rejects. */
@@ -218,8 +220,7 @@ export class AppContainers {
     const { overlay, origin, startEndMs } = tracked.record;
     if (overlay === undefined) return { files: [], gaps: [unsupportedGap] };
     tracked.scanner ??= new Scanner(layers, clock, overlay);
-    // A container that was watched until now, and never listened, has written nothing but what its start makes.
-    const endMs = startEndMs ?? (tracked.watchedMs === undefined ? origin.startedMs + shortStartMs : Infinity);
+    const endMs = startEndMs ?? tracked.assumedStartEndMs ?? origin.startedMs + shortStartMs;
     return tracked.scanner
       .scan(origin.createdMs, endMs)
       .catch((error: unknown) =>
@@ -233,7 +234,7 @@ export class AppContainers {
     tracked.stoppedMs ??= this.#observed.get(origin.id)?.container.finishedAtMs ?? clock.now();
     const { stoppedMs } = tracked;
     const save = async () => {
-      if (retentionMs === 0 || sets.list().some((set) => set.origin.id === origin.id)) return;
+      if (retentionMs === 0 || sets.has(origin.id)) return;
       await tracked.scanning;
       const { files, gaps } = await this.#scan(tracked);
       const { overlay } = tracked.record;

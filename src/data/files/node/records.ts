@@ -1,6 +1,6 @@
 /** What a node stores about containers and their saved files, and how it describes them to others. */
 import * as z from "zod/mini";
-import type { Disk } from "../../../env/disk.ts";
+import { type Disk, DiskError } from "../../../env/disk.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { type DataPlace, FilesGap, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
 
@@ -63,7 +63,8 @@ export class RecordDirectory<Item extends { readonly origin: Origin }> {
         if (name.endsWith(".json")) yield await this.read(name.slice(0, -".json".length));
         else await this.#disk.remove(`${this.#path}/${name}`);
       } catch (error) {
-        log.warn("skipping an unreadable record", { path: `${this.#path}/${name}`, error: describeError(error) });
+        if (error instanceof DiskError) throw error;
+        log.warn("skipping a damaged record", { path: `${this.#path}/${name}`, error: describeError(error) });
       }
   }
 

@@ -1,6 +1,6 @@
 /** The saved files of a node's stopped containers. See "Saving" in ../DESIGN.md. */
 import type { Clock } from "../../../env/clock.ts";
-import type { Disk } from "../../../env/disk.ts";
+import { type Disk, DiskError } from "../../../env/disk.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { isMet } from "../../../node/eviction/pressure.ts";
@@ -80,6 +80,8 @@ export class SavedSets {
   readonly #expiry: ExpiryTracker;
   readonly #mutex = new KeyedMutex();
   readonly #summaries = new Map<string, SetSummary>();
+  /** Without all records, the contents of the missing ones would be deleted. */
+  #isLoaded = false;
 
   constructor(options: SavedSetsOptions) {
     this.#options = options;
@@ -91,12 +93,17 @@ export class SavedSets {
   /** Reads the sets, and deletes what an interrupted save or purge has left. */
   async load(): Promise<void> {
     for await (const record of this.#records.load(this.#options.log)) this.#summarize(record);
+    this.#isLoaded = true;
     await this.#change(async () => {});
   }
 
   /** Oldest first. */
   list(): SetSummary[] {
     return [...this.#summaries.values()].sort((a, b) => a.stoppedMs - b.stoppedMs);
+  }
+
+  has(id: string): boolean {
+    return this.#summaries.has(id);
   }
 
   async filesOf(id: string): Promise<readonly FoundFile[]> {
@@ -149,8 +156,11 @@ export class SavedSets {
       for (const file of unhashed)
         group.push({ ...file, digest: file.bytes > appLimit.maxQuantity ? "" : await digestOf(contentOf(file)) });
       for (;;) {
-        const refusal = allowance.refusalOf(group, await diskStats.fileSystem(directory), thresholds);
+        const disk = await diskStats.fileSystem(directory);
+        const refusal = allowance.refusalOf(group, disk, thresholds);
         if (refusal === undefined) break;
+        // No file gives way to one that would not fit by itself.
+        if (new Allowance([], []).refusalOf(group, disk, [])?.isOwn) return refusal;
         const giver = (refusal.isOwn ? own() : [...sets.values()]).find((set) => !set.files.every(isData));
         if (giver === undefined || !group.some(isData)) return refusal;
         await this.#dropOtherFiles(sets, giver, refusal);
@@ -241,8 +251,17 @@ export class SavedSets {
   /** Runs one change at a time on all sets, the oldest first. Afterwards, deletes the contents that no set names. */
   #change(work: (sets: Map<string, SetRecord>) => Promise<void>): Promise<void> {
     return this.#mutex.run("", async () => {
+      if (!this.#isLoaded) throw new Error(`${this.#options.directory} could not be read. Fix it, and restart Wherry`);
       const sets = new Map<string, SetRecord>();
-      for (const { origin } of this.list()) sets.set(origin.id, await this.#records.read(origin.id));
+      for (const { origin } of this.list())
+        try {
+          sets.set(origin.id, await this.#records.read(origin.id));
+        } catch (error) {
+          // An I/O error may pass, so it must not cause a deletion.
+          if (error instanceof DiskError && error.code !== "ENOENT") throw error;
+          this.#summaries.delete(origin.id);
+          this.#options.onLost(origin, `their record is damaged: ${describeError(error)}`);
+        }
       await work(sets).finally(() => this.#sweep(sets));
     });
   }

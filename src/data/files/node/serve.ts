@@ -5,6 +5,7 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { FileSet, FilesGap, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
+import type { FilesTrash } from "../../volumes/trash/operations.ts";
 import {
   type AppScope,
   type ListRequest,
@@ -52,7 +53,7 @@ export async function listSets(
 ): Promise<FileSet[]> {
   const { clock, containers, sets, nodeName, retentionMs } = node;
   const isAsked = (origin: Origin) => apps.some((scope) => isInScope(origin, scope));
-  const unsaved = () => containers.unsaved().filter(({ record }) => isAsked(record.origin));
+  const unsaved = () => unsavedOf(node).filter(({ record }) => isAsked(record.origin));
   await containers.loaded;
   await withinTime(clock, waitMs, Promise.all(unsaved().map((one) => one.saving ?? containers.scan(one, maxAgeMs))));
   const headOf = (origin: Origin) => {
@@ -60,7 +61,7 @@ export async function listSets(
     return { id: shortIdOf(origin), node: nodeName, namespace, app, service, startedMs };
   };
   const saved = sets.list().filter(({ origin }) => isAsked(origin));
-  const live = unsaved().filter(({ record }) => !saved.some(({ origin }) => origin.id === record.origin.id));
+  const live = unsaved();
   const result: FileSet[] = [];
   for (const { origin, stoppedMs, savedMs, restoredCount, places, gaps } of saved) {
     const files = withFiles ? (await sets.filesOf(origin.id)).map(describeFile) : undefined;
@@ -94,6 +95,36 @@ function liveGapsOf({ lastScan, stoppedMs }: AppContainer, retentionMs: number):
   return gaps;
 }
 
+/** Also lists the containers that are being saved, because a purge often follows a removal at once. */
+export function filesTrashOf(node: NodeFiles): FilesTrash {
+  const { containers, sets, retentionMs } = node;
+  return {
+    async list() {
+      await containers.loaded;
+      const saving = unsavedOf(node).flatMap(({ record: { origin }, stoppedMs }) =>
+        stoppedMs === undefined ? [] : [{ origin, stoppedMs, savedMs: stoppedMs, count: 0, bytes: 0 }],
+      );
+      return [...sets.list(), ...saving].map(({ origin, stoppedMs, savedMs, count, bytes }) => {
+        const { namespace, app, service } = origin;
+        return { id: shortIdOf(origin), namespace, app, service, stoppedMs, expiresMs: savedMs + retentionMs, count, bytes };
+      });
+    },
+    async purge(id) {
+      await waitUntilSaved(node, id);
+      const set = sets.list().find(({ origin }) => shortIdOf(origin) === id);
+      if (set !== undefined) await sets.purge([set.origin.id]);
+    },
+  };
+}
+
+const unsavedOf = ({ containers, sets }: NodeFiles) => containers.unsaved().filter(({ record }) => !sets.has(record.origin.id));
+
+async function waitUntilSaved(node: NodeFiles, id: string): Promise<void> {
+  const saving = unsavedOf(node).find(({ record }) => shortIdOf(record.origin) === id)?.saving;
+  if (saving === undefined || (await withinTime(node.clock, saveWaitMs, saving.then(() => true)))) return;
+  throw new StatusError(409, "Conflict", `the files of the container ${id} are still being saved: try again later`);
+}
+
 function savedIdOf({ sets, nodeName }: NodeFiles, { scope, id }: Selection): string {
   const set = sets.list().find(({ origin }) => shortIdOf(origin) === id && isInScope(origin, scope));
   if (set !== undefined) return set.origin.id;
@@ -105,7 +136,7 @@ function savedIdOf({ sets, nodeName }: NodeFiles, { scope, id }: Selection): str
 }
 
 export async function readSet(node: NodeFiles, selection: Selection): Promise<AsyncIterable<Uint8Array>> {
-  const { clock, containers, layers, sets } = node;
+  const { containers, layers, sets } = node;
   const paths = selection.paths && new Set(selection.paths);
   const isChosen = (file: FoundFile) => isWithinLimit(file) && (paths?.has(file.path) ?? true);
   await containers.loaded;
@@ -117,19 +148,7 @@ export async function readSet(node: NodeFiles, selection: Selection): Promise<As
     const files = live.lastScan?.files.filter(isChosen) ?? [];
     return archiveOf(files, ({ path }) => layers.open(live.record.overlay?.directory ?? "", path));
   }
-  if (
-    live?.saving !== undefined &&
-    !(await withinTime(
-      clock,
-      saveWaitMs,
-      live.saving.then(() => true),
-    ))
-  )
-    throw new StatusError(
-      409,
-      "Conflict",
-      `the files of the container ${selection.id} are still being saved: try again`,
-    );
+  await waitUntilSaved(node, selection.id);
   const files = await sets.filesOf(savedIdOf(node, selection));
   return archiveOf(files.filter(isChosen), ({ digest = "" }) => sets.open(digest));
 }

@@ -9,7 +9,7 @@ import { isSidecar } from "../../../node/pod/actions.ts";
 
 /** How long a container that never listens counts as starting. */
 export const shortStartMs = 10_000;
-/** How long Wherry waits for a container with a port or a health check. */
+/** How long Wherry waits for a container to listen. */
 const maxStartMs = 300_000;
 
 export interface StartObservation {
@@ -25,8 +25,8 @@ export interface StartObservation {
 export const serviceContainerOf = ({ containers, initContainers }: Observed<Pod>["spec"], name: string) =>
   [...containers, ...(initContainers ?? []).filter(isSidecar)].find((container) => container.name === name);
 
-/** Returns undefined while the container is starting. */
-export function startEndOf(kernelFiles: KernelFiles, observation: StartObservation): number | undefined {
+/** `atMs` is only an assumption while `isFinal` is false. */
+export function startEndOf(kernelFiles: KernelFiles, observation: StartObservation): { readonly atMs: number; readonly isFinal: boolean } {
   const { container, pod, sandboxPid, nowMs, isWatched } = observation;
   const startedMs = container.startedAtMs ?? container.createdAtMs;
   const spec = pod && serviceContainerOf(pod.spec, container.name);
@@ -37,14 +37,14 @@ export function startEndOf(kernelFiles: KernelFiles, observation: StartObservati
     listeningSockets(kernelFiles.read(`/proc/${sandboxPid}/net/${table}`) ?? "").some(
       ({ address }) => !/^(127\.|::1$)/.test(address),
     );
-  const isRunning = container.state === "running";
-  if (isRunning && ((hasProbe && isReady) || listens("tcp") || listens("tcp6"))) {
-    if (isWatched) return nowMs;
+  if ((hasProbe && isReady) || listens("tcp") || listens("tcp6")) {
+    if (isWatched) return { atMs: nowMs, isFinal: true };
     // A condition's time is rounded down to a second.
     const readyMs = timeMs(pod?.status.conditions?.find(({ type }) => type === "ContainersReady")?.lastTransitionTime);
     const isPlausible = hasProbe && isReady && readyMs !== undefined && readyMs < startedMs + maxStartMs;
-    return Math.min(nowMs, isPlausible ? readyMs + 1000 : startedMs + shortStartMs);
+    return { atMs: Math.min(nowMs, isPlausible ? readyMs + 1000 : startedMs + shortStartMs), isFinal: true };
   }
-  const limitMs = isRunning && (hasProbe || spec?.ports?.length) ? maxStartMs : shortStartMs;
-  return nowMs >= startedMs + limitMs ? startedMs + shortStartMs : undefined;
+  const isFinal = nowMs >= startedMs + maxStartMs;
+  const isExpected = !isFinal && (hasProbe || Boolean(spec?.ports?.length));
+  return { atMs: startedMs + (isExpected ? maxStartMs : shortStartMs), isFinal };
 }

@@ -11,7 +11,7 @@ import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { type DeletionSummary, listDeletionRecords, removeDeletionRecord } from "./deletion_records.ts";
 import { dataKeyOf, holderStateOf, isSecondaryCopy, replacementInfoOf, whyKeepEntry } from "./keep.ts";
-import { listTrash, purgeFromTrash, type TrashListing } from "./operations.ts";
+import { listTrash, purgeFromTrash, type TrashedFiles, type TrashListing } from "./operations.ts";
 import { separateDeletions } from "./repeated_deletions.ts";
 
 export type NodeTrashEntry = TrashListing["entries"][number] & {
@@ -49,9 +49,13 @@ export interface Deletion {
   readonly entries: readonly NodeTrashEntry[];
 }
 
+export type NodeTrashedFiles = TrashedFiles & { readonly nodeName: string };
+
 export interface TrashContents {
   /** Newest first. */
   readonly deletions: readonly Deletion[];
+  /** Newest first. No undelete brings these back. */
+  readonly savedFiles: readonly NodeTrashedFiles[];
   /** The trash retention period of each node that responded. */
   readonly retentionMsByNode: ReadonlyMap<string, number>;
   /** The nodes that run an older Wherry release. On these nodes, no trash entry is exempt from expiry. */
@@ -69,11 +73,13 @@ export async function listDeletions(
   const retentionMsByNode = new Map<string, number>();
   const unreachableNodes = new Map<string, string>();
   const outdatedNodes = new Set<string>();
+  const savedFiles: NodeTrashedFiles[] = [];
   const listings = nodes.items.map(async ({ metadata: { name: nodeName } }) => {
     try {
       const listing = await nodeRpc.call(nodeName, listTrash, { sizes: withSizes }, signal && { signal });
       retentionMsByNode.set(nodeName, listing.retentionMs);
       if (!listing.keepsData) outdatedNodes.add(nodeName);
+      savedFiles.push(...(listing.savedFiles ?? []).map((files) => ({ ...files, nodeName })));
       return listing.entries.map((entry) => ({ ...entry, nodeName }));
     } catch (error) {
       if (error instanceof StatusError && error.code === 403) throw error;
@@ -135,7 +141,8 @@ export async function listDeletions(
     ];
   });
   const deletions = [...deletionsWithSavedObjects, ...dataOnlyDeletions].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
-  return { deletions: deletions.map(ungroupIfRepeated), retentionMsByNode, outdatedNodes, unreachableNodes };
+  savedFiles.sort((a, b) => b.stoppedMs - a.stoppedMs);
+  return { deletions: deletions.map(ungroupIfRepeated), savedFiles, retentionMsByNode, outdatedNodes, unreachableNodes };
 }
 
 /**

@@ -13,6 +13,25 @@ import { undeleteOperation } from "./marks.ts";
 import type { NodeTrash } from "./node_trash.ts";
 import { Replacement, TrashEntry } from "./trash.ts";
 
+/** What a stopped container wrote outside its volumes. See data/files/DESIGN.md. */
+const TrashedFiles = z.object({
+  id: z.string(),
+  namespace: z.string(),
+  app: z.string(),
+  service: z.string(),
+  stoppedMs: z.number(),
+  expiresMs: z.number(),
+  count: z.number(),
+  bytes: z.number(),
+});
+export type TrashedFiles = z.infer<typeof TrashedFiles>;
+
+export interface FilesTrash {
+  list(): Promise<TrashedFiles[]>;
+  /** An unknown ID is no error. */
+  purge(id: string): Promise<void>;
+}
+
 const TrashListing = z.object({
   retentionMs: z.number(),
   /**
@@ -27,6 +46,8 @@ const TrashListing = z.object({
       disk: z.object({ sizeBytes: z.number(), availableBytes: z.number() }).optional(),
     }),
   ),
+  /** They are apart from `entries`, so that neither an undelete nor an older release takes them for volumes. */
+  savedFiles: z.array(TrashedFiles).optional(),
 });
 export type TrashListing = z.infer<typeof TrashListing>;
 
@@ -104,7 +125,8 @@ export function serveTrash(
     client,
     diskStats,
     nodeName,
-  }: { readonly client: Client; readonly diskStats: DiskStats; readonly nodeName: string },
+    savedFiles,
+  }: { readonly savedFiles?: FilesTrash | undefined; readonly client: Client; readonly diskStats: DiskStats; readonly nodeName: string },
 ): void {
   handlers.handle(listTrash, async ({ sizes: includeSizes }) => {
     const entries = await trash.list();
@@ -118,10 +140,10 @@ export function serveTrash(
       disk: includeSizes ? await diskStats.fileSystem(parentOf(entry.path)) : undefined,
       isEmpty: await trash.isEmpty(entry),
     }));
-    return { retentionMs: trash.retentionMs, keepsData: true, entries: await Promise.all(entriesWithStats) };
+    return { retentionMs: trash.retentionMs, keepsData: true, entries: await Promise.all(entriesWithStats), savedFiles: await savedFiles?.list() };
   });
   handlers.handle(recoverFromTrash, ({ id, path }) => trash.recover(id, path).then(() => ({})));
-  handlers.handle(purgeFromTrash, ({ id }) => trash.purge(id).then(() => ({})));
+  handlers.handle(purgeFromTrash, ({ id }) => Promise.all([trash.purge(id), savedFiles?.purge(id)]).then(() => ({})));
   handlers.handle(locateTrash, ({ volume }) => trash.indexTrashOf(volume).then(() => ({})));
   handlers.handle(markRestoredInTrash, ({ claimUid }) => trash.markRestored(claimUid).then(() => ({})));
   handlers.handle(swapWithTrash, async ({ id, volumeName, ...replacementFields }) => {

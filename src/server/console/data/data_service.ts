@@ -86,7 +86,10 @@ export class DataService {
       }
       case "POST /trash/undelete": {
         const options = await readJson(request, requests.UndeleteRequest);
-        const { kind, namespace, name } = await this.#findDeletion(caller, recoverFromTrash.name, options.id);
+        const deletion = await this.#findDeletion(caller, recoverFromTrash.name, options.id);
+        if ("nodeName" in deletion)
+          throw new StatusError(400, "BadRequest", `Saved files cannot be undeleted. Run: wherry files ${deletion.app}`);
+        const { kind, namespace, name } = deletion;
         const cluster = volumeClusterFromApi(caller.api, clock);
         return startJob("undelete", {
           subject: kind === "namespace" ? `namespace ${name}` : kind === "path" ? name : `volume ${namespace}/${name}`,
@@ -96,7 +99,9 @@ export class DataService {
       case "POST /trash/purge": {
         const { id } = await readJson(request, requests.PurgeRequest);
         const deletion = await this.#findDeletion(caller, purgeFromTrash.name, id);
-        return purgeDeletion(volumeClusterFromApi(caller.api, clock), deletion);
+        const cluster = volumeClusterFromApi(caller.api, clock);
+        if (!("nodeName" in deletion)) return purgeDeletion(cluster, deletion);
+        return void (await cluster.nodeRpc.call(deletion.nodeName, purgeFromTrash, { id }));
       }
       case "GET /backups":
         return backupsOverview(backupContext());
@@ -166,7 +171,9 @@ export class DataService {
       const reason = `"${identity.name}" may not create volumeoperations.wherry. Ask an administrator before it expires`;
       throw new StatusError(403, "Forbidden", `Only cluster administrators can change the trash: ${reason}.`);
     }
-    const { deletions, unreachableNodes } = await listDeletions(volumeClusterFromApi(api, this.#options.clock));
+    const { deletions, savedFiles, unreachableNodes } = await listDeletions(volumeClusterFromApi(api, this.#options.clock));
+    const files = savedFiles.find((each) => each.id === id);
+    if (files !== undefined) return files;
     const deletion = deletions.find((each) => each.id === id);
     if (deletion === undefined)
       throw new StatusError(410, "Gone", "This is no longer in the trash: it expired, or was purged or undeleted.");

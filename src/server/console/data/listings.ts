@@ -66,9 +66,9 @@ export async function visibleTrash(
 ): Promise<DataList<TrashItem>> {
   const isFiltered = !canSeeNamespace(undefined);
   // Measuring sizes scans each node's entire trash, so do it only for users with cluster-wide access.
-  const { deletions, unreachableNodes } = await listDeletions(cluster, { withSizes: !isFiltered });
+  const { deletions, savedFiles, unreachableNodes } = await listDeletions(cluster, { withSizes: !isFiltered });
   const isVisibleAt = await createVisibilityCheck(cluster, canSeeNamespace);
-  const items = deletions
+  const items: TrashItem[] = deletions
     .filter(({ namespace, deletedAtMs }) => isVisibleAt(namespace || undefined, deletedAtMs))
     .map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, recordSummary, entries }) => {
       const sizes = entries.flatMap(({ bytes }) => bytes ?? []);
@@ -83,6 +83,12 @@ export async function visibleTrash(
         bytes: sizes.length === 0 ? undefined : sizes.reduce((sum, bytes) => sum + bytes),
       };
     });
+  for (const { id, namespace, app, service, stoppedMs, expiresMs, count: fileCount, bytes } of savedFiles)
+    if (isVisibleAt(namespace, stoppedMs))
+      items.push({
+        ...{ id, kind: "files", namespace, name: `${app}/${service}`, reason: "deleted", objects: 0, volumes: [] },
+        ...{ deletedAt: rfc3339(stoppedMs), expiresAt: rfc3339(expiresMs), fileCount, bytes },
+      });
   const warnings = [...unreachableNodes].map(
     ([node, error]) => `cannot read the trash of ${isFiltered ? "a node" : `node ${node}: ${error}`}`,
   );

@@ -14,8 +14,8 @@ import { ListingNotices } from "./volumes.tsx";
 const text = strings.trash;
 const dayMs = 86_400_000;
 
-const describeContents = ({ volumes, objects, bytes }: TrashItem) =>
-  `${text.contents(volumes.length, objects)}${bytes === undefined ? "" : ` (${formatBytes(bytes)})`}`;
+const describeContents = ({ volumes, objects, fileCount, bytes }: TrashItem) =>
+  `${fileCount === undefined ? text.contents(volumes.length, objects) : text.files(fileCount)}${bytes === undefined ? "" : ` (${formatBytes(bytes)})`}`;
 
 export function Trash({ namespace, nowMs }: ViewProps) {
   const listing = usePolled<DataList<TrashItem>>(`${dataPath}/trash`, 15_000);
@@ -100,9 +100,9 @@ export function Trash({ namespace, nowMs }: ViewProps) {
                   </td>
                   <td>
                     <div class="buttons">
-                      <button type="button" disabled={isDisabled} onClick={() => undelete(item)}>
+                      {item.kind !== "files" && (<button type="button" disabled={isDisabled} onClick={() => undelete(item)}>
                         {text.undelete}
-                      </button>
+                      </button>)}
                       <button type="button" class="danger" disabled={isDisabled} onClick={() => purge(item)}>
                         {text.purge}
                       </button>
