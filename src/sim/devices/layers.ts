@@ -6,6 +6,9 @@ export class SimLayers implements Layers {
   readonly #clock: Clock;
   readonly #files = new Map<string, { readonly content: Uint8Array; readonly atMs: number }>();
 
+  /** While it is pending, no file opens. */
+  gate: Promise<void> = Promise.resolve();
+
   constructor(clock: Clock) {
     this.#clock = clock;
   }
@@ -28,6 +31,7 @@ export class SimLayers implements Layers {
   }
 
   async open(layer: string, path: string): Promise<LayerFile | undefined> {
+    await this.gate;
     const content = this.#files.get(`${layer}${path}`)?.content;
     if (content === undefined) return undefined;
     return { bytes: content.length, read: async (at, length) => content.slice(at, at + length), close: async () => {} };

@@ -55,13 +55,10 @@ export interface AppContainer {
 
 const startupWaitMs = 5000;
 const retryMs = 10_000;
+/** Covers the wait for the saves of other containers, and a disk that hangs. */
+const maxRemovalDelayMs = 1_800_000;
 /** A start that was last looked at longer ago has not been watched. */
 const maxWatchPauseMs = 3000;
-const unsupportedGap: FilesGap = {
-  reason: "unsupported",
-  isData: true,
-  message: "nothing is kept, because Wherry cannot locate the container's files. Docker must use overlayfs",
-};
 
 export class AppContainers {
   readonly #options: AppContainersOptions;
@@ -102,10 +99,11 @@ export class AppContainers {
     return overridingRuntime(runtime, {
       list: async (podUids) => {
         await this.loaded;
-        const known = new Map(this.#containers);
+        // Another list may overtake this one, so only what was known before it can be missing from it.
+        const [known, observed] = [new Map(this.#containers), [...this.#observed]];
         const { sandboxes, containers: all } = await runtime.list(podUids);
         const containers = all.filter(({ id }) => !known.get(id)?.removal);
-        for (const [id, { container }] of this.#observed)
+        for (const [id, { container }] of observed)
           if (podUids?.includes(container.pod.uid) ?? true) this.#observed.delete(id);
         for (const container of containers)
           this.#observed.set(container.id, {
@@ -209,23 +207,24 @@ export class AppContainers {
 
   async #scan(tracked: AppContainer): Promise<Scan> {
     const { layers, clock } = this.#options;
+    const hasData = tracked.lastScan?.files.some(({ kind }) => kind !== undefined);
+    const failed = (reason: FilesGap["reason"], message: string, isData = false): Scan => ({ files: [], gaps: [{ reason, isData, message }] });
     await tracked.located;
-    const isData = tracked.lastScan?.files.some(({ kind }) => kind !== undefined);
-    const unreadable = (message: string, isData = false): Scan => ({
-      files: [],
-      gaps: [{ reason: "unreadable", isData, message }],
-    });
-    if (tracked.isGone) return unreadable("another program removed the container before its files were saved", isData);
-    if (tracked.record.overlay === undefined) await this.#locate(tracked);
+    const isRunning = tracked.stoppedMs === undefined;
+    if (tracked.record.overlay === undefined && isRunning) await this.#locate(tracked);
     const { overlay, origin, startEndMs } = tracked.record;
-    if (overlay === undefined) return { files: [], gaps: [unsupportedGap] };
-    tracked.scanner ??= new Scanner(layers, clock, overlay);
-    const endMs = startEndMs ?? tracked.assumedStartEndMs ?? origin.startedMs + shortStartMs;
-    return tracked.scanner
-      .scan(origin.createdMs, endMs)
-      .catch((error: unknown) =>
-        unreadable(`the container's files cannot be read: ${describeError(error)}`, isData ?? true),
-      );
+    if (overlay === undefined && (isRunning || startEndMs !== undefined))
+      return failed("unsupported", "nothing is kept, because Wherry cannot see Docker's overlay directories", true);
+    if (overlay === undefined) return failed("unsupported", "nothing was kept, because Wherry never saw the container run");
+    try {
+      if (tracked.isGone || (await layers.list(overlay.directory, "", 0)) === undefined)
+        return failed("unreadable", "another program removed the container before its files were saved", hasData);
+      tracked.scanner ??= new Scanner(layers, clock, overlay);
+      const endMs = startEndMs ?? tracked.assumedStartEndMs ?? origin.startedMs + shortStartMs;
+      return await tracked.scanner.scan(origin.createdMs, endMs);
+    } catch (error) {
+      return failed("unreadable", `the container's files cannot be read: ${describeError(error)}`, hasData ?? true);
+    }
   }
 
   #save(tracked: AppContainer): Promise<void> {
@@ -262,7 +261,7 @@ export class AppContainers {
     const { clock, signal } = this.#options;
     const { id } = tracked.record.origin;
     const remove = async () => {
-      await this.#save(tracked);
+      await withinTime(clock, maxRemovalDelayMs, this.#save(tracked));
       while (!signal.aborted)
         try {
           await this.#runtime?.removeContainer(id);

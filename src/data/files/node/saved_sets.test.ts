@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { readdirSync, statSync, writeFileSync } from "node:fs";
-import { silentLog } from "../../../env/log.ts";
+import { silentLog } from "../../../api/registry/cluster.test_support.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import type { Threshold } from "../../../node/eviction/thresholds.ts";

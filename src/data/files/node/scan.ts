@@ -71,7 +71,6 @@ export class Scanner {
     for (const directory of directories) {
       if (leftCount < 0 || isLate()) break;
       const listed = await this.#layers.list(this.#overlay.directory, directory, leftCount + 1);
-      if (listed === undefined && directory === "") throw new Error("its writable layer no longer exists");
       for (const entry of listed ?? []) {
         if (--leftCount < 0) break;
         const path = `${directory}/${entry.name}`;

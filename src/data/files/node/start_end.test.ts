@@ -1,0 +1,27 @@
+import { expect, test } from "bun:test";
+import { type StartObservation, startEndOf } from "./start_end.ts";
+
+const sockets = { none: "", loopback: " 0: 0100007F:0BB8 00000000:0000 0A ", open: " 0: 00000000:0BB8 00000000:0000 0A " };
+const [port, probe] = [{ ports: [{ containerPort: 3000 }] }, { startupProbe: {} }];
+
+test.each([
+  ["it listens", {}, "open", 40, {}, [40, true]],
+  ["its probe passes", probe, "none", 40, { ready: true }, [40, true]],
+  ["it has no port", {}, "loopback", 40, { ready: true }, [10, false]],
+  ["its port is not open yet", port, "none", 40, { ready: true }, [300, false]],
+  ["its port never opens", port, "none", 300, {}, [10, true]],
+  ["it became ready unobserved", probe, "open", 900, { ready: true, isWatched: false }, [4, true]],
+  ["it began to listen unobserved", port, "open", 900, { ready: true, isWatched: false }, [10, true]],
+] as const)("the end of a container's start if %s", (_, spec, table, seconds, state, [atSeconds, isFinal]) => {
+  const status = {
+    containerStatuses: [{ containerID: "docker://c", ...state }],
+    conditions: [{ type: "ContainersReady", lastTransitionTime: "1970-01-01T00:00:03Z" }],
+  };
+  const observation = {
+    container: { id: "c", name: "web", startedAtMs: 0 },
+    pod: { spec: { containers: [{ name: "web", ...spec }] }, status },
+    ...{ sandboxPid: 1, nowMs: seconds * 1000, isWatched: true, ...state },
+  } as unknown as StartObservation;
+  const kernelFiles = { read: () => sockets[table], directories: () => [] };
+  expect(startEndOf(kernelFiles, observation)).toEqual({ atMs: atSeconds * 1000, isFinal });
+});
