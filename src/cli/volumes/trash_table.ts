@@ -39,7 +39,11 @@ export async function parseTrashTarget(cli: Cli, first: string, second: string |
   return { kind: "pvc", namespace: (await cli.session()).namespace, name } as const;
 }
 
-export function trashTable(deletions: readonly Deletion[], nowMs: number, savedFiles: readonly NodeTrashedFiles[] = []): string {
+export function trashTable(
+  deletions: readonly Deletion[],
+  nowMs: number,
+  savedFiles: readonly NodeTrashedFiles[] = [],
+): string {
   const until = (atMs: number) => (atMs > nowMs ? humanDuration(atMs - nowMs) : "soon");
   const rows = deletions.map((deletion) => {
     const { id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, recordSummary, entries } =
@@ -60,7 +64,9 @@ export function trashTable(deletions: readonly Deletion[], nowMs: number, savedF
   });
   for (const { id, namespace, app, service, bytes, nodeName, stoppedMs, expiresMs } of savedFiles) {
     const times = [humanDuration(nowMs - stoppedMs), until(expiresMs)];
-    rows.push([id, namespace, `files/${app}/${service}`, "stopped", "-", formatFileSize(bytes), nodeName, ...times].join("\t"));
+    rows.push(
+      [id, namespace, `files/${app}/${service}`, "stopped", "-", formatFileSize(bytes), nodeName, ...times].join("\t"),
+    );
   }
   return alignTabs(
     ["ID\tNAMESPACE\tNAME\tREASON\tVOLUMES\tSIZE\tNODES\tAGE\tEXPIRES", ...rows].join("\n"),
@@ -69,9 +75,14 @@ export function trashTable(deletions: readonly Deletion[], nowMs: number, savedF
 }
 
 /** Prints the trash table. If an entry never expires, also prints why it is kept and how to restore it. */
-export async function printTrashTable(cli: Cli, deletions: readonly Deletion[], savedFiles: readonly NodeTrashedFiles[] = []): Promise<void> {
+export async function printTrashTable(
+  cli: Cli,
+  deletions: readonly Deletion[],
+  savedFiles: readonly NodeTrashedFiles[] = [],
+): Promise<void> {
   await cli.print(trashTable(deletions, cli.env.clock.now(), savedFiles));
-  if (savedFiles.length > 0) await cli.warn("Files that were written outside a volume come back with: wherry files APP");
+  if (savedFiles.length > 0)
+    await cli.warn("Files that were written outside a volume come back with: wherry files APP");
   for (const deletion of deletions) {
     const { id, keptBecause, entries } = deletion;
     if (keptBecause === undefined) continue;
@@ -87,7 +98,10 @@ export async function printTrashTable(cli: Cli, deletions: readonly Deletion[], 
   }
 }
 
-export function trashJson({ deletions, unreachableNodes }: TrashContents, savedFiles: readonly NodeTrashedFiles[] = []): string {
+export function trashJson(
+  { deletions, unreachableNodes }: TrashContents,
+  savedFiles: readonly NodeTrashedFiles[] = [],
+): string {
   const items = deletions.map(
     ({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, recordSummary, entries }) => ({
       ...{ id, kind, namespace, name, reason },
@@ -104,8 +118,16 @@ export function trashJson({ deletions, unreachableNodes }: TrashContents, savedF
       })),
     }),
   );
-  const files = savedFiles.map(({ stoppedMs, expiresMs, ...fields }) => ({ ...fields, stoppedAt: rfc3339(stoppedMs), expiresAt: rfc3339(expiresMs) }));
-  return JSON.stringify({ items, ...(files.length > 0 && { savedFiles: files }), unreachableNodes: [...unreachableNodes.keys()] }, undefined, 2);
+  const files = savedFiles.map(({ stoppedMs, expiresMs, ...fields }) => ({
+    ...fields,
+    stoppedAt: rfc3339(stoppedMs),
+    expiresAt: rfc3339(expiresMs),
+  }));
+  return JSON.stringify(
+    { items, ...(files.length > 0 && { savedFiles: files }), unreachableNodes: [...unreachableNodes.keys()] },
+    undefined,
+    2,
+  );
 }
 
 export async function warnAboutUnreachableNodes(cli: Cli, { unreachableNodes }: TrashContents): Promise<void> {

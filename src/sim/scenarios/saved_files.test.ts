@@ -48,7 +48,8 @@ async function setUp(sim: Simulation, flags: string[] = []) {
 
 test("files are saved after an upgrade, a crash, a rollout and a power cut, and only once", () =>
   simulate(1, async (sim) => {
-    const { node, wherry, tryWherry, enable, restart, deploy, upload, saved, expectSaved, ids, until } = await setUp(sim);
+    const { node, wherry, tryWherry, enable, restart, deploy, upload, saved, expectSaved, ids, until } =
+      await setUp(sim);
     await deploy();
     const [first = ""] = await upload();
     await enable();
@@ -59,7 +60,10 @@ test("files are saved after an upgrade, a crash, a rollout and a power cut, and 
     await expectSaved(second);
     await until("the removal", () => !ids().includes(second));
     const [third] = await upload();
-    await restart(() => node.cutPower());
+    await restart(() => {
+      node.cutPower();
+      node.docker.restart();
+    });
     await expectSaved(third);
     expect(await wherry("volume list --trash")).toContain("files/shop/db");
     expect(await wherry("undelete --list")).toContain("nothing to undelete");

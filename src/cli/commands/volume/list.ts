@@ -21,7 +21,8 @@ export function define(cli: Cli) {
       const namespaceHint = namespace === undefined ? "" : ` in namespace ${namespace} (-A lists all namespaces)`;
       if (trash) {
         const trashListing = await listDeletions(cluster, { withSizes: true });
-        const isChosen = (each: { readonly namespace: string }) => namespace === undefined || each.namespace === namespace;
+        const isChosen = (each: { readonly namespace: string }) =>
+          namespace === undefined || each.namespace === namespace;
         const [deletions, files] = [trashListing.deletions.filter(isChosen), trashListing.savedFiles.filter(isChosen)];
         await warnAboutUnreachableNodes(cli, trashListing);
         if (output === "json") return cli.print(trashJson({ ...trashListing, deletions }, files));

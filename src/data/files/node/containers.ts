@@ -208,14 +208,18 @@ export class AppContainers {
   async #scan(tracked: AppContainer): Promise<Scan> {
     const { layers, clock } = this.#options;
     const hasData = tracked.lastScan?.files.some(({ kind }) => kind !== undefined);
-    const failed = (reason: FilesGap["reason"], message: string, isData = false): Scan => ({ files: [], gaps: [{ reason, isData, message }] });
+    const failed = (reason: FilesGap["reason"], message: string, isData = false): Scan => ({
+      files: [],
+      gaps: [{ reason, isData, message }],
+    });
     await tracked.located;
     const isRunning = tracked.stoppedMs === undefined;
     if (tracked.record.overlay === undefined && isRunning) await this.#locate(tracked);
     const { overlay, origin, startEndMs } = tracked.record;
     if (overlay === undefined && (isRunning || startEndMs !== undefined))
       return failed("unsupported", "nothing is kept, because Wherry cannot see Docker's overlay directories", true);
-    if (overlay === undefined) return failed("unsupported", "nothing was kept, because Wherry never saw the container run");
+    if (overlay === undefined)
+      return failed("unsupported", "nothing was kept, because Wherry never saw the container run");
     try {
       if (tracked.isGone || (await layers.list(overlay.directory, "", 0)) === undefined)
         return failed("unreadable", "another program removed the container before its files were saved", hasData);

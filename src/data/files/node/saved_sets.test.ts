@@ -24,7 +24,8 @@ function setUp() {
   const objects = `${directory.path}/objects`;
   const state = { otherBlocks: 0, skippedMs: 0, lost: [] as string[], count: 0 };
   const objectNames = async () => ((await realDisk.exists(objects)) ? readdirSync(objects) : []);
-  const usedBlocks = async () => (await objectNames()).reduce((sum, name) => sum + statSync(`${objects}/${name}`).size, 0) / block;
+  const usedBlocks = async () =>
+    (await objectNames()).reduce((sum, name) => sum + statSync(`${objects}/${name}`).size, 0) / block;
   const clock = {
     schedule: realClock.schedule,
     now: () => state.skippedMs,
@@ -32,7 +33,14 @@ function setUp() {
   };
   const open = async () => {
     const sets = new SavedSets({
-      ...{ clock, log: silentLog, disk: realDisk, directory: directory.path, retentionMs: 1000, thresholds: [threshold] },
+      ...{
+        clock,
+        log: silentLog,
+        disk: realDisk,
+        directory: directory.path,
+        retentionMs: 1000,
+        thresholds: [threshold],
+      },
       diskStats: {
         async fileSystem() {
           const freeBytes = (100 - state.otherBlocks - (await usedBlocks())) * block;
@@ -42,7 +50,12 @@ function setUp() {
       onLost: (_, message) => state.lost.push(message),
     });
     await sets.load();
-    const save = (app: string, files: readonly FoundFile[], onOpen = () => {}, signal = new AbortController().signal) => {
+    const save = (
+      app: string,
+      files: readonly FoundFile[],
+      onOpen = () => {},
+      signal = new AbortController().signal,
+    ) => {
       const origin = { id: `c${++state.count}`, namespace: app, app, service: "web", createdMs: 0, startedMs: 0 };
       const openFile = async (path: string) => {
         onOpen();

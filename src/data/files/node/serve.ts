@@ -106,7 +106,16 @@ export function filesTrashOf(node: NodeFiles): FilesTrash {
       );
       return [...sets.list(), ...saving].map(({ origin, stoppedMs, savedMs, count, bytes }) => {
         const { namespace, app, service } = origin;
-        return { id: shortIdOf(origin), namespace, app, service, stoppedMs, expiresMs: savedMs + retentionMs, count, bytes };
+        return {
+          id: shortIdOf(origin),
+          namespace,
+          app,
+          service,
+          stoppedMs,
+          expiresMs: savedMs + retentionMs,
+          count,
+          bytes,
+        };
       });
     },
     async purge(id) {
@@ -117,11 +126,20 @@ export function filesTrashOf(node: NodeFiles): FilesTrash {
   };
 }
 
-const unsavedOf = ({ containers, sets }: NodeFiles) => containers.unsaved().filter(({ record }) => !sets.has(record.origin.id));
+const unsavedOf = ({ containers, sets }: NodeFiles) =>
+  containers.unsaved().filter(({ record }) => !sets.has(record.origin.id));
 
 async function waitUntilSaved(node: NodeFiles, id: string): Promise<void> {
   const saving = unsavedOf(node).find(({ record }) => shortIdOf(record.origin) === id)?.saving;
-  if (saving === undefined || (await withinTime(node.clock, saveWaitMs, saving.then(() => true)))) return;
+  if (
+    saving === undefined ||
+    (await withinTime(
+      node.clock,
+      saveWaitMs,
+      saving.then(() => true),
+    ))
+  )
+    return;
   throw new StatusError(409, "Conflict", `the files of the container ${id} are still being saved: try again later`);
 }
 

@@ -1,7 +1,11 @@
 import { expect, test } from "bun:test";
 import { type StartObservation, startEndOf } from "./start_end.ts";
 
-const sockets = { none: "", loopback: " 0: 0100007F:0BB8 00000000:0000 0A ", open: " 0: 00000000:0BB8 00000000:0000 0A " };
+const sockets = {
+  none: "",
+  loopback: " 0: 0100007F:0BB8 00000000:0000 0A ",
+  open: " 0: 00000000:0BB8 00000000:0000 0A ",
+};
 const [port, probe] = [{ ports: [{ containerPort: 3000 }] }, { startupProbe: {} }];
 
 test.each([

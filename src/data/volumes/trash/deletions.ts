@@ -142,7 +142,13 @@ export async function listDeletions(
   });
   const deletions = [...deletionsWithSavedObjects, ...dataOnlyDeletions].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
   savedFiles.sort((a, b) => b.stoppedMs - a.stoppedMs);
-  return { deletions: deletions.map(ungroupIfRepeated), savedFiles, retentionMsByNode, outdatedNodes, unreachableNodes };
+  return {
+    deletions: deletions.map(ungroupIfRepeated),
+    savedFiles,
+    retentionMsByNode,
+    outdatedNodes,
+    unreachableNodes,
+  };
 }
 
 /**

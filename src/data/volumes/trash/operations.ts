@@ -126,7 +126,12 @@ export function serveTrash(
     diskStats,
     nodeName,
     savedFiles,
-  }: { readonly savedFiles?: FilesTrash | undefined; readonly client: Client; readonly diskStats: DiskStats; readonly nodeName: string },
+  }: {
+    readonly savedFiles?: FilesTrash | undefined;
+    readonly client: Client;
+    readonly diskStats: DiskStats;
+    readonly nodeName: string;
+  },
 ): void {
   handlers.handle(listTrash, async ({ sizes: includeSizes }) => {
     const entries = await trash.list();
@@ -140,7 +145,12 @@ export function serveTrash(
       disk: includeSizes ? await diskStats.fileSystem(parentOf(entry.path)) : undefined,
       isEmpty: await trash.isEmpty(entry),
     }));
-    return { retentionMs: trash.retentionMs, keepsData: true, entries: await Promise.all(entriesWithStats), savedFiles: await savedFiles?.list() };
+    return {
+      retentionMs: trash.retentionMs,
+      keepsData: true,
+      entries: await Promise.all(entriesWithStats),
+      savedFiles: await savedFiles?.list(),
+    };
   });
   handlers.handle(recoverFromTrash, ({ id, path }) => trash.recover(id, path).then(() => ({})));
   handlers.handle(purgeFromTrash, ({ id }) => Promise.all([trash.purge(id), savedFiles?.purge(id)]).then(() => ({})));

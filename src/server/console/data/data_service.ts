@@ -88,7 +88,11 @@ export class DataService {
         const options = await readJson(request, requests.UndeleteRequest);
         const deletion = await this.#findDeletion(caller, recoverFromTrash.name, options.id);
         if ("nodeName" in deletion)
-          throw new StatusError(400, "BadRequest", `Saved files cannot be undeleted. Run: wherry files ${deletion.app}`);
+          throw new StatusError(
+            400,
+            "BadRequest",
+            `Saved files cannot be undeleted. Run: wherry files ${deletion.app}`,
+          );
         const { kind, namespace, name } = deletion;
         const cluster = volumeClusterFromApi(caller.api, clock);
         return startJob("undelete", {
@@ -171,7 +175,9 @@ export class DataService {
       const reason = `"${identity.name}" may not create volumeoperations.wherry. Ask an administrator before it expires`;
       throw new StatusError(403, "Forbidden", `Only cluster administrators can change the trash: ${reason}.`);
     }
-    const { deletions, savedFiles, unreachableNodes } = await listDeletions(volumeClusterFromApi(api, this.#options.clock));
+    const { deletions, savedFiles, unreachableNodes } = await listDeletions(
+      volumeClusterFromApi(api, this.#options.clock),
+    );
     const files = savedFiles.find((each) => each.id === id);
     if (files !== undefined) return files;
     const deletion = deletions.find((each) => each.id === id);

@@ -24,7 +24,12 @@ export const strings = {
     emptyTitle: "The trash is empty",
     emptyText:
       "Deleted apps with volumes, deleted volumes and replaced data stay here until they expire or are purged.",
-    kinds: { namespace: "App", pvc: "Volume", path: "Bind mount", files: "Files outside volumes. Get them with wherry files" },
+    kinds: {
+      namespace: "App",
+      pvc: "Volume",
+      path: "Bind mount",
+      files: "Files outside volumes. Get them with wherry files",
+    },
     files: (count: number) => pluralize(count, "file"),
     replacedBy: (operation: string) => `old data (${operation})`,
     contents: (volumes: number, objects: number) =>

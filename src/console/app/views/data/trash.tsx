@@ -100,9 +100,11 @@ export function Trash({ namespace, nowMs }: ViewProps) {
                   </td>
                   <td>
                     <div class="buttons">
-                      {item.kind !== "files" && (<button type="button" disabled={isDisabled} onClick={() => undelete(item)}>
-                        {text.undelete}
-                      </button>)}
+                      {item.kind !== "files" && (
+                        <button type="button" disabled={isDisabled} onClick={() => undelete(item)}>
+                          {text.undelete}
+                        </button>
+                      )}
                       <button type="button" class="danger" disabled={isDisabled} onClick={() => purge(item)}>
                         {text.purge}
                       </button>
