@@ -13,6 +13,7 @@ import { normalisedProjectName } from "./namespace.ts";
 import { type Project, readProject, type Source } from "./project.ts";
 import { likelyHttpPort } from "./route_port.ts";
 import { schedulesKey } from "./schedules.ts";
+import { developmentServerNote, isDevelopmentServer } from "./source_code/development_server.ts";
 import { frameworkNotes, keyVariables, providedVariables } from "./source_code/frameworks.ts";
 import {
   frameworkOf,
@@ -288,6 +289,7 @@ function notesOn(app: DockerfileApp): Note[] {
     app.procfileText !== undefined &&
       !usesProcfile(app.dockerfile.path, app) &&
       noteOf`UnusedProcfile: the Procfile is not used, because there is a Dockerfile. To run its lines as services, add --procfile`,
+    isDevelopmentServer(webCommandOf(app, processesOf(app)) ?? "") && developmentServerNote(),
     ports.length > 1 &&
       noteOf`ChosenPort: the image exposes ${ports.join(", ")}. The app uses ${portOf(app)}; choose another with --port`,
     !app.host &&

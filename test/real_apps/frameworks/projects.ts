@@ -101,7 +101,10 @@ export const frameworks: readonly Framework[] = [
   {
     name: "express-pnpm",
     language: "node",
-    make: `${express} && npx --yes pnpm@10 install --lockfile-only`,
+    make: `${express} && npx --yes pnpm@10 install --lockfile-only
+      echo '//registry.invalid/:_authToken=\${NPM_TOKEN}' >.npmrc
+      npm pkg set 'scripts.build=pnpm config get //registry.invalid/:_authToken | grep -q made-up-token'`,
+    flags: ["--build-arg", "NPM_TOKEN=made-up-token"],
     prints: /with pnpm/,
     pages: expressPages,
   },

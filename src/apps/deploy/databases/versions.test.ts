@@ -111,6 +111,15 @@ test.each<[string, string, string[] | undefined, string[]]>([
 });
 
 test.each([
+  ["16-bookworm", "17-trixie", true],
+  ["16-trixie", "17-trixie", false],
+  ["16-bookworm", "17-bookworm", false],
+])("an upgrade from %s to %s warns of old time zones: %p", async (from, to, warns) => {
+  const { hazards } = await planImages([`postgres:${from}`, `postgres:${to}`], []);
+  expect(hazards[0]?.message.includes("US/Eastern")).toBe(warns);
+});
+
+test.each([
   ["postgres:17-trixie", vector("17"), vector("17-trixie")],
   ["postgres:17-alpine", vector("17"), "postgres:17-alpine"],
   ["postgis/postgis:17-bullseye", "postgis/postgis:17-trixie", "postgis/postgis:17-bullseye"],

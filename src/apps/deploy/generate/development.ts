@@ -1,34 +1,11 @@
-/** Recognises development servers and debug pages, which must not reach visitors without a warning. */
+/** Warns of development servers and debug pages, which must not reach visitors without a warning. */
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { developmentServerNote, isDevelopmentServer } from "../../compose/source_code/development_server.ts";
 import type { Project } from "./recipe.ts";
-
-/** Each matches one command without its flags, wrappers and variables. */
-const servers = [
-  /^[\w-]+( run)? (dev|develop)( |$)/,
-  /^(vite(?! (build|optimize))|parcel(?! build)|nodemon|ts-node-dev|live-server|webpack-dev-server)( |$)|^(next|nuxt)( \d+)?$/,
-  /^(astro preview|(ng|nx|webpack|vue-cli-service) serve|(expo|react-scripts|react-app-rewired|craco|docusaurus) start)\b/,
-  /^(manage\.py|django-admin|django) runserver|^flask (\S+ )?run\b/,
-];
-const watchers = /\s(--reload|--watch)(?![\w-])|\btsx watch\b|\beleventy\b.*--serve/;
-const wrappers =
-  /^(?:(?:\w+=\S*|cross-env|env|exec|npx|bunx|concurrently|node|python[\d.]*|(?:uv|poetry|pipenv) run) +)*/;
 
 /** Matches Python code that calls Flask's own server, or one that reloads. */
 const startsServer =
   /(?<!uvicorn|asyncio)\.run\([^)]*\bdebug|\.run\([^)]*reload *= *True|\bfrom flask\b.*\bapp\.run\(/s;
-
-/** Returns the programs that a shell command runs, each with its arguments other than flags. */
-export const programsOf = (command: string): string[] =>
-  command.split(/[&|;"']+/).map((part) =>
-    part
-      .replace(/\s-\S+/g, "")
-      .trim()
-      .replace(wrappers, "")
-      .replace(/^\S*\//, ""),
-  );
-
-export const isDevelopmentServer = (command: string): boolean =>
-  watchers.test(command) || programsOf(command).some((program) => servers.some((one) => one.test(program)));
 
 /** `command` is the start command, with the scripts that it runs. */
 export function developmentNotes({ read, settings }: Project, command: string): (Note | false)[] {
@@ -45,8 +22,7 @@ export function developmentNotes({ read, settings }: Project, command: string): 
   );
   const debug = variable ?? (debugApp && `debug=True in ${debugApp}`);
   return [
-    (script !== undefined || isDevelopmentServer(command)) &&
-      noteOf`DevelopmentServer: ${script ?? "the start command"} runs a development server, which is slow, and may show your code to visitors or let them run their own. Give a production server with --start-command`,
+    (script !== undefined || isDevelopmentServer(command)) && developmentServerNote(script),
     debug !== undefined &&
       noteOf`DebugMode: ${debug} turns on debugging, so an error may show your code to visitors. Remove it`,
   ];

@@ -15,7 +15,7 @@ export function debugNote(file: string, code: string, text: string, variables: V
     .replace(/\(\s+/g, "(")
     .replace(/,\s+/g, ", ")
     .replace(/,?\s+\)/g, ")");
-  const assignments = [...lines.matchAll(/^([ \t]*)DEBUG(?: *: *bool)? *=(?!=) *(.*\S)/gm)];
+  const assignments = [...lines.matchAll(/^([ \t]*)DEBUG(?: *: *bool)? *=(?!=) *(.{0,200}\S)/gm)];
   // An indented assignment depends on a condition, so it may or may not replace the one before it.
   const possible = assignments.slice(
     Math.max(

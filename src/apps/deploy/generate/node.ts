@@ -4,8 +4,8 @@ import { posix } from "node:path";
 import intersects from "semver/ranges/intersects.js";
 import validRange from "semver/ranges/valid.js";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
+import { isDevelopmentServer, programsOf } from "../../compose/source_code/development_server.ts";
 import { DeployError } from "../context.ts";
-import { isDevelopmentServer, programsOf } from "./development.ts";
 import {
   installLines,
   managerLines,
@@ -166,12 +166,12 @@ function runsScript({ earlier }: Project, scripts: PackageJson["scripts"], name:
   return framework.site === undefined && !isDevelopmentServer(command);
 }
 
-/** Replaces each script that the command runs with its text. */
-function withScripts(command: string, scripts: PackageJson["scripts"], depth = 0): string {
-  const expand = (call: string, name: string) =>
-    depth < 4 && command.length < 1000 && Object.hasOwn(scripts, name)
-      ? withScripts(scripts[name] ?? "", scripts, depth + 1)
-      : call;
+/** Replaces each script that the command runs with its text, once. */
+function withScripts(command: string, scripts: PackageJson["scripts"], seen = new Set<string>()): string {
+  const expand = (call: string, name: string) => {
+    if (!Object.hasOwn(scripts, name)) return call;
+    return seen.has(name) || seen.size > 50 ? "" : withScripts(scripts[name] ?? "", scripts, seen.add(name));
+  };
   return command
     .replace(/\b(?:run-[ps]|npm-run-all)( [^&|;]*)/g, (_, names: string) => names.replace(/ (?!-)/g, " & npm run "))
     .replace(/\b(?:(?:npm|pnpm|yarn|bun)(?: run)? |npm:)([\w:-]+)/g, expand);

@@ -104,6 +104,14 @@ scenario(
   },
 );
 
+scenario("a development server is warned of once, also if it is set without the source code", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, files);
+  const warningsOf = async (line: string) => (await shop.run(line)).stderr.match(/runs a development server/g)?.length;
+  expect(await warningsOf("deploy")).toBeUndefined();
+  expect(await warningsOf("deploy --name shop --saved-files --start-command nodemon")).toBe(1);
+  expect(await warningsOf("deploy --name other --start-command nodemon")).toBe(1);
+});
+
 const advice = "Wherry chose Node.js 24. If the app needs another version, set it in .nvmrc";
 
 scenario("a failed build shows its step, and the version that Wherry chose", async (shop, cluster) => {

@@ -25,7 +25,13 @@ export function OutsideDataNotices({ project: { id, may } }: Pick<ProjectTabProp
             <Command line={command} />
             <div class="buttons" style={{ marginTop: "0.6rem" }}>
               {[...new Set(may.operate ? paths : [])].slice(0, maxButtons).map((path) => (
-                <button key={path} style={{ whiteSpace: "normal" }} type="button" disabled={isBusy} onClick={() => dismiss(path)}>
+                <button
+                  key={path}
+                  style={{ whiteSpace: "normal" }}
+                  type="button"
+                  disabled={isBusy}
+                  onClick={() => dismiss(path)}
+                >
                   {strings.overview.dismiss(path)}
                 </button>
               ))}
