@@ -55,6 +55,7 @@ export function djangoOf(project: Project): Django | undefined {
     ...(hasStaticFiles
       ? [
           `STATIC_ROOT = globals().get("STATIC_ROOT") or "/app/.static"`,
+          `MIDDLEWARE = globals().get("MIDDLEWARE", [])`,
           `if not any("whitenoise" in name for name in MIDDLEWARE):`,
           `    at = 1 if "SecurityMiddleware" in "".join(MIDDLEWARE[:1]) else 0`,
           `    MIDDLEWARE = [*MIDDLEWARE[:at], "whitenoise.middleware.WhiteNoiseMiddleware", *MIDDLEWARE[at:]]`,
