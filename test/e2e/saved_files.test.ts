@@ -30,7 +30,7 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
 
   async function use(word: string): Promise<string> {
     const write = () =>
-      inside(`mkdir -p /app /srv/uploads/2027; cd /srv/uploads/2027
+      inside(`mkdir -p /app /site/uploads/2027; cd /site/uploads/2027
       printf '%%PDF-1.7 ${word}' >${word}.pdf; chown 1234:56 ${word}.pdf; chmod 4640 ${word}.pdf
       { printf 'SQLite format 3\\0'; yes ${word} | head -c 4080; } >/app/shop.db; echo ${word} >/app/shop.db-wal`);
     // What the container writes before Wherry has seen its open port counts as made by its start.
@@ -54,7 +54,7 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
     async () => {
       await deploy({});
       const first = await use("first");
-      expect(await deploy({ environment: { EDITION: "2" } })).toContain("/srv/uploads");
+      expect(await deploy({ environment: { EDITION: "2" } })).toContain("/site");
       const second = await use("second");
       await docker("kill", second);
       await eventually("the restart", async () => ![second, ""].includes(await container()), timeoutMs);
@@ -70,7 +70,7 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
           .join(),
       ).toBe("first.pdf,second.pdf,shop.db,shop.db");
 
-      expect(await deploy({ volumes: ["./uploads:/srv/uploads", "data:/data"] })).toMatch(/wherry files .*--restore/);
+      expect(await deploy({ volumes: ["./uploads:/site/uploads", "data:/data"] })).toMatch(/wherry files .*--restore/);
       await inside("echo empty >/data/shop.db; echo stale >/data/shop.db-journal");
       const restore = ["files", "shop", "--restore", "--move", "/app/shop.db=/data/shop.db"];
       expect(await attempt(...restore, "--yes")).toMatchObject({ code: 1, stderr: expect.stringContaining("--from") });
@@ -80,7 +80,7 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
       });
       const kept = /--from (\w+)/.exec(await wherry(...restore, "--from", first, "--yes"))?.[1] ?? "";
       expect(
-        await inside("cd /srv/uploads; stat -c '%n %u:%g %a' * */*; ls -A /data; cat /data/*-wal */second.pdf"),
+        await inside("cd /site/uploads; stat -c '%n %u:%g %a' * */*; ls -A /data; cat /data/*-wal */second.pdf"),
       ).toBe(
         "2027 1234:56 755\n2027/first.pdf 1234:56 640\n2027/second.pdf 1234:56 640\nshop.db\nshop.db-wal\nfirst\n%PDF-1.7 second",
       );

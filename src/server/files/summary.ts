@@ -28,6 +28,7 @@ function dataOf(sets: readonly FileSet[], dismissed: readonly string[]): Outside
       return {
         ...largest,
         isBesideCode: same.some((one) => one.isBesideCode),
+        ...(same.some(({ parts }) => parts) && { parts: [...new Set(same.flatMap((one) => one.parts ?? one.path))] }),
         isRunning: same.some(({ state }) => state === "running"),
         isDismissed: dismissed.some((directory) => isWithin(largest.path, directory)),
       };

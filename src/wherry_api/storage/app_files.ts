@@ -33,6 +33,8 @@ export const DataPlace = z.object({
   isDatabase: z.boolean(),
   /** Whether the directory also has the image's own files, which a volume would hide. For a database, its directory. */
   isBesideCode: z.boolean(),
+  /** A few directories that together have its files, if some are deeper. An owner may mount a volume there. */
+  parts: z.optional(z.array(z.string())),
   kinds: z.array(DataKind),
   count: z.number(),
   bytes: z.number(),

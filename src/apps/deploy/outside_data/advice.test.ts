@@ -80,3 +80,11 @@ test("dismissed data is named only by the deploy that gives it a volume", () => 
   expect(commands(app(), data)).toEqual([]);
   expect(commands(app({}, volume("uploads", "/app/uploads")), data)).toEqual(["wherry files shop --restore"]);
 });
+
+test("a volume inside a place gets the command that restores, and only what it misses is still lost", () => {
+  const codes = (parts: string[]) =>
+    adviseOn(app({}, volume("uploads", "/app/uploads")), [place("/app", { parts })]).map(({ code }) => code);
+  expect(codes(["/app/uploads/2027"])).toEqual(["DataToRestore"]);
+  expect(codes(["/app/uploads", "/app/avatars"])).toEqual(["DataOutsideVolumes", "DataToRestore"]);
+  expect(codes(["/app/avatars"])).toEqual(["DataOutsideVolumes"]);
+});

@@ -42,10 +42,14 @@ const directoryOf = ({ path, isDatabase }: DataPlace) => (isDatabase ? posix.dir
 /** Other characters have a meaning in `--volume`, in YAML or in Compose's interpolation. */
 const canBeMounted = (one: DataPlace) => !one.isBesideCode && /^\/[\p{L}\p{N}_./@+ -]+$/u.test(directoryOf(one));
 
-export function isInVolume({ services }: Pick<AdvisedApp, "services">, { service, path }: OutsideData): boolean {
+export const isInVolume = (app: Pick<AdvisedApp, "services">, one: OutsideData): boolean =>
+  partsInVolumes(app, one).every(Boolean);
+
+function partsInVolumes({ services }: Pick<AdvisedApp, "services">, { service, path, parts = [path] }: OutsideData) {
   const { mounts = [], imageVolumes = [] } = services.find(({ name }) => name === service) ?? {};
   const kept = mounts.filter(({ isWritable, backing }) => isWritable && !/^(copy|none)$/.test(backing.type));
-  return [...kept.map((one) => one.path), ...imageVolumes].some((directory) => isWithin(path, directory));
+  const directories = [...kept.map((one) => one.path), ...imageVolumes];
+  return parts.map((part) => directories.some((directory) => isWithin(part, directory)));
 }
 
 /** Each outermost directory gets a name that no volume has, because two paths must not share their files. */
@@ -105,8 +109,8 @@ export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNot
     own.length === 0
       ? []
       : [{ code, paths: own.map(({ path }) => path), text: `${text}: ${listText(app, own)}`, ...step }];
-  const inVolumes = data.filter((one) => isInVolume(app, one));
-  const outside = data.filter((one) => !inVolumes.includes(one) && !one.isDismissed);
+  const inVolumes = data.filter((one) => partsInVolumes(app, one).includes(true));
+  const outside = data.filter((one) => !isInVolume(app, one) && !one.isDismissed);
   const [mountable, besideCode] = [outside.filter(canBeMounted), outside.filter((one) => !canBeMounted(one))];
   const loses = `${app.name} has data outside its volumes, which it loses at each restart`;
   return [

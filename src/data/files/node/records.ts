@@ -97,6 +97,18 @@ export async function makeDurableDirectory(disk: Disk, path: string): Promise<vo
 export const totalBytesOf = (files: readonly { readonly bytes: number }[]): number =>
   files.reduce((sum, { bytes }) => sum + bytes, 0);
 
+const maxParts = 20;
+
+function partsOf(place: string, files: readonly FoundFile[]): Pick<DataPlace, "parts"> {
+  const directories = [...new Set(files.map(({ path }) => path.slice(0, path.lastIndexOf("/"))))];
+  const depth = place.split("/").length;
+  for (let more = 4; more > 0; more--) {
+    const parts = [...new Set(directories.map((one) => one.split("/", depth + more).join("/")))];
+    if (parts.length <= maxParts) return parts.some((one) => one.length > place.length) ? { parts } : {};
+  }
+  return {};
+}
+
 /** Leaves out the files that a restore has dealt with. */
 export function placesOf(files: readonly FoundFile[]): DataPlace[] {
   const data = files.filter(({ place, isRestored, isDeclined }) => place !== undefined && !isRestored && !isDeclined);
@@ -104,6 +116,7 @@ export function placesOf(files: readonly FoundFile[]): DataPlace[] {
     path,
     isDatabase: group.some(({ kind }) => kind === "database"),
     isBesideCode: group.some(({ place }) => place?.isBesideCode),
+    ...partsOf(path, group),
     kinds: [...new Set(group.flatMap(({ kind }) => kind ?? []))],
     count: group.filter(({ journalOf }) => journalOf === undefined).length,
     bytes: totalBytesOf(group),
