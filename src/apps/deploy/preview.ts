@@ -13,7 +13,7 @@ import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { requestConversion } from "./execute/failover.ts";
 import { findEndedFork } from "./fork/ended.ts";
 import { fitToFork } from "./fork/fit_bundle.ts";
-import { appOf, askForData, briefWaitMs, plannedDataNotes } from "./outside_data/notes.ts";
+import { appOf, askForData, plannedDataNotes } from "./outside_data/notes.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { planDeploy } from "./plan/deploy.ts";
 import type { ClusterSnapshot } from "./plan/plan.ts";
@@ -39,7 +39,7 @@ export async function withEdits(api: RestClient, bundle: Bundle, result: Preview
   const [id, { definition }] = [deploymentIdOf(bundle), bundle];
   const [current, data] = await Promise.all([
     id && definition && readDefinition(api, id),
-    askForData(api, appOf(bundle), briefWaitMs),
+    askForData(api, appOf(bundle), 250),
   ]);
   if (!current || !definition) return result;
   const served = bundle.manifests.flatMap(({ object }) => domainsOf(object));

@@ -10,7 +10,7 @@ export const sizeText = (files: readonly Pick<WrittenFile, "bytes">[]): string =
   `${files.length} file${files.length === 1 ? "" : "s"}, ${formatBytes(files.reduce((sum, one) => sum + one.bytes, 0))}`;
 
 /** Such as "web on n1, container 0123456789ab, saved 5m ago, expires in 6d23h". */
-export function setTitle({ service, node, id, state, startedMs, stoppedMs, expiresMs }: FileSet, nowMs: number) {
+function setTitle({ service, node, id, state, startedMs, stoppedMs, expiresMs }: FileSet, nowMs: number) {
   const ago = (ms: number) => humanDuration(Math.max(0, nowMs - ms));
   const stopped = `stopped ${ago(stoppedMs ?? nowMs)} ago, ${state === "saved" ? "saved" : "being saved"}`;
   const expiry = expiresMs === undefined ? "" : ` for another ${humanDuration(Math.max(0, expiresMs - nowMs))}`;
@@ -28,7 +28,7 @@ function rows(files: readonly WrittenFile[], max: number, noun: string): string[
 }
 
 /** Databases come first, and then other data. */
-export function setLines(set: FileSet, nowMs: number): string[] {
+function setLines(set: FileSet, nowMs: number): string[] {
   const { files = [], gaps, restoredCount } = set;
   const databases = files.filter(({ kind }) => kind === "database");
   const uploads = files.filter(({ kind }) => kind !== undefined && kind !== "database");
@@ -39,4 +39,11 @@ export function setLines(set: FileSet, nowMs: number): string[] {
     ...rows(others, maxRows.other, "that is not data"),
     ...gaps.map(({ message }) => `  not kept: ${visibleText(message)}`),
   ];
+}
+
+/** The containers with data come first. */
+export function listingText(sets: readonly FileSet[], nowMs: number): string {
+  const rank = ({ files = [] }: FileSet) => Number(!files.some(({ kind }) => kind !== undefined));
+  const sorted = sets.toSorted((a, b) => rank(a) - rank(b));
+  return sorted.map((set) => setLines(set, nowMs).join("\n")).join("\n\n");
 }

@@ -24,7 +24,7 @@ export async function askForData(
 
 /** The longest that a deploy waits for an answer. A node gets less, so that a dead one does not silence the others. */
 const maxDelayMs = 150;
-export const briefWaitMs = 70;
+const briefWaitMs = 70;
 
 /** Asks now. The returned function waits only briefly, and else returns the answer to `earlier`, if that has come. */
 export function askInBackground(

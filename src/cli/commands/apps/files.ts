@@ -5,7 +5,7 @@ import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { dismissPath } from "../../files/dismiss.ts";
 import { downloadFiles } from "../../files/download.ts";
-import { setLines } from "../../files/listing.ts";
+import { listingText } from "../../files/listing.ts";
 import { restoreFiles } from "../../files/restore.ts";
 import { listFiles, selectFilesTarget } from "../../files/select.ts";
 import { collect } from "../../flags.ts";
@@ -54,7 +54,7 @@ export function define(cli: Cli) {
       else if (sets.length === 0 && isAnswered)
         await cli.warn(`${target.app} has no files outside its volumes${flags.earlier ? "" : earlierHint}`);
       else if (flags.to === undefined)
-        await cli.print(sets.map((set) => setLines(set, cli.env.clock.now()).join("\n")).join("\n\n"));
+        await cli.print(listingText(sets, cli.env.clock.now()));
       if (dismissed.length > 0 && (flags.to ?? flags.output) === undefined)
         await cli.warn(visibleText(`note: Wherry does not warn about ${dismissed.join(", ")}`));
       for (const { isEarlierRelease, message } of silentNodes)
