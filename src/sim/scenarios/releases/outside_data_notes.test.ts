@@ -1,7 +1,9 @@
-/** Tests what a deploy and `status` say about data outside volumes, given a server's summary. */
+/** Tests what a deploy and `status` say about data outside volumes. */
 import { expect } from "bun:test";
 import { dismissedPathsOf } from "../../../apps/deploy/outside_data/dismissed.ts";
 import { type FilesSummary, filesPath } from "../../../wherry_api/storage/app_files_api.ts";
+import { png } from "../../../data/files/node/node.test_support.ts";
+import { SimLayers } from "../../devices/layers.ts";
 import { Job } from "../access/people.test_support.ts";
 import { image, projectDir, type Shop, scenario } from "../shop.test_support.ts";
 
@@ -66,4 +68,18 @@ scenario("the role deploy can dismiss a path, which restarts nothing and outlast
   await shop.mustRun("rollback shop");
   const { stdout } = await shop.run("get configmap wherry-project.shop -n shop -o json");
   expect(dismissedPathsOf(JSON.parse(stdout))).toEqual(["/app/previews"]);
+});
+
+scenario("a Git source gets its own command, and its deploy names the data", async (shop, cluster) => {
+  const layers = new SimLayers(cluster.clock);
+  layers.write("image", "/app/server.js", "code");
+  cluster.node.layers = layers;
+  await cluster.restartServer();
+  const Dockerfile = "FROM scratch\nENV PROJECT=shop SERVICE=web\nEXPOSE 3000";
+  await shop.mustRun(`source add ${await cluster.push("shop", { Dockerfile })}`);
+  await cluster.sleep(15_000);
+  for (const id of await shop.containerIds()) layers.write(id, "/app/uploads/a", png);
+  const command = "source set shop --volume uploads:/app/uploads";
+  expect(await shop.mustRun("status shop")).toContain(command);
+  expect(await shop.mustRun(command)).toContain("wherry files shop --restore");
 });
