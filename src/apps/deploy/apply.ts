@@ -25,7 +25,7 @@ import { errorEventOf } from "./failure_text.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
-import { appOf, askInBackground, plannedDataNotes } from "./outside_data/notes.ts";
+import { appOf, askInBackground, withDataNotes } from "./outside_data/notes.ts";
 import { usesRollingUpdate } from "./plan/rolling_updates.ts";
 import { type BundlePlan, checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
@@ -172,9 +172,9 @@ export async function applyPlan(
   const untouched = withErrorCollection(recording);
   try {
     const { checked, preview, record } = await withConfirmedPlan(context, plan, async (locked, confirmed) => {
-      for (const note of plannedDataNotes(await readData(), plan.bundle, confirmed.checked.preview))
-        await locked.report(note);
-      const executed = await executePlan(locked, plan, confirmed, recorder, listener);
+      const preview = withDataNotes(confirmed.checked.preview, plan.bundle, await readData());
+      const checked = { ...confirmed.checked, preview };
+      const executed = await executePlan(locked, plan, { ...confirmed, checked }, recorder, listener);
       if (errors.length === 0) await recorder?.markApplied();
       return executed;
     });

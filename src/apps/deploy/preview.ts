@@ -13,7 +13,7 @@ import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { requestConversion } from "./execute/failover.ts";
 import { findEndedFork } from "./fork/ended.ts";
 import { fitToFork } from "./fork/fit_bundle.ts";
-import { appOf, askForData, plannedDataNotes } from "./outside_data/notes.ts";
+import { appOf, askForData, withDataNotes } from "./outside_data/notes.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { planDeploy } from "./plan/deploy.ts";
 import type { ClusterSnapshot } from "./plan/plan.ts";
@@ -48,9 +48,9 @@ export async function withEdits(api: RestClient, bundle: Bundle, result: Preview
     // A deploy says only once which volumes are kept, but a dry run is how an owner asks.
     ...(bundle.fileNotes?.filter(({ code }) => code === "KeptVolumes") ?? []),
     ...keptDomainNotes(current, definition, served),
-    ...plannedDataNotes(data, bundle, result, Boolean(bundle.builtTags?.length)),
   ]);
-  return { ...result, notes: textsOf(notes), codedNotes: notes, edits: editsOf(current, definition) };
+  const edited = { ...result, notes: textsOf(notes), codedNotes: notes, edits: editsOf(current, definition) };
+  return withDataNotes(edited, bundle, data, Boolean(bundle.builtTags?.length));
 }
 
 /** A checked plan, with what it was computed from. */

@@ -4,7 +4,7 @@ import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { withinTime } from "../../../env/clock.ts";
 import { type AppRef, appCommand } from "../../../health/diagnosis/command_text.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import type { Note } from "../../../wherry_api/deploy/note.ts";
+import { type Note, textsOf } from "../../../wherry_api/deploy/note.ts";
 import { type DataNotice, FilesSummary, filesRequest } from "../../../wherry_api/storage/app_files_api.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
@@ -64,16 +64,18 @@ export function dataNotes({ apps: [app], retentionMs }: FilesSummary, notices: r
 }
 
 /** Covers the services whose containers the plan replaces. With `mayBuild`, a build may replace the others too. */
-export function plannedDataNotes(
-  summary: FilesSummary | undefined,
+export function withDataNotes(
+  preview: Preview,
   bundle: Bundle,
-  { services = [] }: Preview,
+  summary: FilesSummary | undefined,
   mayBuild = false,
-): Note[] {
+): Preview {
   const [app] = summary?.apps ?? [];
-  if (summary === undefined || app === undefined) return [];
+  if (summary === undefined || app === undefined) return preview;
+  const { services = [], codedNotes = [] } = preview;
   const replaced = services.flatMap(({ name, keepsRunning }) => (keepsRunning && !mayBuild ? [] : name.split(", ")));
   const data = app.data.filter(({ service }) => replaced.includes(service));
   const planned = { ...app, owner: bundle.owner, services: bundle.services };
-  return dataNotes(summary, adviseOn(planned, data));
+  const notes = [...codedNotes, ...dataNotes(summary, adviseOn(planned, data))];
+  return { ...preview, notes: textsOf(notes), codedNotes: notes };
 }

@@ -53,8 +53,7 @@ export function define(cli: Cli) {
       if (flags.output === "json") await cli.print(JSON.stringify(listing, null, 4));
       else if (sets.length === 0 && isAnswered)
         await cli.warn(`${target.app} has no files outside its volumes${flags.earlier ? "" : earlierHint}`);
-      else if (flags.to === undefined)
-        await cli.print(listingText(sets, cli.env.clock.now()));
+      else if (flags.to === undefined) await cli.print(listingText(sets, cli.env.clock.now()));
       if (dismissed.length > 0 && (flags.to ?? flags.output) === undefined)
         await cli.warn(visibleText(`note: Wherry does not warn about ${dismissed.join(", ")}`));
       for (const { isEarlierRelease, message } of silentNodes)

@@ -1,8 +1,8 @@
 /** Tests what a deploy and `status` say about data outside volumes. */
 import { expect } from "bun:test";
 import { dismissedPathsOf } from "../../../apps/deploy/outside_data/dismissed.ts";
-import { type FilesSummary, filesPath } from "../../../wherry_api/storage/app_files_api.ts";
 import { png } from "../../../data/files/node/node.test_support.ts";
+import { type FilesSummary, filesPath } from "../../../wherry_api/storage/app_files_api.ts";
 import { SimLayers } from "../../devices/layers.ts";
 import { Job } from "../access/people.test_support.ts";
 import { image, projectDir, type Shop, scenario } from "../shop.test_support.ts";
