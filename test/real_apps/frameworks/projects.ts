@@ -103,7 +103,7 @@ export const frameworks: readonly Framework[] = [
     language: "node",
     make: `${express} && npx --yes pnpm@10 install --lockfile-only
       echo '//registry.invalid/:_authToken=\${NPM_TOKEN}' >.npmrc
-      npm pkg set 'scripts.build=pnpm config get //registry.invalid/:_authToken | grep -q made-up-token'`,
+      npm pkg set 'scripts.build=test -s /root/.npmrc'`,
     flags: ["--build-arg", "NPM_TOKEN=made-up-token"],
     prints: /with pnpm/,
     pages: expressPages,

@@ -123,6 +123,13 @@ test.each<[string, Files]>([
   ],
   ["RUN npm install &&", server({}, { "bun.lockb": "", "package-lock.json": "" })],
   ["pnpm@11.0.0", server({ devEngines: { packageManager: { name: "pnpm", version: "^11.0.0" } } })],
+  [
+    "pnpm@11.5.1",
+    server(
+      {},
+      { "pnpm-lock.yaml": "---\npackageManagerDependencies:\n  pnpm:\n    specifier: ^11.0.0\n    version: 11.5.1" },
+    ),
+  ],
   ["pnpm@11", server({}, { "pnpm-lock.yaml": `patchedDependencies:\n  ms@2.1.3: ${"a".repeat(64)}` })],
   ["FROM node:22-slim AS", server({ devEngines: { runtime: [{ name: "node", version: "^22" }] } })],
   ["npm pkg delete --force scripts.prepare", server({ scripts: { start: "a", prepare: "husky" } })],

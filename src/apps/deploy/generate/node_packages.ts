@@ -85,7 +85,11 @@ export function managerOf(project: Project, { packageManager, devEngines, engine
     // Version 11 writes a patch on one line, and its own version in a document before the project's.
     const isNew = /^---|^patchedDependencies:\s+\S+: \w{20}/m.test(lock);
     const major = isNew ? 11 : format === "5" ? 7 : format === "6" ? 8 : needsCompiler && !hasList ? 9 : 10;
-    return manager(`pnpm@${version ?? major}`, "--frozen-lockfile");
+    // With a range in devEngines, the lock file has the version.
+    const locked = /packageManagerDependencies:.*?\spnpm:\s+specifier: [^\n]+\s+version: (\d+\.\d+\.\d+)/s.exec(
+      lock.slice(0, 2000),
+    )?.[1];
+    return manager(`pnpm@${declaredVersion ?? locked ?? version ?? major}`, "--frozen-lockfile");
   }
   const format = Number(/^__metadata:\s+version: (\d+)/m.exec(lock)?.[1]);
   const yarn = version ?? (format >= 7 ? "4" : format >= 5 ? "3" : format ? "2" : "1");
