@@ -48,9 +48,15 @@ const describe = (paths: readonly PlannedPath[], limit = 10): string[] => [
 ];
 
 /** Without a terminal, a question that the flags do not answer is an error. */
-async function decideAll({ env: { terminal } }: Cli, paths: readonly PlannedPath[], { from = [], yes }: RestoreFlags) {
+async function decideAll(
+  { env: { terminal } }: Cli,
+  { paths, omissions }: RestorePlan,
+  { from = [], yes }: RestoreFlags,
+) {
   const answer = async (about: readonly PlannedPath[], problem: string, question: string, flag: string) => {
-    const details = describe(about).join("\n");
+    // The right copy may be on a server that has not answered.
+    const warnings = omissions.flatMap(({ text, isFailure }) => (isFailure ? visibleText(`warning: ${text}`) : []));
+    const details = [...describe(about), ...warnings].join("\n");
     if (terminal.inputIsTerminal) return (await ask(terminal, `${details}\n${problem}.\n${question} `)).trim();
     throw new Error(`nothing was changed:\n${details}\n${problem}. ${flag}`);
   };
@@ -100,7 +106,7 @@ export async function restoreFiles(cli: Cli, target: FilesTarget, flags: Restore
     if (isFailed) throw new ExitError(1);
     return;
   }
-  const body = { ...request, decisions: await decideAll(cli, paths, flags) };
+  const body = { ...request, decisions: await decideAll(cli, { paths, omissions }, flags) };
   const ifInterrupted = `the server starts ${target.app} again by itself. To restore the rest, run this command again`;
   const forget = cli.env.onInterrupt?.(() => [ifInterrupted]);
   try {

@@ -52,7 +52,7 @@ export interface HealthInput extends ReachabilityInput {
 }
 
 export const stoppedByDeployReason =
-  "a deploy has stopped it for a one-shot step. It starts again when the step has ended";
+  "it was stopped for a deploy's one-shot step or a restore of files, and starts again when that has ended";
 
 export interface Health {
   readonly state: HealthState;

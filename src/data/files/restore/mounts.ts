@@ -20,6 +20,8 @@ export interface Destination {
 /** Returns a reason if a volume has the path but cannot take it, and undefined if no volume has it. */
 export type FindDestination = (service: string, path: string) => Destination | string | undefined;
 
+export const notWritable = "it is in a read-only mount, or is itself a mount point";
+
 const normalized = (path: string) => `/${path}/`.replace(/\/\.?(?=\/|$)/g, "");
 
 export function destinationsOf(input: InventoryInput, app: string): FindDestination {
@@ -34,7 +36,7 @@ export function destinationsOf(input: InventoryInput, app: string): FindDestinat
     const mounts = known.get(service) ?? mountsOf(items, workloads, service);
     known.set(service, mounts);
     const found = mounts.find(({ mountPath }) => isWithin(path, mountPath));
-    return found?.mountPath === path ? "it is itself a mount point" : found?.destination;
+    return found?.mountPath === path ? notWritable : found?.destination;
   };
 }
 
@@ -53,7 +55,7 @@ function mountsOf(items: readonly Item[], workloads: readonly Workload[], servic
   const mounted = (spec.containers.find(({ name }) => name === service)?.volumeMounts ?? []).flatMap((one) => {
     const { persistentVolumeClaim: claim, hostPath, nfs } = spec.volumes?.find(({ name }) => name === one.name) ?? {};
     const mountPath = normalized(one.mountPath);
-    if (one.readOnly || claim?.readOnly) return { mountPath, destination: "its volume is read-only" };
+    if (one.readOnly || claim?.readOnly) return { mountPath, destination: notWritable };
     if (!claim && !hostPath && !nfs) return { mountPath, destination: undefined };
     const matches = items.filter((item) =>
       claim

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { FileSet, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
 import type { PlanRequest } from "../../../wherry_api/storage/restore_files_api.ts";
-import type { FindDestination } from "./mounts.ts";
+import { type FindDestination, notWritable } from "./mounts.ts";
 import { decide, describeStep, planSteps, type Step, withOpenCopies } from "./plan.ts";
 
 const file = (path: string, digest: string, more: Partial<WrittenFile> = {}): WrittenFile => ({
@@ -90,4 +90,11 @@ test("flags that name nothing, or collide, are refused", () => {
   expect(() => plan(sets, { from: ["z"] })).toThrow("--from z");
   expect(() => plan(sets, { moves: [{ from: "/app/d", to: "/data/d" }] })).toThrow("/app/d,");
   expect(() => plan(sets, { moves: [{ from: "/app/db", to: "/data/db" }] })).toThrow("two files");
+});
+
+test("a mount that cannot be written is reported only for data", () => {
+  const sets = [set("a", [file("/etc/app.conf", "1", { kind: undefined }), file("/etc/app.db", "2")])];
+  expect(planSteps(sets, { moves: [], from: [] }, () => notWritable).omissions).toMatchObject([
+    { path: "/etc/app.db" },
+  ]);
 });

@@ -9,7 +9,7 @@ import type {
   PlanRequest,
   Version,
 } from "../../../wherry_api/storage/restore_files_api.ts";
-import type { Destination, FindDestination } from "./mounts.ts";
+import { type Destination, type FindDestination, notWritable } from "./mounts.ts";
 import { journalSuffixes } from "./operations.ts";
 
 /** One container's file, followed by its journals. */
@@ -67,7 +67,9 @@ export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest
     const isOrphan = file.journalOf !== undefined || /-(wal|shm)$/.test(path);
     const destination = found && isOrphan ? "it is a journal whose database was not saved" : found;
     if (typeof destination !== "object") {
-      if (!isSettled && (file.kind || destination)) omissions.push({ path, reason: destination });
+      // Docker leaves an empty file below each mounted one.
+      if (!isSettled && (file.kind || (destination && destination !== notWritable)))
+        omissions.push({ path, reason: destination });
       continue;
     }
     const key = destination.node + destination.storagePath + path.slice(destination.mount.mountPath.length + 1);
