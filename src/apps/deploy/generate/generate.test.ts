@@ -114,7 +114,7 @@ test.each<[string, Files]>([
   ["COPY . .\nRUN npm run postinstall", server({ scripts: { start: "a", postinstall: "b" } })],
   ["RUN --mount=type=secret,id=npmrc,target=/app/.npmrc npm", server({}, { ".npmrc": "", ".gitignore": ".npmrc" })],
   [
-    "FROM node:16-slim AS build\nWORKDIR",
+    "--openssl-legacy-provider\nRUN npm run build",
     node({ scripts: { build: "b" }, dependencies: { "react-scripts": "4.0.3" } }),
   ],
   [

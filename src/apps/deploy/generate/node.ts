@@ -86,6 +86,9 @@ export function nodeRecipe(project: Project, isChosen: boolean): Recipe {
     "WORKDIR /app",
     ...installLines(project, manifest, manager, framework?.extraPackage),
     uses("prisma") && project.has("prisma/schema.prisma") && "RUN node_modules/.bin/prisma generate",
+    Number(version) > 16 &&
+      oldWebpack.test(project.read("package.json") ?? "") &&
+      "ENV NODE_OPTIONS=--openssl-legacy-provider",
     framework?.buildEnvironment && `ENV ${framework.buildEnvironment}`,
     buildScript && `${run} ${manager.name} run ${buildScript}`,
     needsTsc && "RUN node_modules/.bin/tsc",
@@ -177,8 +180,8 @@ function withScripts(command: string, scripts: PackageJson["scripts"], seen = ne
     .replace(/\b(?:(?:npm|pnpm|yarn|bun)(?: run)? |npm:)([\w:-]+)/g, expand);
 }
 
-/** These tools fail on Node.js 17 and later. They only build a site, so the old version serves no visitor. */
-const usesWebpack4 = /"(react-scripts|@vue\/cli-service)": *"[~^]?[0-4]\.|"@angular\/cli": *"[~^]?(\d|1[0-2])\./;
+/** Such a webpack hashes with MD4, which Node.js 17 and later has only in OpenSSL's legacy provider. */
+const oldWebpack = /"(react-scripts|@vue\/cli-service|webpack)": *"[~^]?[1-4]\.|"@angular\/cli": *"[~^]?(\d|1[0-2])\./;
 
 const ltsVersions = { gallium: "16", hydrogen: "18", iron: "20", jod: "22", krypton: "24" };
 
@@ -198,8 +201,7 @@ export function nodeVersion(project: Project, { engines, volta, devEngines: { ru
   const fits = (one: string) =>
     runtime?.name === "node" && validRange(runtime.version) && intersects(runtime.version, one);
   const usual = ["24", "22", "26", "20", "18", "16"];
-  const old = usesWebpack4.test(project.read("package.json") ?? "") && !serverFilesOf(project).length ? ["16"] : [];
-  const version = chooseVersion(project, [...usual.filter(fits), ...old, ...usual], requirements.map(majorOf));
+  const version = chooseVersion(project, [...usual.filter(fits), ...usual], requirements.map(majorOf));
   return { version, versionAdvice: versionAdviceOf("Node.js", version, requirements.map(majorOf), ".nvmrc") };
 }
 
