@@ -106,6 +106,7 @@ export const javaProjects: readonly Framework[] = [
         @GetMapping("/db") String db() { return db.queryForObject("select version()", String.class); }`),
     }),
     flags: ["--with", "postgres"],
+    images: { "postgres:17-trixie": "postgres:17" },
     prints: /Java 21 with Maven and Spring Boot/,
     pages: { "/": /Hello, http:\/\/spring-boot.home.arpa\//, "/db": /PostgreSQL/ },
   },

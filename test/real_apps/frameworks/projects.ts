@@ -6,6 +6,8 @@ export interface Framework {
   /** A shell script that makes the project in the current directory. */
   readonly make: string;
   readonly flags?: readonly string[];
+  /** The stand-ins for the images that `flags` add, by their usual names. */
+  readonly images?: Readonly<Record<string, string>>;
   /** What the deploy must print. */
   readonly prints: RegExp;
   /** By path: what the page must contain, or its status. */

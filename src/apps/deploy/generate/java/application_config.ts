@@ -37,7 +37,7 @@ export function configNotes({ settings }: Project, config: ReadonlyMap<string, s
     ...exposures.map(
       ([key, pattern, off, effect]) =>
         pattern.test(valueFor(key)) &&
-        noteOf`JavaDevelopmentSetting: ${effect}, because of ${key}. To change that, add -e ${variableOf(key)}=${off}`,
+        noteOf`JavaDebug: ${effect}, because of ${key}. To change that, add -e ${variableOf(key)}=${off}`,
     ),
     embedded !== undefined &&
       !Object.values(settings.databases ?? {}).length &&

@@ -70,9 +70,8 @@ export function gradleOf(project: Project): BuildTool {
     javaVersions: [toolchain ?? [], levels].flat(),
     oldestJava: toolchain === undefined && wrapperMajor >= 9 ? 17 : /options\.release\b/.test(scripts) ? 11 : 8,
     hasStartScript:
-      /(?<![\w.-])application\s*(\{|\.mainClass|$)|(id|plugin)\W+application["']|io\.ktor\.plugin|micronaut\.application/m.test(
-        scripts,
-      ) || /io\.ktor\.plugin/.test(text),
+      /(?<![\w.-])application\s*(\{|\.mainClass|$)|(id|plugin)\W+application["']/m.test(scripts) ||
+      /io\.(ktor\.plugin|micronaut\.application)/.test(text),
     versionOf: (name) =>
       resolve(
         new RegExp(`${name}(?::|["']\\)?,? +version(?:\\.ref)?\\b)(.+)`).exec(text)?.[1]?.split(/(?<=\w)["']/)[0],

@@ -133,6 +133,11 @@ test.each<[string, Files]>([
   ["-Pproduction", pom(`<groupId>com.vaadin</groupId>${profile("<id>production</id>")}`)],
 ])("the Dockerfile has %s (%#)", (text, files) => expect(generate(files).dockerfile).toContain(text));
 
+test("the start command follows a change to Gradle's application plugin", () => {
+  const { detected } = generate(gradle(""));
+  expect(generate(gradle("application { }"), { detected }).detected.start?.command).toBe("./start-app");
+});
+
 test("the owner's settings win", () => {
   expect(generate(config("yml", "server:\n  forward-headers-strategy: framework")).dockerfile).not.toContain("FORWARD");
   expect(generate(config("yml", ""), { variables: { SERVER_PORT: "9000" } }).dockerfile).toContain("EXPOSE 9000");
@@ -142,7 +147,7 @@ test("the owner's settings win", () => {
 test("a token of settings.xml reaches only the build stage", () => {
   const files = pom("", { "settings.xml": `<password>${reference("env.TOKEN")}</password>` });
   const [build, image] = generate(files, { variables: { TOKEN: "a" } }).dockerfile.split("FROM eclipse-temurin");
-  expect(build).toMatch(/ARG TOKEN.*rm -rf .* settings\.xml/s);
+  expect(build).toMatch(/ARG TOKEN.*rm -rf settings\.xml/s);
   expect(image).not.toContain("TOKEN");
 });
 

@@ -26,16 +26,16 @@ const frameworks = [
   ["io.micronaut", "Micronaut", "jdbc", "MICRONAUT_SERVER_PORT", ""],
 ] as const;
 
+/** Each basis is the link that the command needs. */
+const jarStart = { basis: "app.jar", command: "java $JAVA_OPTS -jar app.jar" };
+const scriptStart = { basis: "start-app", command: "./start-app" };
+
 export function javaRecipe(project: Project): Recipe {
   const tool = project.has("pom.xml") ? mavenOf(project) : gradleOf(project);
   const [, title, framework = "jdbc", portVariable, proxySetting = ""] =
     frameworks.find(([group]) => tool.text.includes(group)) ?? [];
   const { version, versionAdvice } = javaVersion(project, tool);
-  const guesses = [
-    ...(tool.hasStartScript && framework === "jdbc" ? [{ basis: "start-app", command: "./start-app" }] : []),
-    { basis: "app.jar", command: "java $JAVA_OPTS -jar app.jar" },
-  ];
-  const start = chooseStart(project, guesses);
+  const start = chooseStart(project, [tool.hasStartScript && framework === "jdbc" ? scriptStart : jarStart]);
   if (
     start === undefined ||
     (start.basis && !title && /<packaging>\s*war\s*</.test(tool.text) && !/mainClass/.test(tool.text))
@@ -48,9 +48,8 @@ export function javaRecipe(project: Project): Recipe {
       `the image has no ${tool.name} for "${start.command}". Remove that command, so that Wherry starts what the build makes`,
     );
   const commands = [start.command, ...project.procfile.values(), project.settings.releaseCommand].join("\n");
-  const link = guesses.find(({ basis }) =>
-    commands.split(/\s+/).some((word) => word.replace(/^(\.|\/app)\//, "") === basis),
-  );
+  const words = commands.split(/\s+/).map((word) => word.replace(/^(\.|\/app)\//, ""));
+  const link = [jarStart, scriptStart].find(({ basis }) => words.includes(basis));
   const config = applicationConfig(project);
   const [proxyKey = "", proxyValue] = proxySetting.split("=");
   const { stages, run } = tool.steps(Number(version), framework);
@@ -67,7 +66,8 @@ export function javaRecipe(project: Project): Recipe {
     ...run,
     link && "RUN sh /tmp/find-program",
     "# The build's own files can have credentials.",
-    `RUN rm -rf ${buildFiles.flatMap((name) => [name, `*/${name}`]).join(" ")} settings.xml *[_-]settings.xml .mvn .m2`,
+    "RUN rm -rf settings.xml *[_-]settings.xml .mvn .m2 && find . \\",
+    '    \\( -name gradle.properties -o -name "*.gradle" -o -name "*.gradle.kts" -o -name node_modules \\) -prune -exec rm -rf {} +',
     "",
     `FROM eclipse-temurin:${version}-jre`,
     // Ubuntu has a user with that ID since 24.04.
@@ -83,19 +83,10 @@ export function javaRecipe(project: Project): Recipe {
   return {
     title: `Java ${version} with ${tool.name}${title ? ` and ${title}` : ""}`,
     port: fixedPortIn([start.command, ownPort]) ?? (tool.text.includes("com.sparkjava") ? 4567 : 8080),
-    ...{
-      version,
-      versionAdvice,
-      start,
-      lines,
-      framework,
-      user: "app",
-      notes: [...configNotes(project, config), assets.note ?? false],
-    },
+    notes: [...configNotes(project, config), assets.note ?? false],
+    ...{ version, versionAdvice, start, lines, framework, user: "app" },
   };
 }
-
-const buildFiles = ["gradle.properties", "*.gradle*", ".gradle", "node_modules"];
 
 /** Returns the classes that start a server, and the configuration, with each way to name a port as "port=". */
 function mainSources({ paths, read }: Project): string {
