@@ -60,7 +60,9 @@ async function checkFramework(host: DockerInNamespace, owner: Owner, framework: 
   const docker = (...args: string[]) => must("docker", ["-H", `unix://${host.socket}`, ...args], { timeoutMs: 60_000 });
   const loaded = await docker("images", "--format", "{{.Repository}}:{{.Tag}}");
   const standIns = standInsFor(await owner.mustRun("deploy", "--print-dockerfile"));
-  const missing = Object.entries({ ...standIns, ...framework.images }).filter(([image]) => !loaded.split("\n").includes(image));
+  const missing = Object.entries({ ...standIns, ...framework.images }).filter(
+    ([image]) => !loaded.split("\n").includes(image),
+  );
   if (missing.length > 0) await loadImages(host, Object.fromEntries(missing));
   const output = await owner.mustRun("deploy", "--host", domain, "--tls", "internal", "--no-https-redirect", ...flags);
   expectThat(prints.test(output), `the deploy prints ${prints}`, output);
