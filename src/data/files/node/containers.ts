@@ -15,7 +15,7 @@ import type { Layers } from "./layers.ts";
 import { ContainerRecord, type Origin, RecordDirectory } from "./records.ts";
 import type { SavedSets } from "./saved_sets.ts";
 import { type Scan, Scanner } from "./scan.ts";
-import { serviceContainerOf, shortStartMs, startEndOf } from "./start_end.ts";
+import { PortWatch, serviceContainerOf, shortStartMs, startEndOf } from "./start_end.ts";
 
 export interface AppContainersOptions {
   readonly clock: Clock;
@@ -41,6 +41,7 @@ export interface AppContainer {
   /** When its start was last looked at, on the monotonic clock. */
   watchedMs?: number;
   assumedStartEndMs?: number;
+  readonly ports: PortWatch;
   stoppedMs?: number;
   /** Set once it has stopped. Never rejects. */
   saving?: Promise<void>;
@@ -84,7 +85,7 @@ export class AppContainers {
 
   async #load(): Promise<void> {
     for await (const record of this.#records.load(this.#options.log))
-      this.#containers.set(record.origin.id, { record, located: Promise.resolve() });
+      this.#containers.set(record.origin.id, { record, located: Promise.resolve(), ports: new PortWatch() });
     await this.#options.sets.load();
   }
 
@@ -152,7 +153,7 @@ export class AppContainers {
     const { namespace, project: app } = service;
     if (this.#options.isFork(namespace)) return undefined;
     const origin = { id, namespace, app, service: name, createdMs: createdAtMs, startedMs: startedAtMs };
-    const tracked: AppContainer = { record: { origin }, located: Promise.resolve() };
+    const tracked: AppContainer = { record: { origin }, located: Promise.resolve(), ports: new PortWatch() };
     this.#containers.set(id, tracked);
     tracked.located = this.#locate(tracked);
     return tracked;
@@ -184,7 +185,8 @@ export class AppContainers {
       tracked.watchedMs === undefined ? nowMs - origin.startedMs : clock.monotonicMs() - tracked.watchedMs;
     tracked.watchedMs = clock.monotonicMs();
     const isWatched = pauseMs < maxWatchPauseMs;
-    const end = startEndOf(kernelFiles, { container, pod: podOf(container.pod), sandboxPid, nowMs, isWatched });
+    const hasBegunListening = () => tracked.ports.hasBegunListening(kernelFiles, sandboxPid);
+    const end = startEndOf({ container, pod: podOf(container.pod), hasBegunListening, nowMs, isWatched });
     tracked.assumedStartEndMs = end.atMs;
     if (end.isFinal) void this.#record(tracked, { startEndMs: end.atMs });
     return !end.isFinal;

@@ -6,7 +6,7 @@ const skippedDirectories = [
   // What package managers and frameworks download or compile.
   /\/(node_modules|site-packages|storage\/framework|go\/pkg)$/,
   /\/\.(npm|yarn|pnpm-store|bun|m2|gradle|cargo|bundle|composer|next|nuxt)$/,
-  /^\/(dev|proc|sys|run|var\/(run|lock|lib\/(apt|dpkg|nginx|php)))$/,
+  /^\/(dev|proc|sys|run|var\/(run|lock|lib\/(apt|dpkg|dnf|rpm|nginx|php)))$/,
 ];
 
 export const isSkippedDirectory = (path: string): boolean => skippedDirectories.some((pattern) => pattern.test(path));

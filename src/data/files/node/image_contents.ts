@@ -1,6 +1,6 @@
 /** Looks at a container's image, to find the directories that a volume can cover without hiding code. */
 import { dataKindOf } from "./content.ts";
-import { type LayerEntry, type Layers, readHead } from "./layers.ts";
+import { type LayerEntry, type Layers, mapInBatches, readHead } from "./layers.ts";
 import type { FoundFile } from "./records.ts";
 
 /** Directories that belong to the system, even if the image leaves them empty. */
@@ -14,6 +14,8 @@ const sourceFile = /\.([cm]?[jt]s|py|php|rb|css|jar)$/;
 const maxSampleCount = 2000;
 const maxListedCount = 50_000;
 
+type Listing = ReadonlyMap<string, LayerEntry & { readonly layer: string }>;
+
 const parentOf = (path: string) => path.slice(0, path.lastIndexOf("/"));
 /** For /a/b/c: "", /a and /a/b. */
 const ancestorsOf = (path: string) => [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index));
@@ -21,7 +23,7 @@ const ancestorsOf = (path: string) => [...path.matchAll(/\//g)].map(({ index }) 
 export class ImageContents {
   readonly #layers: Layers;
   readonly #lowerDirectories: readonly string[];
-  readonly #listings = new Map<string, ReadonlyMap<string, LayerEntry & { readonly layer: string }>>();
+  readonly #listings = new Map<string, Promise<Listing>>();
 
   constructor(layers: Layers, lowerDirectories: readonly string[]) {
     this.#layers = layers;
@@ -71,17 +73,19 @@ export class ImageContents {
     return false;
   }
 
-  /** Merges the layers. A deleted file remains as its whiteout, which errs towards code. */
-  async #list(directory: string): Promise<ReadonlyMap<string, LayerEntry & { readonly layer: string }>> {
-    const known = this.#listings.get(directory);
-    if (known !== undefined) return known;
-    const merged = new Map<string, LayerEntry & { readonly layer: string }>();
+  #list(directory: string): Promise<Listing> {
+    const listing = this.#listings.get(directory) ?? this.#merge(directory);
+    this.#listings.set(directory, listing);
+    return listing;
+  }
+
+  /** A deleted file remains as its whiteout, which errs towards code. */
+  async #merge(directory: string): Promise<Listing> {
     const name = directory.slice(directory.lastIndexOf("/") + 1);
-    const exists = directory === "" || (await this.#list(parentOf(directory))).has(name);
-    for (const layer of exists ? this.#lowerDirectories.toReversed() : [])
-      for (const entry of (await this.#layers.list(layer, directory, maxListedCount)) ?? [])
-        merged.set(entry.name, { ...entry, layer });
-    this.#listings.set(directory, merged);
-    return merged;
+    if (directory !== "" && !(await this.#list(parentOf(directory))).has(name)) return new Map();
+    const listings = await mapInBatches(this.#lowerDirectories.toReversed(), async (layer) =>
+      ((await this.#layers.list(layer, directory, maxListedCount)) ?? []).map((entry) => ({ ...entry, layer })),
+    );
+    return new Map(listings.flat().map((entry) => [entry.name, entry]));
   }
 }

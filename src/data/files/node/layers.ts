@@ -51,3 +51,13 @@ export async function readHead(layers: Layers, layer: string, path: string): Pro
   const file = await layers.open(layer, path);
   return file === undefined ? new Uint8Array() : file.read(0, 512).finally(() => file.close());
 }
+
+/** Limits the requests in the thread pool, which the API server shares. */
+const batchSize = 32;
+
+export async function mapInBatches<T, R>(items: readonly T[], map: (item: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = [];
+  for (let at = 0; at < items.length; at += batchSize)
+    results.push(...(await Promise.all(items.slice(at, at + batchSize).map(map))));
+  return results;
+}

@@ -59,7 +59,7 @@ test("directories for temporary files, caches and logs are skipped", async () =>
 });
 
 test("of what a container made as it started, only databases are data", async () => {
-  const { kinds } = await scan({ "/app/static/a.png": png, "/app/db": sqlite }, { isStarting: true });
+  const { kinds } = await scan({ "/app/static/a.png": png, "/app/db": sqlite, "/sbin/mounted": "" }, { isStarting: true });
   expect(kinds).toEqual({ "/app/static/a.png": "other", "/app/db": "database" });
 });
 

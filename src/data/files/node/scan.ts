@@ -3,7 +3,7 @@ import type { Clock } from "../../../env/clock.ts";
 import type { DataKind, FilesGap } from "../../../wherry_api/storage/app_files.ts";
 import { databaseOfJournal, dataKindOf, isJournal, isSkippedDirectory } from "./content.ts";
 import { ImageContents } from "./image_contents.ts";
-import { type LayerEntry, type Layers, type Overlay, readHead } from "./layers.ts";
+import { type LayerEntry, type Layers, mapInBatches, type Overlay, readHead } from "./layers.ts";
 import type { FoundFile } from "./records.ts";
 
 export interface Scan {
@@ -43,20 +43,22 @@ export class Scanner {
     const { entries, gaps } = await this.#walk(isLate);
     const image = new ImageContents(this.#layers, this.#overlay.lowerDirectories);
     const databases = await this.#databasesWithJournals(entries);
-    const files: FoundFile[] = [];
-    for (const [path, entry] of entries) {
+    const describe = async ([path, entry]: readonly [string, LayerEntry]): Promise<FoundFile[]> => {
       const { bytes, modifiedMs, changedMs, mode, uid, gid } = entry;
       const named = databaseOfJournal(path);
       const journalOf = named !== undefined && databases.has(named) ? named : undefined;
       const isJournaled = databases.has(journalOf ?? path);
       // chown, chmod and opening for writing copy a file up from the image, with its time.
-      if (!isJournaled && modifiedMs < createdMs && !isLate() && (await image.hasSame(path, entry))) continue;
+      if (!isJournaled && modifiedMs < createdMs && !isLate() && (await image.hasSame(path, entry))) return [];
       const isFromStart = changedMs <= startEndMs;
+      // Docker makes an empty file for each file that it mounts.
+      if (isFromStart && bytes === 0 && !isJournaled) return [];
       const mayBeData = bytes > 0 && (!isFromStart || bytes % sqlitePageBytes === 0) && !isLate();
       const content = isJournaled ? "database" : mayBeData ? await this.#kindOf(path, entry) : undefined;
       const kind = isFromStart && content !== "database" ? undefined : content;
-      files.push({ path, bytes, modifiedMs, mode, uid, gid, kind, journalOf, isFromStart });
-    }
+      return [{ path, bytes, modifiedMs, mode, uid, gid, kind, journalOf, isFromStart }];
+    };
+    const files = (await mapInBatches([...entries], describe)).flat();
     for (const path of this.#contents.keys()) if (!entries.has(path)) this.#contents.delete(path);
     if (isLate()) gaps.push({ reason: "time", isData: true, message: "there was no time to look at every file" });
     return { files: await image.withPlaces(files.sort((a, b) => (a.path < b.path ? -1 : 1))), gaps };

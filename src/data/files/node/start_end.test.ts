@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type StartObservation, startEndOf } from "./start_end.ts";
+import { PortWatch, type StartObservation, startEndOf } from "./start_end.ts";
 
 const sockets = {
   none: "",
@@ -21,11 +21,26 @@ test.each([
     containerStatuses: [{ containerID: "docker://c", ...state }],
     conditions: [{ type: "ContainersReady", lastTransitionTime: "1970-01-01T00:00:03Z" }],
   };
+  const kernelFiles = { read: () => sockets[table], directories: () => [] };
   const observation = {
+    hasBegunListening: () => new PortWatch().hasBegunListening(kernelFiles, 1),
     container: { id: "c", name: "web", startedAtMs: 0 },
     pod: { spec: { containers: [{ name: "web", ...spec }] }, status },
-    ...{ sandboxPid: 1, nowMs: seconds * 1000, isWatched: true, ...state },
+    ...{ nowMs: seconds * 1000, isWatched: true, ...state },
   } as unknown as StartObservation;
-  const kernelFiles = { read: () => sockets[table], directories: () => [] };
-  expect(startEndOf(kernelFiles, observation)).toEqual({ atMs: atSeconds * 1000, isFinal });
+  expect(startEndOf(observation)).toEqual({ atMs: atSeconds * 1000, isFinal });
+});
+
+test("a socket table is read only if the number of its sockets has changed", () => {
+  const files: Record<string, string> = { sockstat: "TCP: inuse 1 orphan 0", sockstat6: "TCP6: inuse 0" };
+  const names: string[] = [];
+  const read = (path: string) => {
+    names.push(path.replace("/proc/1/net/", ""));
+    return files[names.at(-1) ?? ""];
+  };
+  const watch = new PortWatch();
+  const check = () => watch.hasBegunListening({ read, directories: () => [] }, 1);
+  expect([check(), check()]).toEqual([false, false]);
+  Object.assign(files, { sockstat6: "TCP6: inuse 1", tcp6: sockets.open });
+  expect([check(), names.filter((name) => name.startsWith("tcp"))]).toEqual([true, ["tcp", "tcp6"]]);
 });

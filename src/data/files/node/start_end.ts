@@ -15,10 +15,10 @@ const maxStartMs = 300_000;
 export interface StartObservation {
   readonly container: ObservedContainer;
   readonly pod: Observed<Pod> | undefined;
-  readonly sandboxPid: number | undefined;
   readonly nowMs: number;
   /** False if Wherry has not seen the container for a while, so its port may have opened long ago. */
   readonly isWatched: boolean;
+  hasBegunListening(): boolean;
 }
 
 /** Services that share a network are the containers and sidecars of one pod. */
@@ -26,21 +26,15 @@ export const serviceContainerOf = ({ containers, initContainers }: Observed<Pod>
   [...containers, ...(initContainers ?? []).filter(isSidecar)].find((container) => container.name === name);
 
 /** `atMs` is only an assumption while `isFinal` is false. */
-export function startEndOf(
-  kernelFiles: KernelFiles,
-  observation: StartObservation,
+export function startEndOf(observation: StartObservation,
 ): { readonly atMs: number; readonly isFinal: boolean } {
-  const { container, pod, sandboxPid, nowMs, isWatched } = observation;
+  const { container, pod, nowMs, isWatched } = observation;
   const startedMs = container.startedAtMs ?? container.createdAtMs;
   const spec = pod && serviceContainerOf(pod.spec, container.name);
   const hasProbe = (spec?.startupProbe ?? spec?.readinessProbe) !== undefined;
   const statuses = [...(pod?.status.containerStatuses ?? []), ...(pod?.status.initContainerStatuses ?? [])];
   const isReady = statuses.some((one) => one.ready && one.containerID?.endsWith(container.id));
-  const listens = (table: string) =>
-    listeningSockets(kernelFiles.read(`/proc/${sandboxPid}/net/${table}`) ?? "").some(
-      ({ address }) => !/^(127\.|::1$)/.test(address),
-    );
-  if ((hasProbe && isReady) || listens("tcp") || listens("tcp6")) {
+  if ((hasProbe && isReady) || observation.hasBegunListening()) {
     if (isWatched) return { atMs: nowMs, isFinal: true };
     // A condition's time is rounded down to a second.
     const readyMs = timeMs(pod?.status.conditions?.find(({ type }) => type === "ContainersReady")?.lastTransitionTime);
@@ -50,4 +44,19 @@ export function startEndOf(
   const isFinal = nowMs >= startedMs + maxStartMs;
   const isExpected = !isFinal && (hasProbe || Boolean(spec?.ports?.length));
   return { atMs: startedMs + (isExpected ? maxStartMs : shortStartMs), isFinal };
+}
+
+/** A socket table takes milliseconds to read, so it is read only if the number of its sockets has changed. */
+export class PortWatch {
+  readonly #counts = new Map<string, string | undefined>();
+
+  hasBegunListening(kernelFiles: KernelFiles, sandboxPid: number | undefined): boolean {
+    const read = (name: string) => kernelFiles.read(`/proc/${sandboxPid}/net/${name}`) ?? "";
+    return ["", "6"].some((family) => {
+      const count = /^TCP6?: inuse (\d+)/m.exec(read(`sockstat${family}`))?.[1];
+      const isSame = count !== undefined && count === (this.#counts.get(family) ?? "0");
+      this.#counts.set(family, count);
+      return !isSame && listeningSockets(read(`tcp${family}`)).some(({ address }) => !/^(127\.|::1$)/.test(address));
+    });
+  }
 }

@@ -1,10 +1,7 @@
 import { type FileHandle, lstat, open, readdir } from "node:fs/promises";
 import { openBeneath } from "../../../../env/real/fs/open_beneath.ts";
 import { fieldOf } from "../../../../lib/record.ts";
-import type { LayerEntry, Layers } from "../layers.ts";
-
-/** Limits the requests in the thread pool, which the API server shares. */
-const batchSize = 64;
+import { type LayerEntry, type Layers, mapInBatches } from "../layers.ts";
 
 /** Calls `use` with a path that keeps naming the same inode, whatever the container renames meanwhile. */
 async function withPinned<T>(
@@ -38,9 +35,7 @@ export const realLayers: Layers = {
     withPinned(layer, path, async (directory, handle) => {
       if (!(await handle.stat()).isDirectory()) return undefined;
       const names = (await readdir(directory)).sort().slice(0, maxCount);
-      const entries: (LayerEntry | undefined)[] = [];
-      for (let at = 0; at < names.length; at += batchSize)
-        entries.push(...(await Promise.all(names.slice(at, at + batchSize).map((name) => entryOf(directory, name)))));
+      const entries = await mapInBatches(names, (name) => entryOf(directory, name));
       return entries.filter((entry) => entry !== undefined);
     }),
   open: (layer, path) =>
