@@ -143,3 +143,24 @@ test("nothing is saved under disk pressure, and an event says so", () =>
     expect(await wherry("get events -A")).toContain("FilesNotKept");
     expect(await saved()).toMatchObject([{ count: 0 }]);
   }));
+
+test("the console lists and purges saved files, and refuses to undelete them", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry, complete, enable, deploy, upload, saved, expectSaved } = await setUp(sim);
+    await enable();
+    await deploy();
+    const [container = ""] = await upload();
+    node.docker.kill(container);
+    await expectSaved(container);
+    const id = container.slice(0, 12);
+    const { items } = JSON.parse(await wherry("get --raw /wherry/v1/data/trash"));
+    expect(items).toMatchObject([{ id, kind: "files", name: "shop/db", fileCount: 1 }]);
+    const post = (action: string) => {
+      const headers = { authorization: `Bearer ${node.token}`, "content-type": "application/json" };
+      const init = { method: "POST", headers, body: JSON.stringify({ id }) };
+      const request = new Request(`https://${node.address}:6443/wherry/v1/data/trash/${action}`, init);
+      return complete(node.http.fetch(6443, request, { address: node.address }));
+    };
+    expect(await (await post("undelete")).text()).toContain("wherry files shop");
+    expect([(await post("purge")).ok, await saved()]).toEqual([true, []]);
+  }));

@@ -11,6 +11,9 @@ const skippedDirectories = [
 
 export const isSkippedDirectory = (path: string): boolean => skippedDirectories.some((pattern) => pattern.test(path));
 
+/** An interactive shell's log. */
+export const isShellHistory = (name: string): boolean => /^\.\w+_history$/.test(name);
+
 /** Matched against the first bytes, read as Latin-1. The first match counts. */
 const signatures: readonly (readonly [DataKind, readonly string[]])[] = [
   ["database", ["SQLite format 3\\0"]],

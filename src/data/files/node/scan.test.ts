@@ -55,11 +55,14 @@ test.each([
 test("directories for temporary files, caches and logs are skipped", async () => {
   const skipped = ["/tmp", "/app/tmp", "/app/.next/server", "/root/.cache", "/var/log", "/app/storage/framework"];
   const files = Object.fromEntries([...skipped, "/app/templates"].map((directory) => [`${directory}/a`, png]));
-  expect((await scan(files)).kinds).toEqual({ "/app/templates/a": "picture" });
+  expect((await scan({ ...files, "/root/.bash_history": "ls" })).kinds).toEqual({ "/app/templates/a": "picture" });
 });
 
 test("of what a container made as it started, only databases are data", async () => {
-  const { kinds } = await scan({ "/app/static/a.png": png, "/app/db": sqlite, "/sbin/mounted": "" }, { isStarting: true });
+  const { kinds } = await scan(
+    { "/app/static/a.png": png, "/app/db": sqlite, "/sbin/mounted": "" },
+    { isStarting: true },
+  );
   expect(kinds).toEqual({ "/app/static/a.png": "other", "/app/db": "database" });
 });
 

@@ -1,7 +1,7 @@
 /** Finds the files that one container has written, and the data among them. */
 import type { Clock } from "../../../env/clock.ts";
 import type { DataKind, FilesGap } from "../../../wherry_api/storage/app_files.ts";
-import { databaseOfJournal, dataKindOf, isJournal, isSkippedDirectory } from "./content.ts";
+import { databaseOfJournal, dataKindOf, isJournal, isShellHistory, isSkippedDirectory } from "./content.ts";
 import { ImageContents } from "./image_contents.ts";
 import { type LayerEntry, type Layers, mapInBatches, type Overlay, readHead } from "./layers.ts";
 import type { FoundFile } from "./records.ts";
@@ -76,7 +76,7 @@ export class Scanner {
       for (const entry of listed ?? []) {
         if (--leftCount < 0) break;
         const path = `${directory}/${entry.name}`;
-        if (entry.type === "file") entries.set(path, entry);
+        if (entry.type === "file" && !isShellHistory(entry.name)) entries.set(path, entry);
         if (entry.type === "unreadable") unreadableCount++;
         if (entry.type !== "directory" || isSkippedDirectory(path)) continue;
         if (path.split("/").length > limits.depth) isTooDeep = true;

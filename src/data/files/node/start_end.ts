@@ -26,8 +26,7 @@ export const serviceContainerOf = ({ containers, initContainers }: Observed<Pod>
   [...containers, ...(initContainers ?? []).filter(isSidecar)].find((container) => container.name === name);
 
 /** `atMs` is only an assumption while `isFinal` is false. */
-export function startEndOf(observation: StartObservation,
-): { readonly atMs: number; readonly isFinal: boolean } {
+export function startEndOf(observation: StartObservation): { readonly atMs: number; readonly isFinal: boolean } {
   const { container, pod, nowMs, isWatched } = observation;
   const startedMs = container.startedAtMs ?? container.createdAtMs;
   const spec = pod && serviceContainerOf(pod.spec, container.name);
