@@ -97,7 +97,7 @@ export function apacheLines(hasFrontController: boolean, isFramework: boolean): 
     `${writeFile("/usr/local/bin/start-apache", [
       "#!/bin/sh",
       "# Apache finishes its requests only after SIGWINCH, which workers ignore.",
-      `trap "kill -WINCH \\$!; wait \\$!; exit" TERM INT`,
+      `trap "kill -WINCH \\$!; wait \\$!; exit \\$?" TERM INT`,
       "DOCUMENT_ROOT=${1:-.} setsid apache2-foreground &",
       "wait $!",
     ])} && chmod +x /usr/local/bin/start-apache`,

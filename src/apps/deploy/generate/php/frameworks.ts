@@ -1,7 +1,7 @@
 /** What Laravel and Symfony need beyond Composer and Apache. */
 import { posix } from "node:path";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
-import { jsonArray, type Lines, type Project } from "../recipe.ts";
+import { type Lines, type Project } from "../recipe.ts";
 import type { Composer } from "./composer.ts";
 
 export interface PhpFramework {
@@ -10,10 +10,11 @@ export interface PhpFramework {
   /** For the build and the app. The app's variables outrank it. */
   readonly environment: string;
   /** Before Composer's scripts. */
-  readonly prepare: string;
+  readonly prepare: Lines;
   /** After the assets. */
   readonly buildLines: Lines;
-  readonly runLines: Lines;
+  /** A shell command that precedes that of each service. */
+  readonly start: string;
   readonly notes: readonly (Note | false)[];
 }
 
@@ -53,7 +54,7 @@ function laravelOf(project: Project): PhpFramework {
   return {
     ...{ id: "laravel", name: "Laravel" },
     environment: "APP_ENV=production APP_DEBUG=false LOG_CHANNEL=stderr VIEW_COMPILED_PATH=/app/.cache/views",
-    prepare: `rm -f public/hot bootstrap/cache/*.php && find public -name storage -type l -delete && ${directories} storage/framework/views bootstrap/cache .cache/views`,
+    prepare: [`RUN rm -f public/hot bootstrap/cache/*.php && find public -name storage -type l -delete && ${directories} storage/framework/views bootstrap/cache .cache/views`],
     buildLines: hasDefaultSqlite
       ? [
           "# Sessions need the tables. The file moves to storage, because a volume at database would hide new migrations.",
@@ -62,10 +63,7 @@ function laravelOf(project: Project): PhpFramework {
           `    && { ${migrate} || echo 'The migrations do not run on SQLite. Add a database with --with.'; }`,
         ]
       : [],
-    runLines: [
-      "# A volume may be empty, and the build has none of the variables that the configuration needs.",
-      `ENTRYPOINT ${jsonArray(["/bin/sh", "-c", `${start}; exec "$@"`, "sh"])}`,
-    ],
+    start,
     notes: [
       debugNote("APP_DEBUG", variables.APP_DEBUG, "false"),
       losesDatabase &&
@@ -92,15 +90,18 @@ function symfonyOf(project: Project, { uses }: Composer): PhpFramework {
     uses("symfonycasts/tailwind-bundle") && "tailwind:build --minify",
     uses("symfonycasts/sass-bundle") && "sass:build",
     uses("symfony/asset-mapper") && "asset-map:compile",
-    "cache:warmup",
   ];
   return {
     ...{ id: "symfony", name: "Symfony" },
     // The compiled container belongs to one release, and var may be a volume.
     environment: "APP_ENV=prod APP_DEBUG=0 APP_CACHE_DIR=/app/.cache",
-    prepare: "rm -rf var/cache && mkdir -p var/log && { [ -e .env.dist ] || touch .env; }",
-    buildLines: commands.map((command) => command && `RUN php bin/console ${command}`),
-    runLines: [],
+    prepare: [
+      "RUN rm -rf var/cache && mkdir -p var/log && { [ -e .env.dist ] || touch .env; }",
+      "# Doctrine connects to fill the cache, which then suits only that kind of database.",
+      !project.settings.buildArgs?.DATABASE_URL && "ENV DATABASE_URL=sqlite:///:memory:",
+    ],
+    buildLines: [...commands.map((command) => command && `RUN php bin/console ${command}`), "RUN rm -rf .cache"],
+    start: "php bin/console cache:warmup --quiet",
     notes: [
       debugNote("APP_DEBUG", APP_DEBUG, "0"),
       APP_ENV === "dev" &&

@@ -152,6 +152,12 @@ describe("the build", () => {
     expect(generate(symfony({ "symfony/asset-mapper": "*" })).dockerfile).toMatch(/APP_ENV=prod.*asset-map:compile/s);
   });
 
+  test("needs no database for Symfony, and leaves no cache that was made without it", () => {
+    const [, build, image] = generate(symfony()).dockerfile.split(/^FROM base.*/m);
+    expect(build).toMatch(/DATABASE_URL=sqlite.*dump-autoload.*rm -rf \.cache/s);
+    expect(image).toContain("cache:warmup");
+  });
+
   test("leaves an SQLite file that is in a volume where it is", () => {
     expect(generate(laravel()).dockerfile).toContain("ln -s ../storage/database");
     expect(generate(laravel(), { volumes: { "/app/database": "db" } }).dockerfile).not.toContain("ln -s");

@@ -9,6 +9,7 @@ import {
   argLines,
   argumentNames,
   fixedPortIn,
+  jsonArray,
   ownedDirectories,
   type Project,
   type Recipe,
@@ -50,7 +51,7 @@ export function phpRecipe(project: Project): Recipe {
     ...argLines(argumentNames(project)),
     ...packages.install,
     ...(assets?.install ?? ["COPY . ."]),
-    framework && `RUN ${framework.prepare}`,
+    ...(framework?.prepare ?? []),
     ...packages.finish,
     assets?.build,
     ...(framework?.buildLines ?? []),
@@ -62,7 +63,8 @@ export function phpRecipe(project: Project): Recipe {
     ownedDirectories(project, "app"),
     "COPY --from=build --chown=app:app /app .",
     project.has(inRoot(".user.ini")) && `COPY ${inRoot(".user.ini")} $PHP_INI_DIR/conf.d/zz-user.ini`,
-    ...(framework?.runLines ?? []),
+    framework && "# These steps need the app's variables and volumes, which the build does not have.",
+    framework && `ENTRYPOINT ${jsonArray(["/bin/sh", "-c", `${framework.start}; exec "$@"`, "sh"])}`,
   ];
   const tools = [usesComposer && "Composer", framework?.name].filter(Boolean).join(" and ");
   return {
@@ -97,10 +99,6 @@ function assetsOf(project: Project) {
       "COPY --from=node /usr/local /usr/local",
       aptInstall(manager.needsCompiler ? ["python3"] : []),
       ...managerLines(manager),
-      // Before version 6, Mix hashes with MD4.
-      /"laravel-mix": *"\D?[1-5]\./.test(project.read("package.json") ?? "") &&
-        Number(version) > 16 &&
-        "ENV NODE_OPTIONS=--openssl-legacy-provider",
     ],
     install: installLines(project, manifest, manager),
     build: `${runWithSecrets(project, "npmrc", "yarnrc")} ${manager.name} run ${script} && rm -rf node_modules`,
