@@ -7,8 +7,9 @@ const servers = [
   /^(vite(?! (build|optimize))|parcel(?! build)|nodemon|ts-node-dev|live-server|webpack-dev-server)( |$)|^(next|nuxt)( \d+)?$/,
   /^(astro preview|(ng|nx|webpack|vue-cli-service) serve|(expo|react-scripts|react-app-rewired|craco|docusaurus) start)\b/,
   /^(manage\.py|django-admin|django) runserver|^flask (\S+ )?run\b/,
+  /^(php artisan|symfony) (serve|server:start)\b/,
 ];
-const watchers = /\s(--reload|--watch)(?![\w-])|\btsx watch\b|\beleventy\b.*--serve/;
+const watchers = /\s(--reload|--watch)(?![\w-])|\btsx watch\b|\beleventy\b.*--serve|\bphp (-\S+ \S+ )*-S /;
 const wrappers =
   /^(?:(?:\w+=\S*|cross-env|env|exec|npx|bunx|concurrently|node|python[\d.]*|(?:uv|poetry|pipenv) run) +)*/;
 

@@ -37,8 +37,6 @@ export function startOf(project: Project, isFramework: boolean) {
     replaced !== undefined &&
       !/apache2(\s+[^-\s]\S*)?\s*$/.test(replaced) &&
       noteOf`ReplacedServer: Apache serves the app instead of "${replaced.trim()}", whose options have no effect. Put rules for URLs in .htaccess, and settings of PHP in .user.ini`,
-    /\bphp\b[^;&|]* -S\b|\bsymfony (serve|server:start)\b/.test(command) &&
-      noteOf`DevelopmentServer: "${command}" starts a development server, which answers one request at a time, and hides no file. Remove the command, so that Apache serves the app`,
   ];
   return { start: { ...chosen, command }, root, notes };
 }

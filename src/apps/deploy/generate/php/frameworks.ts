@@ -1,7 +1,7 @@
 /** What Laravel and Symfony need beyond Composer and Apache. */
 import { posix } from "node:path";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
-import { type Lines, type Project } from "../recipe.ts";
+import type { Lines, Project } from "../recipe.ts";
 import type { Composer } from "./composer.ts";
 
 export interface PhpFramework {
@@ -54,7 +54,9 @@ function laravelOf(project: Project): PhpFramework {
   return {
     ...{ id: "laravel", name: "Laravel" },
     environment: "APP_ENV=production APP_DEBUG=false LOG_CHANNEL=stderr VIEW_COMPILED_PATH=/app/.cache/views",
-    prepare: [`RUN rm -f public/hot bootstrap/cache/*.php && find public -name storage -type l -delete && ${directories} storage/framework/views bootstrap/cache .cache/views`],
+    prepare: [
+      `RUN rm -f public/hot bootstrap/cache/*.php && find public -name storage -type l -delete && ${directories} storage/framework/views bootstrap/cache .cache/views`,
+    ],
     buildLines: hasDefaultSqlite
       ? [
           "# Sessions need the tables. The file moves to storage, because a volume at database would hide new migrations.",
