@@ -53,6 +53,8 @@ export interface DockerfileApp extends DomainOptions {
   readonly earlier?: EarlierChoices | undefined;
   /** Whether there is a .env file beside the Dockerfile. */
   readonly hasEnvFile?: boolean | undefined;
+  /** Whether Laravel's artisan is beside the Dockerfile. */
+  readonly hasArtisan?: boolean | undefined;
   readonly startCommand?: string | undefined;
   /** Whether to use the Procfile although the Dockerfile is the owner's. */
   readonly procfile?: boolean | undefined;
@@ -283,6 +285,7 @@ function notesOn(app: DockerfileApp): Note[] {
   const ports = candidatePorts(app);
   const unsetArgs = namesAfter("ARG", app.dockerfile).filter((one) => one in variables && !(one in buildArgs));
   const [unshared] = app.images?.web?.volumes?.filter((path) => !(path in volumes)) ?? [];
+  const viewVolume = Object.keys(volumes).find((path) => /\/storage(\/framework(\/views)?)?\/?$/.test(path));
   return [
     ...(app.notes ?? []),
     ...frameworkNotes(app),
@@ -290,6 +293,10 @@ function notesOn(app: DockerfileApp): Note[] {
       !usesProcfile(app.dockerfile.path, app) &&
       noteOf`UnusedProcfile: the Procfile is not used, because there is a Dockerfile. To run its lines as services, add --procfile`,
     isDevelopmentServer(webCommandOf(app, processesOf(app)) ?? "") && developmentServerNote(),
+    app.hasArtisan === true &&
+      viewVolume !== undefined &&
+      !(variables.VIEW_COMPILED_PATH || app.dockerfile.text.includes("VIEW_COMPILED_PATH")) &&
+      noteOf`CompiledViewsInVolume: Laravel compiles views into the volume at ${viewVolume}, so a failed release can break the one that serves. Add -e VIEW_COMPILED_PATH=/tmp`,
     ports.length > 1 &&
       noteOf`ChosenPort: the image exposes ${ports.join(", ")}. The app uses ${portOf(app)}; choose another with --port`,
     !app.host &&

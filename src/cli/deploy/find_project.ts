@@ -198,6 +198,7 @@ async function dockerfileSources(
   const dockerfileApp = {
     root: directory,
     hasEnvFile: await cli.env.disk.exists(`${directoryOf(path)}/.env`),
+    hasArtisan: await cli.env.disk.exists(`${directoryOf(path)}/artisan`),
     procfileText: hasProcfile ? decodeText(await readUserFile(cli.env.disk, procfile)) : undefined,
     notes: generated?.notes,
   };

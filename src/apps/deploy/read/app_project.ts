@@ -11,7 +11,9 @@ export interface AppFiles extends Pick<ProjectOptions, "files" | "environment" |
   /** The Compose files, or the Dockerfile. */
   readonly sources: readonly Source[];
   /** Set for a Dockerfile app. Its settings' paths are relative to `root`. */
-  readonly dockerfileApp?: Pick<DockerfileApp, "root" | "hasEnvFile" | "procfileText" | "notes"> | undefined;
+  readonly dockerfileApp?:
+    | Pick<DockerfileApp, "root" | "hasEnvFile" | "hasArtisan" | "procfileText" | "notes">
+    | undefined;
 }
 
 export type ProjectChoices = Omit<ConversionSettings, "files"> & Pick<DeployInput, "images" | "earlier">;

@@ -95,12 +95,13 @@ export function appFilesOf(
   files: TreeFiles,
   isDockerfileApp = false,
 ): AppFiles {
-  const hasEnvFile = [...texts.keys()].some((path) => input.files.has(path.replace(/[^/]*$/, ".env")));
+  const isBeside = (name: string) => [...texts.keys()].some((path) => input.files.has(path.replace(/[^/]*$/, name)));
+  const [hasEnvFile, hasArtisan] = [".env", "artisan"].map(isBeside);
   const procfile = input.files.get(posix.join([...texts.keys()][0] ?? "", "../Procfile"));
   const procfileText = procfile && decodeText(procfile.bytes);
   return {
     sources: [...texts].map(([path, text]) => ({ path: posix.join(files.root, path), text })),
-    dockerfileApp: isDockerfileApp ? { root: files.root, hasEnvFile, procfileText } : undefined,
+    dockerfileApp: isDockerfileApp ? { root: files.root, hasEnvFile, hasArtisan, procfileText } : undefined,
     environment: { PWD: ".", ...input.environment },
     directory: input.origin?.directory,
     files,
