@@ -1,5 +1,5 @@
 /** The console's shared UI strings. Most lazily loaded pages also have their own strings file. */
-const pluralize = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+export const pluralize = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
 
 export const strings = {
   product: "Wherry",
@@ -185,13 +185,6 @@ export const strings = {
     commandLine: "command line",
     andMore: (more: number) => ` and ${more} more`,
   },
-  shell: {
-    subtitle: (container: string) => `A shell in the container ${container}.`,
-    exited: "The shell has exited.",
-    notOpened:
-      "The shell could not be opened. If the console is behind a proxy, make it pass on WebSockets (the Upgrade and Connection headers).",
-    leaveHint: "Press Shift+Tab to leave the shell.",
-  },
   browse: {
     kindLabel: "Kind",
     filter: "Filter: web !running",
@@ -220,19 +213,6 @@ export const strings = {
     prompts: { label: "key=value, or key- to remove", scale: "Number of replicas" },
     submit: (verb: string, objects: number) => `${verb} ${pluralize(objects, "object")}`,
     done: (completedCount: number, all: number) => `Completed ${completedCount} of ${all}.`,
-  },
-  servers: {
-    storeRole: "Store",
-    version: (version: string) => `Wherry ${version}`,
-    leader: "leader",
-    follower: "follower",
-    unreachable: "unreachable",
-    witness: "witness",
-    lag: (changes: number) => (changes === 0 ? "up to date" : `${pluralize(changes, "change")} behind`),
-    pods: (pods: number) => pluralize(pods, "pod"),
-    cpu: "CPU",
-    memory: "Memory",
-    membersForbidden: "You do not have permission to list the cluster's members.",
   },
   traffic: {
     title: "Traffic",

@@ -5,8 +5,15 @@ import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import { openSocket } from "../api.ts";
 import { Command } from "../components.tsx";
 import { pathOf } from "../model/paths.ts";
-import { strings } from "../strings.ts";
 import { PageHeader } from "../ui/index.ts";
+
+const texts = {
+  subtitle: (container: string) => `A shell in the container ${container}.`,
+  exited: "The shell has exited.",
+  notOpened:
+    "The shell could not be opened. If the console is behind a proxy, make it pass on WebSockets (the Upgrade and Connection headers).",
+  leaveHint: "Press Shift+Tab to leave the shell.",
+};
 
 interface ShellProps {
   readonly namespace: string;
@@ -25,7 +32,7 @@ export function TerminalView(props: ShellProps) {
   const { namespace, pod, container } = props;
   return (
     <>
-      <PageHeader title={pod} subtitle={`${strings.shell.subtitle(container)} ${strings.shell.leaveHint}`} />
+      <PageHeader title={pod} subtitle={`${texts.subtitle(container)} ${texts.leaveHint}`} />
       <Terminal {...props} />
       <Command line={`${wherryCommand(["exec", "-it", pod, "-c", container], namespace)} -- sh`} />
     </>
@@ -58,9 +65,9 @@ export function Terminal({ namespace, pod, container }: ShellProps) {
       socket.send(frame);
     };
     const sendSize = () => send(resizeChannel, JSON.stringify({ Width: terminal.cols, Height: terminal.rows }));
-    let closingText: string = strings.shell.notOpened;
+    let closingText: string = texts.notOpened;
     socket.onopen = () => {
-      closingText = strings.shell.exited;
+      closingText = texts.exited;
       sendSize();
     };
     socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {

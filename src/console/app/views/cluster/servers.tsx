@@ -14,7 +14,6 @@ import type { App } from "../../model/apps.ts";
 import type { Members } from "../../model/members.ts";
 import { replicationLagOf } from "../../model/metrics/forecast.ts";
 import { cpuText, type NodeUsageSample, usageOf } from "../../model/metrics/usage.ts";
-import { strings } from "../../strings.ts";
 import { Badge, Icon, Notice, PageHeader } from "../../ui/index.ts";
 import { keyOfApp, Traffic } from "../traffic.tsx";
 import { distinctWherryVersions, useNodes } from "./nodes.ts";
@@ -77,22 +76,22 @@ export function Servers({ cluster, members }: ServersProps) {
                 <Badge tone={ready ? "good" : "bad"}>{ready ? text.ready : text.notReady}</Badge>
               </div>
               <RaftRole members={members.value} name={name} lag={forecast && replicationLagOf(forecast, name)} />
-              {version !== undefined && <p class="quiet">{strings.servers.version(version)}</p>}
+              {version !== undefined && <p class="quiet">{text.servers.version(version)}</p>}
               {totalUsage !== undefined && (
                 <>
                   <Meter
-                    name={strings.servers.cpu}
+                    name={text.servers.cpu}
                     fraction={totalUsage.cpuMilli / milliValue(parseQuantity(cpu))}
                     text={`${cpuText(totalUsage.cpuMilli)} / ${cpu}`}
                   />
                   <Meter
-                    name={strings.servers.memory}
+                    name={text.servers.memory}
                     fraction={totalUsage.memoryBytes / integerValue(parseQuantity(memory))}
                     text={`${formatBytes(totalUsage.memoryBytes)} / ${formatBytes(integerValue(parseQuantity(memory)))}`}
                   />
                 </>
               )}
-              <p>{strings.servers.pods(pods.length)}</p>
+              <p>{text.servers.pods(pods.length)}</p>
               <Pods apps={apps} node={name} selectedAppKey={selectedAppKey} selectApp={selectApp} />
             </section>
           );
@@ -105,7 +104,7 @@ export function Servers({ cluster, members }: ServersProps) {
         ))}
       </div>
       <Traffic apps={apps} selectedKey={selectedAppKey} onSelect={selectApp} />
-      {members.failure !== undefined && <p class="quiet">{strings.servers.membersForbidden}</p>}
+      {members.failure !== undefined && <p class="quiet">{text.servers.membersForbidden}</p>}
     </>
   );
 }
@@ -157,13 +156,13 @@ function RaftRole({ members, name, lag }: RaftRoleProps) {
   const member = members?.members.find((one) => one.name === name);
   if (member === undefined) return null;
   const { connected, isLeader, role, roundTripMs } = member;
-  const state = !connected ? strings.servers.unreachable : isLeader ? strings.servers.leader : strings.servers.follower;
+  const state = !connected ? text.servers.unreachable : isLeader ? text.servers.leader : text.servers.follower;
   const roundTripText = roundTripMs === undefined || isLeader || !connected ? "" : `, ${roundTripMs.toFixed(1)} ms`;
   return (
     <p class={connected ? "role" : "role away"}>
-      {strings.servers.storeRole}: {role === "witness" ? `${strings.servers.witness}, ` : ""}
+      {text.servers.storeRole}: {role === "witness" ? `${text.servers.witness}, ` : ""}
       {state}
-      {connected && !isLeader && lag !== undefined && `, ${strings.servers.lag(lag)}`}
+      {connected && !isLeader && lag !== undefined && `, ${text.servers.lag(lag)}`}
       {roundTripText}
     </p>
   );

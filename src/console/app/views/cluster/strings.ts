@@ -1,9 +1,24 @@
 /** The UI strings of the Servers, Add a node and Upgrade pages. */
+import { pluralize } from "../../strings.ts";
+
 export const strings = {
   title: "Servers",
   notReady: "Not ready",
   ready: "Ready",
   versions: (mixedVersions: readonly string[]) => `The nodes run different versions: ${mixedVersions.join(", ")}.`,
+  servers: {
+    storeRole: "Store",
+    version: (version: string) => `Wherry ${version}`,
+    leader: "leader",
+    follower: "follower",
+    unreachable: "unreachable",
+    witness: "witness",
+    lag: (changes: number) => (changes === 0 ? "up to date" : `${pluralize(changes, "change")} behind`),
+    pods: (pods: number) => pluralize(pods, "pod"),
+    cpu: "CPU",
+    memory: "Memory",
+    membersForbidden: "You do not have permission to list the cluster's members.",
+  },
   add: {
     title: "Add a node",
     role: "Role",
