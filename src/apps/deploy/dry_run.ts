@@ -29,7 +29,7 @@ import { type FieldChange, fieldChanges } from "./field_diff.ts";
 import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { applyObject, createObject, deleteObject } from "./objects.ts";
 import { lastApplied } from "./patch/last_applied.ts";
-import { hasExited, rerunOf } from "./plan/exited.ts";
+import { hasExited, podsToRerun, rerunOf } from "./plan/exited.ts";
 import { type Hazard, hazardText } from "./plan/hazard.ts";
 import type { ClusterSnapshot, LiveObject, Plan, Step } from "./plan/plan.ts";
 import { serviceOutcomes } from "./plan/service_outcomes.ts";
@@ -46,7 +46,7 @@ export interface Decision {
   readonly mustRestart?: boolean;
   /** True if the running pods give way to new ones. */
   readonly replacesPods?: boolean;
-  /** True if the pods that have exited are deleted, so that their controller replaces them. */
+  /** True if the pods that have exited or lack their image are deleted, so that their controller replaces them. */
   readonly deletesExitedPods?: boolean;
   /** True if the only change is that the exited service runs again. */
   readonly isRerun?: boolean;
@@ -348,13 +348,14 @@ class DryRun {
     };
   }
 
-  /** Makes a service that has exited run again, unless it gets new pods anyway. */
+  /** Makes a service that has exited or lacks its image run again, unless it gets new pods anyway. */
   async #withRerun(manifest: Manifest, live: AnyObject | undefined, result: StepResult): Promise<StepResult> {
     const { observed, project } = this.#planToCheck;
     const { change, decision } = result;
     if (!this.#options.refreshesServices || project === undefined || !live || !change || !decision) return result;
-    if (decision.replacesPods || !hasExited(observed, live)) return result;
     const isJob = manifest.kind.kind === "Job";
+    const isDue = isJob ? hasExited(observed, live) : podsToRerun(observed, live).length > 0;
+    if (decision.replacesPods || !isDue) return result;
     if (isJob) await this.#checkReplacement(manifest, live);
     else this.#requirePermission("delete", { kind: podKind, namespace: manifest.namespace });
     return {

@@ -56,7 +56,10 @@ export async function findAppToReconfigure(
   if ((await readRecord(api, id)) === undefined) return undefined;
   const [settings, definition] = [await readSettings(api, app), await readDefinition(api, id)];
   const known = [...(settings?.directories ?? []), definition?.origin?.directory ?? []].flat();
-  const markers = [...languageByMarker].flatMap(([file, one]) => (one === settings?.detected?.language ? file : []));
+  // An app whose first build has failed has neither files nor a language yet.
+  const markers = [...languageByMarker].flatMap(([file, language]) =>
+    definition === undefined || language === settings?.detected?.language ? file : [],
+  );
   const candidates = [
     ...composeFileNames,
     "Dockerfile",

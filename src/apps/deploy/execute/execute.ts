@@ -19,7 +19,7 @@ import { type CheckedPlan, isOmittedFromOutput, keyOfStep, liveObject, targetOf 
 import { failureCodeOf, failureTexts } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
 import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts";
-import { exitedPodsOf } from "../plan/exited.ts";
+import { podsToRerun } from "../plan/exited.ts";
 import { isStepRunning } from "../plan/hazards/writer_step.ts";
 import { stopsFirst } from "../plan/held_services.ts";
 import type { Step, Upgrade } from "../plan/plan.ts";
@@ -305,7 +305,7 @@ export class Execution {
         : await this.#write(manifest, { isNew: action === "create" || action === "replace" });
     this.#appliedUids.set(keyOfStep(step), applied.object.metadata?.uid);
     const wasResumedOrRestarted = await this.#resumeOrRestart(manifest, applied, mustRestart === true);
-    if (deletesExitedPods) for (const pod of exitedPodsOf(observed, live ?? {})) await deleteAndWait(context, pod);
+    if (deletesExitedPods) for (const pod of podsToRerun(observed, live ?? {})) await deleteAndWait(context, pod);
     await context.report({
       type: "object",
       object: refOf(manifest),

@@ -1,6 +1,6 @@
-/** Finds the Compose services that have exited, which a deploy runs again. */
+/** Finds the Compose services that have exited or lack their image, which a deploy runs again. */
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { isFinished } from "../execute/stopped.ts";
 import type { Change } from "../preview_types.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";
@@ -12,13 +12,26 @@ export const podsOwnedBy = ({ objects }: ClusterSnapshot, workload: AnyObject): 
   objects.filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, workload));
 
 /** The pods that have exited with 0. Their controller does not replace them. */
-export const exitedPodsOf = (observed: ClusterSnapshot, workload: AnyObject): LiveObject[] =>
+const exitedPodsOf = (observed: ClusterSnapshot, workload: AnyObject): LiveObject[] =>
   podsOwnedBy(observed, workload).filter(
     ({ object }) =>
       fieldOf(object, "status", "phase") === "Succeeded" &&
       !fieldOf(object, "status", "reason") &&
       object.metadata?.deletionTimestamp === undefined,
   );
+
+/** A new pod pulls at once, while the old one would wait for minutes, and report the error of its last attempt. */
+const isInPullBackOff = ({ object }: LiveObject): boolean =>
+  fieldOf(object, "status", "phase") === "Pending" &&
+  listAt(object, "status", "containerStatuses").some(
+    (status) => fieldOf(status, "state", "waiting", "reason") === "ImagePullBackOff",
+  );
+
+/** The pods that a deploy deletes, so that their controller replaces them. */
+export const podsToRerun = (observed: ClusterSnapshot, workload: AnyObject): LiveObject[] => [
+  ...exitedPodsOf(observed, workload),
+  ...podsOwnedBy(observed, workload).filter(isInPullBackOff),
+];
 
 /** Whether a Job has finished, or a replica of another workload has exited. */
 export function hasExited(observed: ClusterSnapshot, workload: AnyObject): boolean {
