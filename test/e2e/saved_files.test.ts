@@ -86,9 +86,19 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
       );
 
       await inside("echo newer >>/data/shop.db-wal");
-      expect(await wherry(...restore, "--from", first, "--yes")).toContain("nothing is left");
+      expect(await wherry(...restore)).toContain("nothing is left");
+      expect((await attempt(...restore, "--from", first, "--yes")).stderr).toContain("has changed since");
+      expect(await wherry("files", "shop")).toContain(`files ${kept}, replaced by a restore`);
       await wherry("files", "shop", "--restore", "--from", kept, "--yes");
       expect(await inside("cat /data/*")).toBe("empty\nstale");
+      for (const [id, word] of [
+        [first, "first"],
+        [second, "second"],
+        [first.slice(0, 6), "first"],
+      ] as const) {
+        await wherry(...restore, "--from", id, "--yes");
+        expect(await inside("cat /data/*-wal")).toBe(word);
+      }
     },
     timeoutMs,
   );

@@ -11,6 +11,8 @@ import { Execution } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
 import { deleteGeneratedValues } from "./generated_values.ts";
 import { keyOf, refOf } from "./manifest.ts";
+import { copyAdvice } from "./outside_data/advice.ts";
+import { askInBackground, dataNotes } from "./outside_data/notes.ts";
 import type { RemovalRequest } from "./plan/plan.ts";
 import { keepingDefinitionOfData, planRemoval } from "./plan/removal.ts";
 import { podTemplateOf } from "./plan/usage.ts";
@@ -35,11 +37,18 @@ export async function applyRemoval(
 ): Promise<Omit<ApplyResult, "isComplete">> {
   const { context, errors } = withErrorCollection(baseContext);
   const { namespace, project: name } = given;
-  return withLock(context, name === undefined ? undefined : { namespace, name }, async (lockedContext) => {
+  const app = name === undefined ? undefined : { namespace, name };
+  const readData = askInBackground(context, given.workloads ? undefined : app);
+  return withLock(context, app, async (lockedContext) => {
     if (name !== undefined) await endPauses(lockedContext, { namespace, name });
     const { request, ...checked } = await checkRemoval(lockedContext, given, options);
     const checkedPlan = requireApproved(checked, options.digest);
     for (const note of checkedPlan.preview.codedNotes ?? []) await context.report(note);
+    const data = await readData();
+    const lost = data?.apps.flatMap((one) =>
+      one.notices.flatMap((notice) => (notice.code === "DataToRestore" ? [] : { ...notice, ...copyAdvice(one) })),
+    );
+    for (const note of data && lost ? dataNotes(data, lost) : []) await context.report(note);
     const removed = fullyRemovedDeployments(checkedPlan, request);
     const apps = request.forgets ? removed.map((id) => id.name) : [];
     return withoutInvitations(context, { namespace, apps }, async () => {

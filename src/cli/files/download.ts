@@ -1,6 +1,6 @@
 /** `wherry files --to`. A container chooses the names, so only new files in a new directory are written. */
 import { createHash } from "node:crypto";
-import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { gapText, visibleText } from "../../apps/deploy/outside_data/advice.ts";
 import { deserializeError } from "../../cluster/rpc/wire.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
@@ -75,7 +75,8 @@ export async function downloadFiles(
   const { disk, workingDirectory, random } = cli.env;
   const directory = absolutePath(workingDirectory, to);
   const sets = all.filter(({ files }) => files?.length);
-  if (sets.length > 0) await disk.makeDirectory(directory);
+  const refuse = () => Promise.reject(new Error(`--to ${to} must be a directory that you may create or write to`));
+  if (sets.length > 0) await disk.makeDirectory(directory).catch(refuse);
   const present = sets.length > 0 ? await disk.list(directory) : [];
   const taken = sets.map(copyNameOf).find((name) => present.includes(name));
   if (taken !== undefined)
@@ -93,8 +94,7 @@ export async function downloadFiles(
     if (problems.length > 5) await cli.warn(`error: and ${problems.length - 5} more`);
     isComplete &&= problems.length === 0;
   }
-  for (const { id, gaps } of all)
-    for (const { message } of gaps) await cli.warn(visibleText(`warning: not kept of ${id}: ${message}`));
+  for (const { id, gaps } of all) for (const gap of gaps) await cli.warn(`warning: container ${id}: ${gapText(gap)}`);
   const withDatabase = sets.filter(({ files }) => files?.some(({ kind }) => kind === "database"));
   if (withDatabase.some(({ state }) => state === "running"))
     await cli.warn(

@@ -1,5 +1,5 @@
 /** Formats the list of `wherry files`. */
-import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { gapText, visibleText } from "../../apps/deploy/outside_data/advice.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import type { FileSet, WrittenFile } from "../../wherry_api/storage/app_files.ts";
@@ -10,12 +10,12 @@ export const sizeText = (files: readonly Pick<WrittenFile, "bytes">[]): string =
   `${files.length} file${files.length === 1 ? "" : "s"}, ${formatBytes(files.reduce((sum, one) => sum + one.bytes, 0))}`;
 
 /** Such as "web on n1, container 0123456789ab, saved 5m ago, expires in 6d23h". */
-function setTitle({ service, node, id, state, startedMs, stoppedMs, expiresMs }: FileSet, nowMs: number) {
+function setTitle({ service, node, id, state, startedMs, stoppedMs, expiresMs, isReplaced }: FileSet, nowMs: number) {
   const ago = (ms: number) => humanDuration(Math.max(0, nowMs - ms));
-  const stopped = `stopped ${ago(stoppedMs ?? nowMs)} ago, ${state === "saved" ? "saved" : "being saved"}`;
+  const stopped = `${isReplaced ? "replaced by a restore" : "stopped"} ${ago(stoppedMs ?? nowMs)} ago, ${state === "saved" ? "saved" : "being saved"}`;
   const expiry = expiresMs === undefined ? "" : ` for another ${humanDuration(Math.max(0, expiresMs - nowMs))}`;
   const status = state === "running" ? `running for ${ago(startedMs)}` : stopped + expiry;
-  return visibleText(`${service} on ${node}, container ${id}, ${status}`);
+  return visibleText(`${service} on ${node}, ${isReplaced ? "files" : "container"} ${id}, ${status}`);
 }
 
 function rows(files: readonly WrittenFile[], max: number, noun: string): string[] {
@@ -37,7 +37,7 @@ function setLines(set: FileSet, nowMs: number): string[] {
     `${setTitle(set, nowMs)}: ${sizeText(files)}${restoredCount ? `, ${restoredCount} restored` : ""}`,
     ...rows([...databases, ...uploads], maxRows.data, "data"),
     ...rows(others, maxRows.other, "that is not data"),
-    ...gaps.map(({ message }) => `  not kept: ${visibleText(message)}`),
+    ...gaps.map((gap) => `  warning: ${gapText(gap)}`),
   ];
 }
 

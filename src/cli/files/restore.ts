@@ -17,7 +17,7 @@ import {
 import type { Cli } from "../cli.ts";
 import { ExitError, UsageError } from "../errors.ts";
 import { ask } from "../hazard_prompt.ts";
-import { rethrowPlainly } from "./select.ts";
+import { earlierHint, rethrowPlainly } from "./select.ts";
 
 export interface RestoreFlags {
   readonly from?: readonly string[];
@@ -41,7 +41,10 @@ const describe = (paths: readonly PlannedPath[], limit = 10): string[] => [
     .slice(0, limit)
     .flatMap(({ service, path, copies, existing }) => [
       visibleText(`${path} of ${service}`),
-      ...copies.map((copy) => `  container ${copy.container}: ${versionText(copy)}`),
+      ...copies.map(
+        (copy) =>
+          `  container ${copy.container}: ${versionText(copy)}${copy.isFromStart ? ", unchanged since its start" : ""}`,
+      ),
       ...(existing ? [`  now in the volume: ${versionText(existing)}`] : []),
     ]),
   ...(paths.length > limit ? [`and ${paths.length - limit} more. --dry-run lists them`] : []),
@@ -61,15 +64,14 @@ async function decideAll(
     throw new Error(`nothing was changed:\n${details}\n${problem}. ${flag}`);
   };
   const containersOf = ({ copies }: PlannedPath) => copies.map(({ container }) => container);
-  const chosen = new Map(paths.map((one) => [one, from.find((id) => containersOf(one).includes(id))]));
+  const matching = (one: PlannedPath, prefix: string) =>
+    containersOf(one).filter((id) => prefix && id.startsWith(prefix));
+  const chosen = new Map(paths.map((one) => [one, from.flatMap((prefix) => matching(one, prefix))[0]]));
   const open = paths.filter((one) => one.needsChoice && chosen.get(one) === undefined);
   for (const group of Map.groupBy(open, (one) => containersOf(one).join()).values()) {
     const problem = "These copies differ. After a crash or a deploy, the newest database is often the empty one";
     const typed = await answer(group, problem, "Restore from which container?", "Choose one with --from CONTAINER");
-    const [id, other] = group
-      .slice(0, 1)
-      .flatMap(containersOf)
-      .filter((one) => typed !== "" && one.startsWith(typed));
+    const [id, other] = group.slice(0, 1).flatMap((one) => matching(one, typed));
     if (id === undefined || other !== undefined)
       throw new Error("nothing was changed: that is not one of the containers");
     for (const one of group) chosen.set(one, id);
@@ -97,16 +99,19 @@ export async function restoreFiles(cli: Cli, target: FilesTarget, flags: Restore
   const show = (type: string, text: string) =>
     type === "progress" ? cli.print(visibleText(text)) : cli.warn(visibleText(`${type}: ${text}`));
   const planned = api.json({ ...filesRequest("plan-restore", target), body: request }).catch(rethrowPlainly);
-  const { paths, omissions } = RestorePlan.parse(await planned);
+  const plan = RestorePlan.parse(await planned);
+  const { paths, omissions, hasData } = plan;
+  if (!hasData && paths.length + omissions.length === 0)
+    throw new Error(`${target.app} has no saved data${target.includesEarlier ? "" : earlierHint}`);
   if (paths.length === 0 || flags.dryRun) {
-    const isFailed = omissions.some(({ isFailure }) => isFailure);
+    const isFailed = omissions.some(({ isFailure }) => isFailure || paths.length === 0);
     if (paths.length > 0) await cli.print(["would restore:", ...describe(paths, paths.length)].join("\n"));
     else if (!isFailed) await cli.print(`nothing is left to restore into the volumes of ${target.app}`);
-    for (const { text, isFailure } of omissions) await show(isFailure ? "error" : "note", text);
+    for (const { text, isFailure } of omissions) await show(isFailure || paths.length === 0 ? "error" : "note", text);
     if (isFailed) throw new ExitError(1);
     return;
   }
-  const body = { ...request, decisions: await decideAll(cli, { paths, omissions }, flags) };
+  const body = { ...request, decisions: await decideAll(cli, plan, flags) };
   const ifInterrupted = `the server starts ${target.app} again by itself. To restore the rest, run this command again`;
   const forget = cli.env.onInterrupt?.(() => [ifInterrupted]);
   try {

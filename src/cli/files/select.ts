@@ -7,6 +7,8 @@ import type { Cli } from "../cli.ts";
 import { rejectEmptyNamespace } from "../global_flags.ts";
 import { printable } from "../output/table.ts";
 
+export const earlierHint = ". For files from before a removal, an administrator adds --earlier";
+
 /** The route has no 404 of its own, so that comes from a release without the route. */
 export function rethrowPlainly(error: unknown): never {
   if (!(error instanceof StatusError) || error.code === 401) throw error;

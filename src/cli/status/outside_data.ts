@@ -33,8 +33,9 @@ export function outsideDataReport(summary: FilesSummary | undefined) {
 export function outsideDataLines(summary: FilesSummary | undefined): string[] {
   const { apps, unsupported } = shownOf(summary);
   const lines = apps.slice(0, maxAppsShown).flatMap((app) => {
-    const [path] = app.notices.flatMap(({ paths }) => paths.filter((one) => visibleText(one) === one));
-    const dismiss = path && appCommand("files", app, "--dismiss", path);
+    const isLosing = app.notices.some(({ code }) => code === "DataOutsideVolumes" || code === "DataBesideCode");
+    // A command that is ready to paste would hide the warning about a database.
+    const dismiss = isLosing && appCommand("files", app, "--dismiss", "PATH");
     return [
       ...app.notices.flatMap(({ text, advice, command }) => [
         `Warning:\t${text}`,

@@ -34,8 +34,8 @@ function contextOf(options: FilesRouteOptions, scope: AppScope, signal: AbortSig
 
 export async function servePlan(options: FilesRouteOptions, scope: AppScope, request: Request): Promise<Response> {
   const body = await readJson(request, z.object(PlanRequest.shape), bodyOptions);
-  const { steps, omissions } = await planRestore(contextOf(options, scope, request.signal), body);
-  return jsonResponse(200, { paths: steps.map(describeStep), omissions });
+  const { steps, ...plan } = await planRestore(contextOf(options, scope, request.signal), body);
+  return jsonResponse(200, { paths: steps.map(describeStep), ...plan });
 }
 
 export async function serveRestore(options: FilesRouteOptions, scope: AppScope, request: Request, user: string) {

@@ -232,6 +232,28 @@ test("a dismissed path is not named, but listed, until that is undone", async ()
   expect((await summary()).apps[0]?.notices).toHaveLength(1);
 });
 
+test("a mistyped path is dismissed with a note, and --to refuses a file", async () => {
+  const { files } = await start(set([file("/app/uploads/a.png", "picture")]));
+  expect((await files("shop", "--dismiss", "/app/upload")).text).toContain("no warning was about /app/upload");
+  expect((await files("shop", "--dismiss", "/app/uploads")).text).not.toContain("note:");
+  expect((await files("shop", "--to", "config")).text).toContain("--to config must be a directory");
+});
+
+test("a notice counts the files of all containers", async () => {
+  const { summary } = await start(set([]), set([], { id: "ba9876543210" }));
+  expect((await summary()).apps[0]?.notices[0]?.text).toContain("(2 files, 18 B in 2 containers)");
+});
+
+test.each([
+  ["because no volume has that path", set([file("/app/a.png", "picture")])],
+  ["no room (156 files)", set([], { gaps: [{ reason: "size", isData: true, count: 156, message: "no room" }] })],
+  ["--earlier", set([file("/app/a.png", "picture")], { startedMs: 1 })],
+])("a restore that can restore nothing fails with: %s", async (message, saved) => {
+  const { code, text } = await (await start(saved)).files("shop", "--restore");
+  expect([code, text]).toEqual([1, expect.stringContaining(message)]);
+  expect(text).not.toContain("nothing is left");
+});
+
 test("gaps are reported if they concern data, and an unsupported node once", async () => {
   const gap = (reason: "size" | "unsupported", isData: boolean) => ({ reason, isData, message: `${reason} ${isData}` });
   const gaps = [gap("size", false), gap("unsupported", true), gap("size", true)];

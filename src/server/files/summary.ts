@@ -27,6 +27,10 @@ function dataOf(sets: readonly FileSet[], dismissed: readonly string[]): Outside
       const { state: _, ...largest } = same.reduce((a, b) => (b.bytes > a.bytes ? b : a));
       return {
         ...largest,
+        containers: same.length,
+        count: same.reduce((sum, { count }) => sum + count, 0),
+        bytes: same.reduce((sum, { bytes }) => sum + bytes, 0),
+        kinds: [...new Set(same.flatMap(({ kinds }) => kinds))],
         isBesideCode: same.some((one) => one.isBesideCode),
         ...(same.some(({ parts }) => parts) && { parts: [...new Set(same.flatMap((one) => one.parts ?? one.path))] }),
         isRunning: same.some(({ state }) => state === "running"),
@@ -58,7 +62,9 @@ async function describeApp(client: Client, current: CurrentApp, all: readonly Fi
   const secret = items.find(({ metadata }) => metadata.name === savedSettingsSecretName(objectName(name)));
   const { isDockerfileApp = false, directories } = parseSettingsSecret(secret) ?? {};
   const app = { name, namespace, isDockerfileApp, hasOnlySavedFiles: directories?.length === 0 };
-  return [{ ...app, data, notices: [...adviseOn({ ...app, owner: record.owner, services }, data), ...gaps] }];
+  const isRemoved = !record.objects.some(({ kind }) => /^(Deployment|DaemonSet|Job)$/.test(kind));
+  const notices = adviseOn({ ...app, owner: record.owner, services, isRemoved }, data);
+  return [{ ...app, data, notices: [...notices, ...gaps] }];
 }
 
 /** Answers soon after `waitMs`, whatever the nodes do. */

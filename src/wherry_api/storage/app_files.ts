@@ -18,6 +18,8 @@ export const WrittenFile = z.object({
   kind: z.optional(DataKind),
   /** For a journal, the path of its database. They are kept, chosen and restored together. */
   journalOf: z.optional(z.string()),
+  /** Whether it has not changed since the container finished starting. */
+  isFromStart: z.optional(z.boolean()),
   /** The SHA-256 of a saved file, in hex. */
   digest: z.optional(z.string()),
   /** Whether `--restore` has copied it into a volume. */
@@ -61,6 +63,8 @@ export const FileSet = z.object({
   service: z.string(),
   /** `saving` has stopped, and is not saved yet. */
   state: z.enum(["running", "saving", "saved"]),
+  /** Whether it has the files that a restore replaced, and not a container's. */
+  isReplaced: z.optional(z.boolean()),
   startedMs: z.number(),
   stoppedMs: z.optional(z.number()),
   expiresMs: z.optional(z.number()),

@@ -42,9 +42,10 @@ export const FileListing = z.object({
 });
 export type FileListing = z.infer<typeof FileListing>;
 
-/** One place of a service, running or saved. The sizes are those of the largest copy. */
+/** One place of a service, running or saved. The sizes are the sums of its `containers`. */
 export const OutsideData = z.extend(DataPlace, {
   service: z.string(),
+  containers: z.number(),
   isRunning: z.boolean(),
   isDismissed: z.boolean(),
 });

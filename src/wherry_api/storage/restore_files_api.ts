@@ -10,7 +10,7 @@ export type Move = z.infer<typeof Move>;
 
 export const PlanRequest = z.object({
   moves: z.array(Move),
-  /** Containers whose copies count even if an earlier restore has dealt with them. */
+  /** Containers, or the beginnings of their IDs, whose copies count even if an earlier restore has dealt with them. */
   from: z.array(z.string()),
 });
 export type PlanRequest = z.infer<typeof PlanRequest>;
@@ -19,7 +19,7 @@ export type PlanRequest = z.infer<typeof PlanRequest>;
 const Version = z.object({ bytes: z.number(), modifiedMs: z.number() });
 export type Version = z.infer<typeof Version>;
 
-const OfferedCopy = z.extend(Version, { container: z.string(), isInVolume: z.boolean() });
+const OfferedCopy = z.extend(Version, { container: z.string(), isInVolume: z.boolean(), isFromStart: z.boolean() });
 
 const PlannedPath = z.object({
   service: z.string(),
@@ -36,6 +36,8 @@ export type PlannedPath = z.infer<typeof PlannedPath>;
 /** `omissions` says what cannot be restored, and why. */
 export const RestorePlan = z.object({
   paths: z.array(PlannedPath),
+  /** Whether any data is saved, restored or not. */
+  hasData: z.boolean(),
   omissions: z.array(z.object({ text: z.string(), isFailure: z.boolean() })),
 });
 export type RestorePlan = z.infer<typeof RestorePlan>;

@@ -6,7 +6,7 @@ import { type AdvisedApp, adviseOn } from "./advice.ts";
 
 const place = (path: string, more: Partial<OutsideData> = {}): OutsideData => ({
   ...{ path, service: "web", isDatabase: path.endsWith(".db"), isBesideCode: false, kinds: ["picture"] },
-  ...{ count: 2, bytes: 3000, isRunning: true, isDismissed: false, ...more },
+  ...{ containers: 1, count: 2, bytes: 3000, isRunning: true, isDismissed: false, ...more },
 });
 const volume = (name: string, path: string, isWritable = true): Mount => ({
   ...{ path, isWritable },
@@ -73,6 +73,15 @@ test("data whose path is now in a writable volume is to be restored", () => {
   expect(commands(app({}, volume("uploads", "/app/uploads")), data)).toEqual(["wherry files shop --restore"]);
   expect(codeWith(volume("uploads", "/app/uploads", false))).toEqual(["DataOutsideVolumes"]);
   expect(codeWith(volume("uploads", "/app/up"))).toEqual(["DataOutsideVolumes"]);
+});
+
+test("a database beside the code comes first, and is moved only into a volume for data", () => {
+  const data = [place("/app/media"), place("/app/my shop.db", { isBesideCode: true })];
+  expect(commands(app({}, volume("public", "/app/public")), data)[0]).toBe("wherry files shop --to shop-files");
+  expect(adviseOn(app({}, volume("data", "/data")), data)[0]).toMatchObject({
+    advice: expect.stringContaining("use /data/my shop.db"),
+    command: "wherry files shop --restore --move '/app/my shop.db=/data/my shop.db'",
+  });
 });
 
 test("dismissed data is named only by the deploy that gives it a volume", () => {

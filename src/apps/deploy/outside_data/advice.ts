@@ -1,9 +1,9 @@
 /** Words what an owner is told about data outside volumes. See "Asking" in data/files/DESIGN.md. */
 import { posix } from "node:path";
-import { appCommand } from "../../../health/diagnosis/command_text.ts";
+import { type AppRef, appCommand } from "../../../health/diagnosis/command_text.ts";
 import { settingCommand } from "../../../health/diagnosis/redeploy_advice.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import type { DataKind, DataPlace } from "../../../wherry_api/storage/app_files.ts";
+import type { DataKind, DataPlace, FilesGap } from "../../../wherry_api/storage/app_files.ts";
 import {
   type AppData,
   type DataNotice,
@@ -16,6 +16,8 @@ import type { Owner } from "../record/record.ts";
 /** An app as it is, or as a deploy will leave it. */
 export interface AdvisedApp extends Pick<AppData, "name" | "namespace" | "isDockerfileApp" | "hasOnlySavedFiles"> {
   readonly owner?: Owner | undefined;
+  /** Its settings are gone then, and with them its type. */
+  readonly isRemoved?: boolean;
   readonly services: readonly Pick<ServiceInfo, "name" | "mounts" | "imageVolumes">[];
 }
 
@@ -31,11 +33,14 @@ const nouns: Readonly<Record<DataKind, string>> = {
 };
 
 /** Such as "/app/uploads (12 pictures, 3.1 MB)". */
-export function placeText({ path, isDatabase, kinds: [kind, other], count, bytes }: DataPlace): string {
+function placeText({ path, isDatabase, kinds: [kind, other], count, bytes, containers }: OutsideData): string {
   const noun = kind === undefined || other !== undefined ? "file" : nouns[kind];
   const content = isDatabase ? nouns.database : `${count} ${noun}${count === 1 ? "" : "s"}`;
-  return `${visibleText(path)} (${content}, ${formatBytes(bytes)})`;
+  return `${visibleText(path)} (${content}, ${formatBytes(bytes)}${containers > 1 ? ` in ${containers} containers` : ""})`;
 }
+
+export const gapText = ({ message, count }: FilesGap): string =>
+  visibleText(message) + (count ? ` (${count} file${count === 1 ? "" : "s"})` : "");
 
 const directoryOf = ({ path, isDatabase }: DataPlace) => (isDatabase ? posix.dirname(path) : path);
 
@@ -45,12 +50,14 @@ const canBeMounted = (one: DataPlace) => !one.isBesideCode && /^\/[\p{L}\p{N}_./
 export const isInVolume = (app: Pick<AdvisedApp, "services">, one: OutsideData): boolean =>
   partsInVolumes(app, one).every(Boolean);
 
-function partsInVolumes({ services }: Pick<AdvisedApp, "services">, { service, path, parts = [path] }: OutsideData) {
+function volumePathsOf({ services }: Pick<AdvisedApp, "services">, service: string): string[] {
   const { mounts = [], imageVolumes = [] } = services.find(({ name }) => name === service) ?? {};
   const kept = mounts.filter(({ isWritable, backing }) => isWritable && !/^(copy|none)$/.test(backing.type));
-  const directories = [...kept.map((one) => one.path), ...imageVolumes];
-  return parts.map((part) => directories.some((directory) => isWithin(part, directory)));
+  return [...kept.map((one) => one.path), ...imageVolumes];
 }
+
+const partsInVolumes = (app: Pick<AdvisedApp, "services">, { service, path, parts = [path] }: OutsideData) =>
+  parts.map((part) => volumePathsOf(app, service).some((directory) => isWithin(part, directory)));
 
 /** Each outermost directory gets a name that no volume has, because two paths must not share their files. */
 function newVolumes({ services, isDockerfileApp }: AdvisedApp, data: readonly OutsideData[]) {
@@ -71,7 +78,32 @@ function newVolumes({ services, isDockerfileApp }: AdvisedApp, data: readonly Ou
   return volumes;
 }
 
-function keepAdvice(app: AdvisedApp, data: readonly OutsideData[]): Pick<DataNotice, "advice" | "command"> {
+type NextStep = Pick<DataNotice, "advice" | "command">;
+
+export const copyAdvice = (app: AppRef, before = ""): NextStep => ({
+  advice: `${before}To get a copy, run:`,
+  command: appCommand("files", app, "--to", `${app.name}-files`),
+});
+
+/** Only a volume that is named for data gets a database, because a web server may publish another. */
+function moveAdvice(app: AdvisedApp, data: readonly OutsideData[]): NextStep {
+  const guide = 'see "Files outside volumes" in the manual (guides/files-outside-volumes.md)';
+  const moves = data.flatMap(({ service, path, isDatabase }) => {
+    const volume = volumePathsOf(app, service).find((one) => /(data|db|database|sqlite3?)$|^\/var\/lib\//.test(one));
+    return volume && isDatabase && visibleText(path) === path
+      ? { path, to: posix.join(volume, posix.basename(path)) }
+      : [];
+  });
+  if (moves.length === 0)
+    return copyAdvice(app, `A volume there could hide the code, so move it into a volume such as /data: ${guide}. `);
+  return {
+    advice: `Make the app use ${moves.map(({ to }) => to).join(" and ")} instead: ${guide}. Once that is deployed, run:`,
+    command: appCommand("files", app, "--restore", ...moves.flatMap(({ path, to }) => ["--move", `${path}=${to}`])),
+  };
+}
+
+function keepAdvice(app: AdvisedApp, data: readonly OutsideData[]): NextStep {
+  if (app.isRemoved) return copyAdvice(app, "To keep it, deploy the app with a volume there. ");
   const volumes = newVolumes(app, data);
   const source = app.owner?.type === "source" ? app.owner.name : undefined;
   if (app.isDockerfileApp) {
@@ -93,19 +125,14 @@ function keepAdvice(app: AdvisedApp, data: readonly OutsideData[]): Pick<DataNot
 function listText({ services }: AdvisedApp, data: readonly OutsideData[]): string {
   const named = data.slice(0, maxNamed).map((one) => {
     const where = services.length > 1 ? ` in ${one.service}` : "";
-    return `${placeText(one)}${where}${one.isRunning ? "" : ", saved from a stopped container"}`;
+    return `${placeText(one)}${where}${one.isRunning ? "" : one.containers > 1 ? ", saved" : ", saved from a stopped container"}`;
   });
   return [...named, ...(data.length > maxNamed ? [`${data.length - maxNamed} more`] : [])].join("; ");
 }
 
 /** Returns at most one notice for each next step. Dismissed data counts only once a volume can take it. */
 export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNotice[] {
-  const notice = (
-    code: DataNotice["code"],
-    own: readonly OutsideData[],
-    text: string,
-    step: Pick<DataNotice, "advice" | "command">,
-  ): DataNotice[] =>
+  const notice = (code: DataNotice["code"], own: readonly OutsideData[], text: string, step: NextStep): DataNotice[] =>
     own.length === 0
       ? []
       : [{ code, paths: own.map(({ path }) => path), text: `${text}: ${listText(app, own)}`, ...step }];
@@ -114,12 +141,9 @@ export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNot
   const [mountable, besideCode] = [outside.filter(canBeMounted), outside.filter((one) => !canBeMounted(one))];
   const loses = `${app.name} has data outside its volumes, which it loses at each restart`;
   return [
+    // This comes first, because the command for the others restarts the app with an empty database.
+    ...notice("DataBesideCode", besideCode, loses, moveAdvice(app, besideCode)),
     ...notice("DataOutsideVolumes", mountable, loses, keepAdvice(app, mountable)),
-    ...notice("DataBesideCode", besideCode, loses, {
-      advice:
-        'A volume there could hide the code, so move it into a volume such as /data: see "Files outside volumes" in the manual (guides/files-outside-volumes.md). To get a copy, run:',
-      command: appCommand("files", app, "--to", `${app.name}-files`),
-    }),
     ...notice("DataToRestore", inVolumes, `${app.name} has data from before its volume, which is not in it yet`, {
       advice: "To copy it into the volume, run:",
       command: appCommand("files", app, "--restore"),

@@ -75,7 +75,12 @@ export function withDataNotes(
   const { services = [], codedNotes = [] } = preview;
   const replaced = services.flatMap(({ name, keepsRunning }) => (keepsRunning && !mayBuild ? [] : name.split(", ")));
   const data = app.data.filter(({ service }) => replaced.includes(service));
-  const planned = { ...app, owner: bundle.owner, services: bundle.services };
+  const planned = {
+    ...app,
+    owner: bundle.owner,
+    services: bundle.services,
+    isDockerfileApp: bundle.isDockerfileApp ?? app.isDockerfileApp,
+  };
   const notes = [...codedNotes, ...dataNotes(summary, adviseOn(planned, data))];
   return { ...preview, notes: textsOf(notes), codedNotes: notes };
 }

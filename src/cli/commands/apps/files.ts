@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { visibleText } from "../../../apps/deploy/outside_data/advice.ts";
+import { requireRoleDeploy } from "../../access/own_role.ts";
 import { appArgumentHelp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -7,10 +8,9 @@ import { dismissPath } from "../../files/dismiss.ts";
 import { downloadFiles } from "../../files/download.ts";
 import { listingText } from "../../files/listing.ts";
 import { restoreFiles } from "../../files/restore.ts";
-import { listFiles, selectFilesTarget } from "../../files/select.ts";
+import { earlierHint, listFiles, selectFilesTarget } from "../../files/select.ts";
 import { collect } from "../../flags.ts";
 
-const earlierHint = ". For those from before a removal, an administrator adds --earlier";
 const others = ["to", "output", "earlier"];
 
 export function define(cli: Cli) {
@@ -36,13 +36,14 @@ export function define(cli: Cli) {
     .addOption(new Option("-o, --output <format>", "Output format, with every file").choices(["json"]).conflicts("to"))
     .addHelpText(
       "after",
-      "\nA container's files are saved when it stops, and kept as long as the trash keeps volumes. Reading them needs the right to open a shell in the app. Exits with 1 if a server has not answered, or a copy is incomplete.\n\nExamples:\n  wherry files shop\n  wherry files shop --to rescued\n  wherry files shop --restore\n  wherry files shop --restore --move /app/db.sqlite3=/data/db.sqlite3\n  wherry files shop --dismiss /app/previews",
+      "\nA container's files are saved when it stops, and kept as long as the trash keeps volumes. Reading them needs the right to open a shell in the app. Exits with 1 if a server has not answered, a copy is incomplete, or --restore finds nothing that it can restore.\n\nExamples:\n  wherry files shop\n  wherry files shop --to rescued\n  wherry files shop --restore\n  wherry files shop --restore --move /app/db.sqlite3=/data/db.sqlite3\n  wherry files shop --dismiss /app/previews",
     )
     .action(async (name, flags) => {
       if (flags.to === "") throw new UsageError("--to needs a directory, such as rescued");
       if (!flags.restore && (flags.move ?? flags.from ?? flags.dryRun))
         throw new UsageError("--move, --from and --dry-run need --restore");
       const target = await selectFilesTarget(cli, name, flags.earlier);
+      await requireRoleDeploy(cli, { name: target.app, namespace: target.namespace });
       if (flags.restore) return restoreFiles(cli, target, flags);
       const path = flags.dismiss ?? flags.undismiss;
       if (path !== undefined) return dismissPath(cli, target, path, flags.dismiss === undefined);
@@ -52,7 +53,9 @@ export function define(cli: Cli) {
       const isCopied = flags.to === undefined || (await downloadFiles(cli, target, sets, flags.to));
       if (flags.output === "json") await cli.print(JSON.stringify(listing, null, 4));
       else if (sets.length === 0 && isAnswered)
-        await cli.warn(`${target.app} has no files outside its volumes${flags.earlier ? "" : earlierHint}`);
+        await cli.warn(
+          `${target.app} has no files outside its volumes${silentNodes.length > 0 ? " on the upgraded servers" : ""}${flags.earlier ? "" : earlierHint}`,
+        );
       else if (flags.to === undefined) await cli.print(listingText(sets, cli.env.clock.now()));
       if (dismissed.length > 0 && (flags.to ?? flags.output) === undefined)
         await cli.warn(visibleText(`note: Wherry does not warn about ${dismissed.join(", ")}`));

@@ -12,7 +12,7 @@ import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Permanently delete volumes, and the objects that were kept with them, from the trash. This includes the files that were saved from containers, and data that never expires, such as data that a restore replaced",
+      "Permanently delete volumes, and the objects that were kept with them, from the trash. This includes the files that were saved from containers, and data that never expires, such as data that a restore from a backup replaced",
     )
     .argument("[type]", "namespace (includes its saved files, and claims that were deleted separately), pvc or path")
     .argument("[name]", "Name of the deleted namespace or claim, or the path")

@@ -5,7 +5,6 @@ import { describeError, type Log } from "../../../env/log.ts";
 import { type DataPlace, FilesGap, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
 
 export const FoundFile = z.extend(WrittenFile, {
-  /** Whether it has not changed since the container finished starting. */
   isFromStart: z.boolean(),
   /** Present for data. */
   place: z.optional(z.object({ path: z.string(), isBesideCode: z.boolean() })),
@@ -20,6 +19,7 @@ const Origin = z.object({
   service: z.string(),
   createdMs: z.number(),
   startedMs: z.number(),
+  isReplaced: z.optional(z.boolean()),
 });
 export type Origin = z.infer<typeof Origin>;
 

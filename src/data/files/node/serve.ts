@@ -35,7 +35,7 @@ export const shortIdOf = ({ id }: Origin): string => id.slice(0, 12);
 const isInScope = (origin: Origin, { namespace, app, sinceMs }: AppScope) =>
   origin.namespace === namespace && origin.app === app && origin.createdMs >= sinceMs;
 const isWithinLimit = ({ bytes }: FoundFile) => bytes <= appLimit.maxQuantity;
-const describeFile = ({ isFromStart: _isFromStart, place: _place, ...file }: FoundFile): WrittenFile => file;
+const describeFile = ({ place: _place, ...file }: FoundFile): WrittenFile => file;
 
 export function serveFiles(handlers: OperationHandlers, node: NodeFiles): void {
   handlers.handle(listFilesOperation, async (request) => ({ sets: await listSets(node, request) }));
@@ -57,8 +57,8 @@ export async function listSets(
   await containers.loaded;
   await withinTime(clock, waitMs, Promise.all(unsaved().map((one) => one.saving ?? containers.scan(one, maxAgeMs))));
   const headOf = (origin: Origin) => {
-    const { namespace, app, service, startedMs } = origin;
-    return { id: shortIdOf(origin), node: nodeName, namespace, app, service, startedMs };
+    const { namespace, app, service, startedMs, isReplaced } = origin;
+    return { id: shortIdOf(origin), node: nodeName, namespace, app, service, startedMs, isReplaced };
   };
   const saved = sets.list().filter(({ origin }) => isAsked(origin));
   const live = unsaved();

@@ -9,7 +9,7 @@ const onNode = {
 };
 
 /** A stopped service. */
-function destinations({ level = "privileged", claimUid = "u1", annotations = {} } = {}) {
+function destinations({ level = "privileged", claimUid = "u1", annotations = {}, isTerminating = false } = {}) {
   const volumeMounts = [
     { name: "data", mountPath: "/data/", subPath: "web" },
     { name: "data", mountPath: "/data/fixed", readOnly: true },
@@ -27,7 +27,13 @@ function destinations({ level = "privileged", claimUid = "u1", annotations = {} 
     nodeSelector: { "kubernetes.io/hostname": "n2" },
   };
   const claimRef = { namespace: "shop", name: "data", uid: claimUid };
+  const metadata = {
+    ...{ namespace: "shop", name: "web-h-1", deletionTimestamp: "2027-01-01T00:00:00Z" },
+    labels: { ...labels, "pod-template-hash": "h" },
+    ownerReferences: [{ kind: "ReplicaSet", name: "web-h", controller: true }],
+  };
   const input = {
+    pods: isTerminating ? [{ metadata, spec, status: { phase: "Running" } }] : [],
     namespaces: [{ metadata: { name: "shop", labels: { "pod-security.kubernetes.io/enforce": level } } }],
     deployments: [
       { metadata: { namespace: "shop", name: "web" }, spec: { replicas: 0, template: { metadata: { labels }, spec } } },
@@ -59,6 +65,10 @@ test("a path goes to its deepest mount, if that is a writable volume", () => {
     undefined,
     undefined,
   ]);
+});
+
+test("a service whose only pod is terminating still has its volumes", () => {
+  expect(destinations({ isTerminating: true })("web", "/data/a")).toMatchObject({ storagePath: "claim/data/web/" });
 });
 
 test("a template leads to nothing that its pod would not get", () => {

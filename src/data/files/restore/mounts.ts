@@ -26,10 +26,10 @@ const normalized = (path: string) => `/${path}/`.replace(/\/\.?(?=\/|$)/g, "");
 
 export function destinationsOf(input: InventoryInput, app: string): FindDestination {
   const items = takeInventory(input);
-  const running = workloadsOf(input);
+  // A terminating pod would hide its service's template.
+  const running = workloadsOf({ ...input, pods: input.pods?.filter(({ metadata }) => !metadata.deletionTimestamp) });
   const workloads = [...running, ...exitedServicesOf(input, running)].filter(
-    ({ composeService, name, pod }) =>
-      composeService?.project === app && /^(deployment|daemonset|job)\//.test(name) && !pod?.metadata.deletionTimestamp,
+    ({ composeService, name }) => composeService?.project === app && /^(deployment|daemonset|job)\//.test(name),
   );
   const known = new Map<string, ReturnType<typeof mountsOf>>();
   return (service, path) => {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import type { FileSet, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
 import type { PlanRequest } from "../../../wherry_api/storage/restore_files_api.ts";
 import { type FindDestination, notWritable } from "./mounts.ts";
-import { decide, describeStep, planSteps, type Step, withOpenCopies } from "./plan.ts";
+import { decide, describeStep, hasChangedSince, planSteps, type Step } from "./plan.ts";
 
 const file = (path: string, digest: string, more: Partial<WrittenFile> = {}): WrittenFile => ({
   ...{ path, digest, bytes: 1, modifiedMs: 0, mode: 0o644, uid: 0, gid: 0, kind: "database" },
@@ -17,7 +17,9 @@ const find: FindDestination = (_, path) => (path.startsWith("/data/") ? destinat
 const plan = (sets: FileSet[], request: Partial<PlanRequest> = {}) =>
   planSteps(sets, { moves: [], from: [], ...request }, find);
 const onlyStep = (sets: FileSet[], existing: WrittenFile[] = [], from: string[] = []): Step[] =>
-  plan(sets, { from }).steps.flatMap((step) => withOpenCopies({ ...step, existing }));
+  plan(sets, { from })
+    .steps.map((step) => ({ ...step, existing }))
+    .filter((step) => !hasChangedSince(step));
 const answer = (container: string, replaces = false) => ({ service: "web", path: "/data/db", container, replaces });
 
 test("uploads of several containers are merged, and running containers are ignored", () => {
@@ -62,22 +64,36 @@ test("a restored file comes again only if it is named and gone, and a declined o
   expect([...onlyStep(sets, [], ["a"]), ...onlyStep(sets, changed, ["b"])]).toHaveLength(2);
 });
 
+test("a restored copy that another has replaced comes again, and takes the other's place", () => {
+  const restored = (id: string) => set(id, [file("/data/db", id, { isRestored: true })]);
+  const steps = onlyStep([restored("b1"), restored("a1")], [file("/data/db", "3")], ["a"]);
+  expect(steps).toMatchObject([{ copies: [{ set: { id: "a1" } }], earlier: [{ set: { id: "b1" } }] }]);
+  expect(() => plan([restored("a1"), restored("a2")], { from: ["a"] })).toThrow("exactly one");
+});
+
+test("a copy is from the start only if its journals are too", () => {
+  const database = file("/data/db", "1", { isFromStart: true });
+  const steps = onlyStep([set("b", [database]), set("a", [database, file("/data/db-wal", "2")])]);
+  expect(steps.map(describeStep)).toMatchObject([{ copies: [{ isFromStart: true }, { isFromStart: false }] }]);
+});
+
 test("the most specific move wins, and what stays outside volumes is reported", () => {
-  const files = ["/app/db", "/app/db-wal", "/app/db2", "/app/up/a", "/app/up/b/c", "/data/lone-wal"];
+  const files = ["/app/db", "/app/db-wal", "/app/db2", "/app/up/a", "/app/up/b/c"];
   const moves = ["/app/db=/data/x", "/app/up=/data/up", "/app/up/b=/srv"].map((text) => {
     const [from = "", to = ""] = text.split("=");
     return { from, to };
   });
   const { steps, omissions } = plan(
     [
-      set(
-        "a",
-        files.map((path) => file(path, "1")),
-      ),
+      set("a", [
+        ...files.map((path) => file(path, "1")),
+        file("/data/lone-wal", "1", { kind: undefined }),
+        file("/data/sea-wal", "1", { kind: "document" }),
+      ]),
     ],
     { moves },
   );
-  expect(steps.map(({ path }) => path)).toEqual(["/data/x", "/data/up/a"]);
+  expect(steps.map(({ path }) => path)).toEqual(["/data/x", "/data/up/a", "/data/sea-wal"]);
   expect(omissions).toEqual([
     { path: "/app/db2", reason: undefined },
     { path: "/srv/c", reason: "web has no volume there" },

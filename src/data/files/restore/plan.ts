@@ -24,6 +24,8 @@ export interface Step {
   readonly path: string;
   readonly destination: Destination;
   readonly copies: readonly Copy[];
+  /** Copies that were restored there before, and that `--from` does not name. The chosen one takes their place. */
+  readonly earlier: readonly Copy[];
   readonly existing: readonly WrittenFile[];
 }
 
@@ -51,8 +53,8 @@ function moved(path: string, moves: readonly Move[]): string {
 export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest, find: FindDestination) {
   const saved = sets.filter(({ state }) => state === "saved");
   const all = saved.flatMap(copiesIn);
-  const unknown = from.find((id) => !saved.some((set) => set.id === id));
-  if (unknown !== undefined) throw badRequest(`--from ${unknown} names no container with saved files`);
+  const unknown = from.find((prefix) => saved.filter(({ id }) => id.startsWith(prefix)).length !== 1);
+  if (unknown !== undefined) throw badRequest(`--from ${unknown} must name exactly one container with saved files`);
   const idle = moves.find((move) => !all.some(({ files }) => isWithin(files[0].path, move.from)));
   if (idle !== undefined) throw badRequest(`--move names ${idle.from}, but no saved file has that path`);
 
@@ -61,30 +63,32 @@ export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest
   for (const copy of all) {
     const [{ service, id }, [file]] = [copy.set, copy.files];
     const isSettled = file.isRestored || file.isDeclined;
-    if (isSettled && !from.includes(id)) continue;
+    const isOffered = !isSettled || from.some((prefix) => id.startsWith(prefix));
+    if (!isOffered && !file.isRestored) continue;
     const path = moved(file.path, moves);
     const found = find(service, path) ?? (path === file.path ? undefined : `${service} has no volume there`);
-    const isOrphan = file.journalOf !== undefined || /-(wal|shm)$/.test(path);
+    const isOrphan = file.journalOf !== undefined || (!file.kind && /-(wal|shm)$/.test(path));
     const destination = found && isOrphan ? "it is a journal whose database was not saved" : found;
     if (typeof destination !== "object") {
       // Docker leaves an empty file below each mounted one.
-      if (!isSettled && (file.kind || (destination && destination !== notWritable)))
+      if (isOffered && (file.kind || (destination && destination !== notWritable)))
         omissions.push({ path, reason: destination });
       continue;
     }
     const key = destination.node + destination.storagePath + path.slice(destination.mount.mountPath.length + 1);
-    const step = steps.get(key) ?? { service, path, destination, copies: [], existing: [] };
+    const step = steps.get(key) ?? { service, path, destination, copies: [], earlier: [], existing: [] };
     if (step.copies.some(({ set }) => set === copy.set)) throw badRequest(`--move sends two files of ${id} to ${path}`);
-    steps.set(key, { ...step, copies: [...step.copies, copy] });
+    const list = isOffered ? "copies" : "earlier";
+    steps.set(key, { ...step, [list]: [...step[list], copy] });
   }
-  return { steps: [...steps.values()], omissions };
+  return { steps: [...steps.values()].filter(({ copies }) => copies.length > 0), omissions };
 }
 
-/** What was restored once comes again only if it is gone, because the app has changed it since. */
-export function withOpenCopies(step: Step): Step[] {
-  const copies = step.copies.filter(({ files }) => step.existing.length === 0 || !files[0].isRestored);
-  return copies.length === 0 ? [] : [{ ...step, copies }];
-}
+/** Whether the app has changed a named copy since it was restored. Repeating the command must not undo that work. */
+export const hasChangedSince = (step: Step): boolean =>
+  step.existing.length > 0 &&
+  step.earlier.length === 0 &&
+  step.copies.some((copy) => copy.files[0].isRestored && !isInVolume(step, copy));
 
 /** SQLite rebuilds the shared memory file, and ignores an empty journal. */
 const contentOf = (files: readonly WrittenFile[]) =>
@@ -108,6 +112,7 @@ export const describeStep = (step: Step): PlannedPath => ({
     ...versionOf(copy.files),
     container: copy.set.id,
     isInVolume: isInVolume(step, copy),
+    isFromStart: copy.files.every(({ isFromStart }) => isFromStart),
   })),
   needsChoice: needsChoice(step),
   ...(step.existing.length > 0 && { existing: versionOf(step.existing) }),

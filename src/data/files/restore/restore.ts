@@ -1,5 +1,6 @@
 /** Plans and runs a restore on a server, with the server's rights. See "Restoring" in ../DESIGN.md. */
 import type { DeployContext } from "../../../apps/deploy/context.ts";
+import { gapText } from "../../../apps/deploy/outside_data/advice.ts";
 import type { Client } from "../../../client/client.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -20,12 +21,12 @@ import { inspectTargetsOperation } from "./operations.ts";
 import {
   type DecidedStep,
   decide,
+  hasChangedSince,
   isInVolume,
   type Omission,
   planSteps,
   type Step,
   versionOf,
-  withOpenCopies,
 } from "./plan.ts";
 import { withWritersStopped } from "./stop.ts";
 import { batchesOf, callTimeoutMs, type TransferContext, targetOf, transfer } from "./transfer.ts";
@@ -44,10 +45,12 @@ const findDestinations = async ({ client, scope }: RestoreContext) =>
 const filesText = (paths: readonly string[]) =>
   paths.length === 1 ? `${paths[0]}` : `${paths[0]} and ${paths.length - 1} more`;
 
+const changedSince = "that copy was restored before, and has changed since. To go back to it, delete the file first";
+
 const describeOmissions = (omissions: readonly Omission[]): RestorePlan["omissions"] =>
   [...Map.groupBy(omissions, ({ reason }) => reason)].map(([reason, group]) => ({
     text: `not restored: ${filesText([...new Set(group.map(({ path }) => path))])}, because ${reason ?? "no volume has that path. Add a volume there, or name a path in one with --move FROM=TO"}`,
-    isFailure: reason !== undefined,
+    isFailure: reason !== undefined && reason !== changedSince,
   }));
 
 export async function planRestore(context: RestoreContext, request: PlanRequest) {
@@ -68,15 +71,19 @@ export async function planRestore(context: RestoreContext, request: PlanRequest)
       .catch((error: unknown) => ({ found: batch.map(() => ({ files: [], problem: describeError(error) })) }));
     for (const [index, step] of batch.entries()) {
       const { files: existing = [], problem } = found[index] ?? {};
-      if (problem === undefined) steps.push({ ...step, existing });
-      else omissions.push({ path: step.path, reason: problem });
+      const reason = problem ?? (hasChangedSince({ ...step, existing }) ? changedSince : undefined);
+      if (reason === undefined) steps.push({ ...step, existing });
+      else omissions.push({ path: step.path, reason });
     }
   }
+  const saved = listing.sets.filter(({ state }) => state === "saved");
   const missing = [
+    ...saved.flatMap(({ id, gaps }) => gaps.flatMap((gap) => (gap.isData ? `container ${id}: ${gapText(gap)}` : []))),
     ...listing.silentNodes.flatMap(({ isEarlierRelease, message }) => (isEarlierRelease ? [] : message)),
     ...saving().map(({ id }) => `the container ${id} is still being saved. Run the command again later`),
   ].map((text) => ({ text, isFailure: true }));
-  return { steps: steps.flatMap(withOpenCopies), omissions: [...missing, ...describeOmissions(omissions)] };
+  const hasData = saved.some(({ files = [] }) => files.some(({ kind, isRestored }) => kind ?? isRestored));
+  return { steps, hasData, omissions: [...missing, ...describeOmissions(omissions)] };
 }
 
 /** Throws if the volume is held, has moved, or has a writer left that a replacement would confuse. */
@@ -118,8 +125,15 @@ async function checkRoom({ nodeRpc, signal }: RestoreContext, steps: readonly De
 
 /** The other copies are marked too, so that the next restore does not offer them in place of the chosen one. */
 async function mark({ nodeRpc, scope }: RestoreContext, steps: readonly DecidedStep[]): Promise<void> {
-  const copies = steps.flatMap((step) => step.copies.map((copy) => ({ ...copy, isDeclined: copy !== step.copy })));
-  for (const batch of batchesOf(copies, ({ set, isDeclined }) => `${set.id} ${isDeclined}`)) {
+  const copies = steps.flatMap((step) =>
+    [...step.copies, ...step.earlier].map((copy) => ({ ...copy, isDeclined: copy !== step.copy })),
+  );
+  // Each call rewrites a whole set's record, so it takes as many paths as fit.
+  const longest = copies.reduce(
+    (max, { files }) => Math.max(max, Buffer.byteLength(JSON.stringify(files.map(({ path }) => path)))),
+    1,
+  );
+  for (const batch of batchesOf(copies, ({ set, isDeclined }) => `${set.id} ${isDeclined}`, 2e6 / longest)) {
     const [{ set, isDeclined }] = batch;
     const paths = batch.flatMap(({ files }) => files.map(({ path }) => path));
     await nodeRpc.call(
@@ -146,6 +160,7 @@ export async function restoreFiles(context: RestoreContext, deploy: DeployContex
   const toCopy = decided.filter((step) => !isInVolume(step, step.copy));
   const copied: DecidedStep[] = [];
   const copyAll = async () => {
+    let batches = 0;
     for (const batch of batchesOf(
       toCopy,
       ({ copy, service, destination }) => `${copy.set.id} ${service} ${destination.mount.mountPath}`,
@@ -158,11 +173,12 @@ export async function restoreFiles(context: RestoreContext, deploy: DeployContex
         );
       try {
         const { problems, keptAs } = await transfer(context, batch, check);
-        const kept = `the replaced files are kept with the saved ones, as ${keptAs}. To undo the replacement, restore with --from ${keptAs}`;
+        const kept = `the replaced files are kept with the saved ones, as ${keptAs}, and expire like them. To undo the replacement, restore with --from ${keptAs}`;
         if (keptAs !== undefined) await deploy.report({ type: "note", code: "ReplacedFilesKept", text: kept });
         // A move that began meanwhile may have missed the files.
         await check();
         copied.push(...batch.filter(({ path }) => problems[path] === undefined));
+        if (++batches % 5 === 0) await say(`copied ${copied.length} of ${toCopy.length} files`);
         failures.push(...Object.entries(problems).map(([path, reason]) => ({ path, reason })));
       } catch (error) {
         failures.push(...batch.map(({ path }) => ({ path, reason: describeError(error) })));

@@ -39,12 +39,12 @@ async function keep(
     files.push({ ...file, kind, isFromStart: false, isDeclined: true });
   }
   const origin = { id, namespace, app, service, createdMs: Math.max(nowMs, sinceMs), startedMs: nowMs };
-  const set = { origin, stoppedMs: nowMs, savedMs: nowMs, files, gaps: [] };
+  const set = { origin: { ...origin, isReplaced: true }, stoppedMs: nowMs, savedMs: nowMs, files, gaps: [] };
   await sets.save(set, (path) => layers.open(mount.path, inVolume(path)), signal);
   const saved = sets.list().find((one) => one.origin.id === id);
   if (saved?.count === files.length) return id;
   await sets.purge([id]);
-  throw new Error(`the files that they replace cannot be saved: ${saved?.gaps[0]?.message ?? "they were dropped"}`);
+  throw new Error(`what the volume has there now cannot be saved: ${saved?.gaps[0]?.message ?? "they were dropped"}`);
 }
 
 export function serveFileRestores(handlers: OperationHandlers, effects: RestoreEffects): void {

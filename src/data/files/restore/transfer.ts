@@ -17,14 +17,13 @@ export interface TransferContext {
 }
 
 /** Splits `items` into lists with one key each, which fit into a call. */
-export function* batchesOf<T>(items: readonly T[], keyOf: (item: T) => unknown): Generator<[T, ...T[]]> {
+export function* batchesOf<T>(
+  items: readonly T[],
+  keyOf: (item: T) => unknown,
+  size = stepsPerCall,
+): Generator<[T, ...T[]]> {
   for (const group of Map.groupBy(items, keyOf).values())
-    for (
-      let [first, ...rest] = group.splice(0, stepsPerCall);
-      first !== undefined;
-      [first, ...rest] = group.splice(0, stepsPerCall)
-    )
-      yield [first, ...rest];
+    while (group.length > 0) yield group.splice(0, size) as [T, ...T[]];
 }
 
 /** If the service has no container, its files tell who it runs as. */
@@ -54,7 +53,9 @@ export async function transfer(
     nodeRpc.call(node, placeFilesOperation, { mount, scope, service, units: [] }, { timeoutMs: 30_000 });
   let [pieces, pendingBytes] = [[] as Piece[], 0];
   const flush = async () => {
-    await nodeRpc.call(node, stageFilesOperation, { mount, pieces }, limits);
+    signal.throwIfAborted();
+    // This call is not aborted, because the node would go on with it after the cleanup.
+    await nodeRpc.call(node, stageFilesOperation, { mount, pieces }, { timeoutMs: 60_000 });
     countGarbage?.(pendingBytes);
     [pieces, pendingBytes] = [[], 0];
   };

@@ -14,7 +14,7 @@ const summary: FilesSummary = {
   apps: [
     {
       ...{ name: "shop", namespace: "shop", isDockerfileApp: true, hasOnlySavedFiles: true },
-      data: [{ ...uploads, kinds: ["picture"], count: 2, bytes: 3000, isDismissed: false }],
+      data: [{ ...uploads, kinds: ["picture"], containers: 1, count: 2, bytes: 3000, isDismissed: false }],
       notices: [{ code: "DataOutsideVolumes", ...notice }],
     },
   ],
@@ -33,7 +33,7 @@ scenario("whatever replaces a container names its data once, with a command that
   answerSummaries(shop, async () => Response.json(summary));
   const status = await shop.run("status shop");
   expect(status).toMatchObject({ code: 0, stdout: expect.stringMatching(/healthy[^$]*Warning: +shop has data/) });
-  expect((await shop.run("status")).stdout).toContain("wherry files shop --dismiss /app/uploads");
+  expect((await shop.run("status")).stdout).toContain("wherry files shop --dismiss PATH");
   expect(JSON.parse((await shop.run("status shop -o json")).stdout).outsideData).toEqual(summary.apps);
   expect(await shop.mustRun(deploy)).not.toContain("/app/uploads");
   for (const line of [`${deploy} -e LEVEL=1 --dry-run`, `${deploy} -e LEVEL=1`, "rollback shop", "restart shop"])
@@ -42,6 +42,22 @@ scenario("whatever replaces a container names its data once, with a command that
   const output = await shop.mustRun(command);
   expect(output).toContain("wherry files shop --restore");
   expect(output).not.toContain("To keep it");
+});
+
+scenario("a removal names the data, and a removed app is not told to edit a Compose file", async (shop, cluster) => {
+  const layers = new SimLayers(cluster.clock);
+  layers.write("image", "/app/server.js", "code");
+  cluster.node.layers = layers;
+  await cluster.restartServer();
+  const withVolume = `${deploy} --volume data:/data`;
+  await shop.mustRun(withVolume);
+  await cluster.sleep(15_000);
+  for (const id of await shop.containerIds()) layers.write(id, "/app/uploads/a", png);
+  expect(await shop.mustRun("status shop")).toContain("--volume uploads:/app/uploads");
+  expect(await shop.mustRun("remove shop --yes")).toMatch(/1 picture.*--to shop-files/);
+  await cluster.sleep(60_000);
+  expect((await shop.run("status shop")).stdout).toContain("deploy the app with a volume there");
+  expect(await shop.mustRun(withVolume)).toContain("--volume uploads:/app/uploads");
 });
 
 scenario("a deploy neither waits for a summary nor fails without one", async (shop) => {
@@ -56,7 +72,7 @@ scenario("a deploy neither waits for a summary nor fails without one", async (sh
 scenario("the role deploy can dismiss a path, which restarts nothing and outlasts a rollback", async (shop) => {
   await shop.mustRun(deploy);
   const viewer = await Job.invite(shop, "viewer --app shop --role view");
-  await viewer.mustFail("files shop");
+  expect(await viewer.mustFail("files shop")).toContain("role deploy");
   await viewer.mustFail("files shop --dismiss /app/previews");
   const job = await Job.invite(shop, "github --app shop --role deploy");
   await job.mustRun("files shop");

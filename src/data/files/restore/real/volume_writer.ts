@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import type { Stats } from "node:fs";
 import { type FileHandle, lstat, mkdir, open, readdir, rename, rmdir, unlink } from "node:fs/promises";
-import { basename } from "node:path";
+import { basename, dirname } from "node:path";
 import { describeError } from "../../../../env/log.ts";
 import { openBeneath } from "../../../../env/real/fs/open_beneath.ts";
 import { abi } from "../../../../env/real/linux_abi.ts";
@@ -115,7 +115,7 @@ async function finishStaged(staging: FileHandle, name: string, { digest, mode, u
   await file.sync();
 }
 
-/** A database leaves first and arrives last, so that no crash leaves one beside another's journal. */
+/** A database leaves first and arrives last, so that no crash leaves one beside another's journal. The caller syncs its arrival. */
 async function swap(mount: LocalMount, unit: Unit, old: readonly WrittenFile[], staged: readonly string[]) {
   if (JSON.stringify(await filesAt(mount, unit)) !== JSON.stringify(old))
     throw new Error("another program is writing to it");
@@ -127,7 +127,7 @@ async function swap(mount: LocalMount, unit: Unit, old: readonly WrittenFile[], 
   }
   for (const [index, { path }] of [...unit.files.entries()].reverse()) {
     await rename(staged[index] ?? "", below(directory, basename(path)));
-    await directory.sync();
+    if (index > 0) await directory.sync();
   }
 }
 
@@ -187,10 +187,16 @@ export const volumeWriter: VolumeWriter = {
         const staged = names.map((name) => below(staging, name));
         await attempt(unit, () => swap(mount, unit, old, staged));
       }
+      const placed = ready.flatMap(({ unit }) => (unit.path in problems ? [] : [[dirname(unit.path), unit] as const]));
+      for (const unit of new Map(placed).values()) {
+        await using directory = await openParent(mount, unit);
+        await directory?.sync();
+      }
       return { problems, keptAs };
     } finally {
-      for (const name of await readdir(below(staging, "."))) await unlink(below(staging, name));
-      await rmdir(below(root, stagingName));
+      // After an abort, the server's cleanup may run at the same time.
+      for (const name of await readdir(below(staging, "."))) await unlink(below(staging, name)).catch(unlessMissing);
+      await rmdir(below(root, stagingName)).catch(unlessMissing);
     }
   },
 };
