@@ -115,7 +115,7 @@ async function finishStaged(staging: FileHandle, name: string, { digest, mode, u
   await file.sync();
 }
 
-/** A database leaves first and arrives last, so that no crash leaves one beside another's journal. The caller syncs its arrival. */
+/** A database leaves first and arrives last, so no crash leaves it beside another's journal. The caller syncs last. */
 async function swap(mount: LocalMount, unit: Unit, old: readonly WrittenFile[], staged: readonly string[]) {
   if (JSON.stringify(await filesAt(mount, unit)) !== JSON.stringify(old))
     throw new Error("another program is writing to it");
