@@ -24,6 +24,7 @@ export interface SavedFiles extends FilesTrash {
 }
 
 const expiryIntervalMs = 60_000;
+const scanIntervalMs = 300_000;
 const reclaimWaitMs = 10_000;
 
 export function startFiles(
@@ -79,7 +80,14 @@ export function startFiles(
       await sleepUntilNextTick(clock, expiryIntervalMs, signal);
     }
   };
+  const scan = async () => {
+    while (!signal.aborted) {
+      await containers.scanChanged();
+      await sleepUntilNextTick(clock, scanIntervalMs, signal);
+    }
+  };
   lifecycle.trackTask("saved files", expire());
+  void scan();
   return {
     wrap: (runtime) => containers.wrap(runtime),
     ...filesTrashOf(files),

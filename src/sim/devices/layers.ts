@@ -30,6 +30,8 @@ export class SimLayers implements Layers {
     return entries.size === 0 && path !== "" ? undefined : [...entries.values()].slice(0, maxCount);
   }
 
+  async changedMs(): Promise<undefined> {}
+
   async open(layer: string, path: string): Promise<LayerFile | undefined> {
     await this.gate;
     const content = this.#files.get(`${layer}${path}`)?.content;

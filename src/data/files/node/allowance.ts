@@ -33,12 +33,20 @@ class Usage {
   }
 }
 
+export function spaceOf(files: readonly FoundFile[]): number {
+  const usage = new Usage();
+  usage.add(files);
+  return usage.bytes;
+}
+
 export class Allowance {
   readonly #app = new Usage();
   readonly #server = new Usage();
+  #reservedBytes = 0;
 
-  /** `own` are the app's sets among `all`. */
-  constructor(all: readonly SetRecord[], own: readonly SetRecord[]) {
+  /** `own` are the app's sets among `all`. The numbers are the space that further files take. */
+  constructor(all: readonly SetRecord[], own: readonly SetRecord[], serverBytes = 0, appBytes = 0) {
+    [this.#server.bytes, this.#app.bytes] = [serverBytes, appBytes];
     for (const { files } of all) this.#server.add(files);
     for (const { files } of own) this.#app.add(files);
   }
@@ -50,6 +58,12 @@ export class Allowance {
   add(files: readonly FoundFile[]): void {
     this.#app.add(files);
     this.#server.add(files);
+  }
+
+  /** Adds files that are not on the disk yet. */
+  reserve(files: readonly FoundFile[]): void {
+    this.#reservedBytes += this.#server.missingBytes(files);
+    this.add(files);
   }
 
   /** `isOwn` is true if only the app's own files can make room. */
@@ -69,7 +83,7 @@ export class Allowance {
     if (newBytes === 0) return undefined;
     if (this.#server.bytes + newBytes > serverBytes)
       return { reason: "size", message: `this server's saved files are limited to ${formatBytes(serverBytes)}` };
-    const leftBytes = disk.availableBytes - newBytes - absoluteAmount(margin, disk.sizeBytes);
+    const leftBytes = disk.availableBytes - this.#reservedBytes - newBytes - absoluteAmount(margin, disk.sizeBytes);
     const isShort = ({ signal, minAvailable }: Threshold) =>
       signal.endsWith("fs.available")
         ? leftBytes < absoluteAmount(minAvailable, disk.sizeBytes)

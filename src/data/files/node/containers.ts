@@ -56,6 +56,7 @@ export interface AppContainer {
 
 const startupWaitMs = 5000;
 const retryMs = 10_000;
+const maxRoomWaitMs = 60_000;
 /** Covers the wait for the saves of other containers, and a disk that hangs. */
 const maxRemovalDelayMs = 1_800_000;
 /** A start that was last looked at longer ago has not been watched. */
@@ -132,9 +133,10 @@ export class AppContainers {
       if ((uid ?? container.pod.uid) === container.pod.uid) this.#update(container);
   }
 
-  /** Resolves when the containers that the kubelet has removed so far are gone. */
-  removals(): Promise<unknown> {
-    return Promise.all([...this.#containers.values()].map(({ removal }) => removal));
+  /** Resolves when the containers that the kubelet has removed so far, and that stopped before `beforeMs`, are gone. */
+  removals(beforeMs = Number.POSITIVE_INFINITY): Promise<unknown> {
+    const stopped = [...this.#containers.values()].filter(({ stoppedMs = beforeMs }) => stoppedMs < beforeMs);
+    return Promise.all(stopped.map(({ removal }) => removal));
   }
 
   #update(container: ObservedContainer): void {
@@ -185,11 +187,17 @@ export class AppContainers {
       tracked.watchedMs === undefined ? nowMs - origin.startedMs : clock.monotonicMs() - tracked.watchedMs;
     tracked.watchedMs = clock.monotonicMs();
     const isWatched = pauseMs < maxWatchPauseMs;
-    const hasBegunListening = () => tracked.ports.hasBegunListening(kernelFiles, sandboxPid);
-    const end = startEndOf({ container, pod: podOf(container.pod), hasBegunListening, nowMs, isWatched });
+    const ports = tracked.ports.look(kernelFiles, sandboxPid, nowMs);
+    const end = startEndOf({ container, pod: podOf(container.pod), ...ports, nowMs, isWatched });
     tracked.assumedStartEndMs = end.atMs;
     if (end.isFinal) void this.#record(tracked, { startEndMs: end.atMs });
     return !end.isFinal;
+  }
+
+  /** Scans the running containers whose directories have changed, so that a hurried request has a recent answer. */
+  async scanChanged(): Promise<void> {
+    for (const tracked of this.unsaved())
+      if (tracked.saving === undefined && ((await tracked.scanner?.hasChanged()) ?? true)) await this.scan(tracked, 0);
   }
 
   /** Scans the container, unless a scan is running or is recent enough. Never rejects. */
@@ -241,10 +249,14 @@ export class AppContainers {
     const save = async () => {
       if (retentionMs === 0 || sets.has(origin.id)) return;
       await tracked.scanning;
-      const { files, gaps } = await this.#scan(tracked);
+      tracked.lastScan = { ...(await this.#scan(tracked)), atMs: clock.monotonicMs() };
+      const { files, gaps } = tracked.lastScan;
       const { overlay } = tracked.record;
       // With the containerd image store, a container that exits at once is never located.
       if (files.length + gaps.length === 0 || (!overlay && stoppedMs - origin.startedMs < shortStartMs)) return;
+      // The container that filled the disk may be about to go.
+      if ((await sets.forecast(origin, files)).some(({ reason }) => reason === "diskPressure"))
+        await withinTime(clock, maxRoomWaitMs, this.removals(stoppedMs));
       const open = (path: string) => layers.open(overlay?.directory ?? "", path);
       await sets.save({ origin, stoppedMs, savedMs: clock.now(), files, gaps }, open, signal);
     };

@@ -9,6 +9,8 @@ const systemDirectory =
 /** Directories in which a picture of the image is part of the site, and not a sample upload. */
 const assetDirectory = /\/(public|static|assets|dist|build|html|www|wwwroot)$/;
 const placeholder = /^(\.(git)?keep|\.gitignore|\.empty|\.placeholder|\.htaccess|\.DS_Store|README(\.\w+)?)$/i;
+/** An index page that only keeps a web server from listing its directory: empty, a comment, or a refusal. */
+const listingGuard = /^\s*(<\?php\s*((\/\/|#).*\s*)?(\?>\s*)?)?$|<title>403 Forbidden</;
 const sourceFile = /\.([cm]?[jt]s|py|php|rb|css|jar)$/;
 /** A directory with more files of the image counts as code. */
 const maxSampleCount = 2000;
@@ -67,8 +69,10 @@ export class ImageContents {
         if (++count > maxSampleCount || path.endsWith("/storage/framework")) return true;
         if (type === "directory") directories.push(path);
         if (type === "directory" || (type === "file" && placeholder.test(name))) continue;
-        if (type !== "file" || assetDirectory.test(top) || sourceFile.test(name)) return true;
-        if (bytes > 0 && dataKindOf(path, await readHead(this.#layers, layer, path)) === undefined) return true;
+        if (type !== "file" || assetDirectory.test(top)) return true;
+        const head = Buffer.from(await readHead(this.#layers, layer, path));
+        if (/^index\.(html?|php)$/.test(name) && bytes <= head.length && listingGuard.test(head.toString())) continue;
+        if (sourceFile.test(name) || (bytes > 0 && dataKindOf(path, head) === undefined)) return true;
       }
     return false;
   }

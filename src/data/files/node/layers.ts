@@ -21,10 +21,12 @@ export interface LayerFile {
   close(): Promise<void>;
 }
 
-/** No method leaves `layer` through a link, or opens anything but a regular file or a directory. */
+/** No method reads outside `layer` through a link, or opens anything but a regular file or a directory. */
 export interface Layers {
   /** Returns at most `maxCount` entries, sorted by name, or undefined if `path` is not a directory. */
   list(layer: string, path: string, maxCount: number): Promise<readonly LayerEntry[] | undefined>;
+  /** Returns the ctime, only to be compared with an earlier one: this method follows links above `path`. */
+  changedMs(layer: string, path: string): Promise<number | undefined>;
   /** Returns undefined if `path` is not a regular file. */
   open(layer: string, path: string): Promise<LayerFile | undefined>;
 }

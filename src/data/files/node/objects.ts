@@ -21,6 +21,7 @@ export class Objects {
 
   /** The content is durable on return, and its name after `sync`. Only one call may run at a time. */
   async put(digest: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    if (await this.#disk.exists(`${this.directory}/${digest}`)) return;
     const temporary = `${this.directory}/incoming`;
     await makeDurableDirectory(this.#disk, this.directory);
     await this.#disk.remove(temporary);

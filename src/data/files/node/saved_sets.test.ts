@@ -57,6 +57,7 @@ function setUp() {
       signal = new AbortController().signal,
     ) => {
       const origin = { id: `c${++state.count}`, namespace: app, app, service: "web", createdMs: 0, startedMs: 0 };
+      if (files.some(({ isDeclined }) => isDeclined)) Object.assign(origin, { isReplaced: true });
       const openFile = async (path: string) => {
         onOpen();
         const bytes = files.find((one) => one.path === path)?.bytes ?? 0;
@@ -99,7 +100,7 @@ test("other files give way to data, and new data never pushes out older data", a
   await save("shop", [file("d", 16, "media")]);
   expect(await describe()).toEqual(["a b size", "size!"]);
   await save("shop", [file("e", 6, "picture"), file("f", 8, "database")]);
-  expect(await describe()).toEqual(["b size", "size!", "f size!"]);
+  expect(await describe()).toEqual(["b size size", "size!", "f size!"]);
   await save("blog", [file("g", 10, "picture"), file("h", 11, "picture")]);
   await save("wiki", [file("i", 2, "picture")]);
   expect((await describe()).slice(3)).toEqual(["g size!", "size!"]);
@@ -129,6 +130,57 @@ test("nothing is saved into disk pressure, and under it other files go before da
   await sets.reclaim(threshold);
   expect((await describe()).slice(0, 2)).toEqual(["diskPressure diskPressure!", "c"]);
   expect(store.state.lost).toEqual([expect.stringContaining("purged early")]);
+});
+
+test("under disk pressure, restored files go first, then the largest data, and databases last", async () => {
+  using store = setUp();
+  const { sets, save, describe } = await store.open();
+  const pictures = [file("a", 4, "picture"), file("b", 2, "picture"), file("c", 3, "picture")];
+  await save("shop", [...pictures, file("d", 5, "database")]);
+  await sets.markRestored("c1", ["/a"]);
+  for (const [otherBlocks, left] of [
+    [80, "b c d diskPressure"],
+    [84, "b d diskPressure diskPressure!"],
+    [86, "d diskPressure diskPressure!"],
+  ] as const) {
+    store.state.otherBlocks = otherBlocks;
+    await sets.reclaim(threshold);
+    expect(await describe()).toEqual([left]);
+  }
+  expect(sets.list()[0]?.gaps[1]).toMatchObject({ count: 2, message: expect.stringContaining("purged early") });
+});
+
+test("at the app's limit, restored files give way, and a restore can still keep what it replaces", async () => {
+  using store = setUp();
+  const { sets, save, describe } = await store.open();
+  await save("shop", [file("a", 14, "picture"), file("b", 1, "database")]);
+  await save("shop", [file("r", 1, "database", { isDeclined: true })]);
+  expect(await describe()).toEqual(["a b", "r"]);
+  await sets.markRestored("c1", ["/a"]);
+  await save("shop", [file("c", 9, "picture")]);
+  expect([await describe(), store.state.lost]).toEqual([["b size", "r", "c"], []]);
+});
+
+test("a forecast counts the data that the limits or the disk have no room for", async () => {
+  using store = setUp();
+  const { sets, save } = await store.open();
+  await save("shop", [file("a", 6, "picture"), file("b", 6)]);
+  const origin = { id: "", namespace: "shop", app: "shop", service: "web", createdMs: 0, startedMs: 0 };
+  const pictures = (count: number) => Array.from({ length: count }, (_, at) => file(`p${at}`, 1, "picture"));
+  expect(await sets.forecast(origin, [...pictures(9), file("other", 9)])).toEqual([]);
+  expect(await sets.forecast(origin, pictures(12))).toMatchObject([{ reason: "size", isData: true, count: 3 }]);
+  expect(await sets.forecast(origin, pictures(5), pictures(5))).toMatchObject([{ count: 1 }]);
+  store.state.otherBlocks = 75;
+  expect(await sets.forecast(origin, pictures(5))).toMatchObject([{ reason: "diskPressure", count: 2 }]);
+});
+
+test("a file that cannot fit is not read", async () => {
+  using store = setUp();
+  const { save, describe } = await store.open();
+  store.state.otherBlocks = 95;
+  let openCount = 0;
+  await save("shop", [file("a", 3), file("b", 3, "picture")], () => openCount++);
+  expect([await describe(), openCount]).toEqual([["diskPressure! diskPressure"], 0]);
 });
 
 test("a crash loop neither fills the list nor pushes out data", async () => {

@@ -9,7 +9,7 @@ import type { Threshold } from "../../../node/eviction/thresholds.ts";
 import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
 import type { DataPlace, FilesGap } from "../../../wherry_api/storage/app_files.ts";
 import { ExpiryTracker } from "../../volumes/trash/expiry.ts";
-import { Allowance, appLimit, pressureRefusal, type Refusal } from "./allowance.ts";
+import { Allowance, pressureRefusal, type Refusal, spaceOf } from "./allowance.ts";
 import { chunksOf, type LayerFile } from "./layers.ts";
 import { digestOf, Objects } from "./objects.ts";
 import { type FoundFile, type Origin, placesOf, RecordDirectory, SetRecord, totalBytesOf } from "./records.ts";
@@ -43,9 +43,10 @@ const maxSetsPerApp = 500;
 /** Less than this does not relieve even a disk that is completely full. */
 const negligibleBytes = 16 * 2 ** 20;
 
-/** What a restore has replaced was in a volume, so it is data whatever its content. */
-const isData = ({ kind, isDeclined = false }: FoundFile) => kind !== undefined || isDeclined;
-const isSameApp = (a: Origin, b: Origin) => a.namespace === b.namespace && a.app === b.app;
+/** What a restore has replaced was in a volume, so it is data whatever its content. What it has restored is in one. */
+const isData = ({ kind, isDeclined = false, isRestored }: FoundFile) =>
+  !isRestored && (kind !== undefined || isDeclined);
+const appOf = ({ namespace, app }: Origin) => `${namespace}/${app}`;
 
 /** Databases first, then the other data, then what changed after the start. Each database comes with its journals. */
 function inSavingOrder(files: readonly FoundFile[]): FoundFile[][] {
@@ -66,11 +67,12 @@ function superfluousOf(sets: readonly SetRecord[]): SetRecord[] {
   return [...gap.slice(5, -5), ...some.slice(5, -5), ...none.slice(0, -1)];
 }
 
-function withGap(gaps: readonly FilesGap[], { reason, message }: Refusal, files: readonly FoundFile[]): FilesGap[] {
+function withGap(gaps: readonly FilesGap[], why: Refusal, files: readonly FoundFile[], fate: string): FilesGap[] {
   const isDataGap = files.some(isData);
-  const text = `${isDataGap ? "data was" : "files other than data were"} not kept, because ${message}`;
-  const count = files.length + (gaps.find((gap) => gap.message === text)?.count ?? 0);
-  return [...gaps.filter((gap) => gap.message !== text), { reason, isData: isDataGap, count, message: text }];
+  const subject = isDataGap ? "data" : "what is restored or is not data";
+  const message = `${subject} ${fate}, because ${why.message}`;
+  const count = files.length + (gaps.find((gap) => gap.message === message)?.count ?? 0);
+  return [...gaps.filter((gap) => gap.message !== message), { reason: why.reason, isData: isDataGap, count, message }];
 }
 
 export class SavedSets {
@@ -80,6 +82,8 @@ export class SavedSets {
   readonly #expiry: ExpiryTracker;
   readonly #mutex = new KeyedMutex();
   readonly #summaries = new Map<string, SetSummary>();
+  /** The space that saved data takes, for each app and, under "", for the server. */
+  #dataBytes = new Map<string, number>();
   /** Without all records, the contents of the missing ones would be deleted. */
   #isLoaded = false;
 
@@ -114,6 +118,26 @@ export class SavedSets {
     return this.#objects.open(digest);
   }
 
+  /** Returns the gaps in data that saving `files` now would leave, after the same app's `earlier` ones. */
+  async forecast(origin: Origin, files: readonly FoundFile[], earlier: readonly FoundFile[] = []): Promise<FilesGap[]> {
+    const { diskStats, directory, thresholds } = this.#options;
+    // Nothing is read, so each file counts as new.
+    const dataOf = (some: readonly FoundFile[], prefix: string) =>
+      some.filter(isData).map((file, index) => ({ ...file, digest: prefix + index }));
+    const data = dataOf(files, "own");
+    if (data.length === 0) return [];
+    const disk = await diskStats.fileSystem(directory);
+    const allowance = new Allowance([], [], this.#dataBytes.get(""), this.#dataBytes.get(appOf(origin)));
+    allowance.reserve(dataOf(earlier, "earlier"));
+    let gaps: FilesGap[] = [];
+    for (const group of allowance.refusalOf(data, disk, thresholds) ? inSavingOrder(data) : []) {
+      const refusal = allowance.refusalOf(group, disk, thresholds);
+      if (refusal === undefined) allowance.reserve(group);
+      else gaps = withGap(gaps, refusal, group, "will not be saved");
+    }
+    return gaps;
+  }
+
   /** Saves as many of the set's files as fit. If `signal` is aborted, it throws and saves nothing. */
   save(found: SetRecord, open: OpenFile, signal: AbortSignal): Promise<void> {
     const { clock, onLost } = this.#options;
@@ -125,8 +149,8 @@ export class SavedSets {
       signal.throwIfAborted();
       await this.#objects.sync();
       await this.#write(sets, { ...found, files: files.sort((a, b) => (a.path < b.path ? -1 : 1)), gaps });
-      for (const gap of gaps) if (gap.isData) onLost(origin, gap.message);
-      const isSameService = (other: Origin) => isSameApp(other, origin) && other.service === origin.service;
+      for (const gap of gaps) if (gap.isData && !origin.isReplaced) onLost(origin, gap.message);
+      const isSameService = (other: Origin) => appOf(other) === appOf(origin) && other.service === origin.service;
       for (const set of superfluousOf([...sets.values()].filter((set) => isSameService(set.origin))))
         await this.#remove(sets, set.origin.id);
     });
@@ -134,7 +158,10 @@ export class SavedSets {
 
   async #copy(found: SetRecord, sets: Map<string, SetRecord>, open: OpenFile, isLate: () => boolean) {
     const { diskStats, directory, thresholds } = this.#options;
-    const own = () => [...sets.values()].filter(({ origin }) => isSameApp(origin, found.origin));
+    // The files that a restore replaces have a limit of their own, or an app at its limit could not be restored.
+    const isOwn = (one: Origin) => appOf(one) === appOf(found.origin) && (one.isReplaced || !found.origin.isReplaced);
+    const own = () => [...sets.values()].filter(({ origin }) => isOwn(origin));
+    const sizes = new Set([...sets.values()].flatMap((set) => set.files.map(({ bytes }) => bytes)));
     const files: FoundFile[] = [];
     let gaps = found.gaps;
     let allowance = new Allowance([...sets.values()], own());
@@ -151,10 +178,10 @@ export class SavedSets {
       }
     }
     const keep = async (unhashed: readonly FoundFile[]): Promise<Refusal | undefined> => {
-      const group: (FoundFile & { readonly digest: string })[] = [];
-      // A file above the limit is refused without being read.
+      const group: FoundFile[] = [];
+      // Only a file with the size of a stored one can be a copy, so any other is refused without being read.
       for (const file of unhashed)
-        group.push({ ...file, digest: file.bytes > appLimit.maxQuantity ? "" : await digestOf(contentOf(file)) });
+        group.push({ ...file, digest: sizes.has(file.bytes) ? await digestOf(contentOf(file)) : file.path });
       for (;;) {
         const disk = await diskStats.fileSystem(directory);
         const refusal = allowance.refusalOf(group, disk, thresholds);
@@ -163,12 +190,16 @@ export class SavedSets {
         if (new Allowance([], []).refusalOf(group, disk, [])?.isOwn) return refusal;
         const giver = (refusal.isOwn ? own() : [...sets.values()]).find((set) => !set.files.every(isData));
         if (giver === undefined || !group.some(isData)) return refusal;
-        await this.#dropOtherFiles(sets, giver, refusal);
+        await this.#drop(sets, giver, giver.files.filter((file) => !isData(file)), refusal);
         allowance = new Allowance([...sets.values()], own());
         allowance.add(files);
         await this.#objects.retainOnly(allowance);
       }
-      for (const file of group) if (!allowance.has(file.digest)) await this.#objects.put(file.digest, contentOf(file));
+      for (const file of group) {
+        if (file.digest === undefined || file.digest === file.path) file.digest = await digestOf(contentOf(file));
+        await this.#objects.put(file.digest, contentOf(file));
+        sizes.add(file.bytes);
+      }
       allowance.add(group);
       files.push(...group);
       return undefined;
@@ -181,7 +212,7 @@ export class SavedSets {
       isLate() ? timeRefusal : { reason: "unreadable", message: `copying failed: ${describeError(error)}` };
     for (const group of inSavingOrder(found.files)) {
       const refusal = countRefusal ?? (isLate() ? timeRefusal : await keep(group).catch(refusalOf));
-      if (refusal !== undefined) gaps = withGap(gaps, refusal, group);
+      if (refusal !== undefined) gaps = withGap(gaps, refusal, group, "was not kept");
     }
     return { files, gaps };
   }
@@ -209,7 +240,10 @@ export class SavedSets {
     if (expired.length > 0) await this.purge(expired.map(({ origin }) => origin.id));
   }
 
-  /** Purges until the threshold is no longer met. Data stays if all of it together holds no real space. */
+  /**
+   * Purges until the threshold is no longer met: what is not data, then data in steps, the largest first, and databases
+   * last. Data stays if all of it together holds no real space.
+   */
   async reclaim(threshold: Threshold): Promise<void> {
     const { diskStats, directory, onLost } = this.#options;
     const helpfulBytes = async () => {
@@ -224,28 +258,40 @@ export class SavedSets {
     };
     const isHelpful = async () => totalBytesOf(this.list()) >= ((await helpfulBytes()) ?? Number.POSITIVE_INFINITY);
     if (!(await isHelpful())) return;
+    const stepBytes = totalBytesOf(this.list()) / 10;
     await this.#change(async (sets) => {
-      for (const set of [...sets.values()].filter(({ files }) => !files.every(isData)))
-        await this.#dropOtherFiles(sets, set, pressureRefusal).catch(() => undefined);
-      await this.#sweep(sets);
-      const isNeeded = ({ files }: SetRecord) => files.some((file) => isData(file) && !file.isRestored);
-      const order = (a: SetRecord, b: SetRecord) =>
-        Number(isNeeded(a)) - Number(isNeeded(b)) || totalBytesOf(b.files) - totalBytesOf(a.files);
-      for (const set of [...sets.values()].sort(order)) {
-        if (!(await isHelpful())) return;
-        // The record is removed first, because the disk may have no room for its replacement yet.
-        await this.#remove(sets, set.origin.id);
-        await this.#sweep(sets);
-        if (!isNeeded(set)) continue;
-        onLost(set.origin, `its saved data was purged early, because ${pressureRefusal.message}`);
-        await this.#write(sets, { ...set, files: [], gaps: withGap(set.gaps, pressureRefusal, set.files) });
+      for (const tier of [0, 1, 2]) {
+        const giving = ({ files }: SetRecord) =>
+          files.filter((file) => tier === (!isData(file) ? 0 : file.kind === "database" ? 2 : 1));
+        for (;;) {
+          const givers = [...sets.values()].filter((set) => giving(set).length > 0);
+          const [set] = givers.sort((a, b) => totalBytesOf(giving(b)) - totalBytesOf(giving(a)));
+          if (set === undefined || (tier > 0 && !(await isHelpful()))) break;
+          const purged: FoundFile[] = [];
+          let bytes = 0;
+          for (const group of inSavingOrder(giving(set)).reverse()) {
+            if (tier > 0 && bytes > stepBytes) break;
+            bytes += totalBytesOf(group);
+            purged.push(...group);
+          }
+          await this.#drop(sets, set, purged, pressureRefusal);
+          await this.#sweep(sets);
+          if (tier > 0) onLost(set.origin, `saved data was purged early, because ${pressureRefusal.message}`);
+        }
       }
     });
   }
 
-  #dropOtherFiles(sets: Map<string, SetRecord>, set: SetRecord, why: Refusal): Promise<void> {
-    const others = set.files.filter((file) => !isData(file));
-    return this.#write(sets, { ...set, files: set.files.filter(isData), gaps: withGap(set.gaps, why, others) });
+  async #drop(sets: Map<string, SetRecord>, set: SetRecord, dropped: readonly FoundFile[], why: Refusal) {
+    const paths = new Set(dropped.map(({ path }) => path));
+    const files = set.files.filter(({ path }) => !paths.has(path));
+    const rest = { ...set, files, gaps: withGap(set.gaps, why, dropped, "was purged early") };
+    await this.#write(sets, rest).catch(async (error: unknown) => {
+      if (why !== pressureRefusal) throw error;
+      // A full disk has room for the new record only once the contents are gone.
+      await this.#sweep(sets.set(set.origin.id, rest));
+      await this.#write(sets, rest);
+    });
   }
 
   /** Runs one change at a time on all sets, the oldest first. Afterwards, deletes the contents that no set names. */
@@ -267,7 +313,10 @@ export class SavedSets {
   }
 
   #sweep(sets: ReadonlyMap<string, SetRecord>): Promise<void> {
-    return this.#objects.retainOnly(new Allowance([...sets.values()], []));
+    const all = [...sets.values()];
+    const groups = [["", all] as const, ...Map.groupBy(all, ({ origin }) => appOf(origin))];
+    this.#dataBytes = new Map(groups.map(([key, own]) => [key, spaceOf(own.flatMap(({ files }) => files.filter(isData)))]));
+    return this.#objects.retainOnly(new Allowance(all, []));
   }
 
   async #write(sets: Map<string, SetRecord>, set: SetRecord): Promise<void> {

@@ -58,6 +58,24 @@ test("directories for temporary files, caches and logs are skipped", async () =>
   expect((await scan({ ...files, "/root/.bash_history": "ls" })).kinds).toEqual({ "/app/templates/a": "picture" });
 });
 
+test("a skipped directory among uploads is named", async () => {
+  const files = { "/app/media/a": png, "/app/tmp/a": png };
+  expect((await scan(files)).gaps).toEqual([]);
+  expect((await scan({ ...files, "/app/media/temp/a": png })).gaps).toEqual(["entries"]);
+});
+
+test("only a change of a directory that was looked at calls for a new scan", async () => {
+  using directory = temporaryDirectory();
+  writeFiles(directory.path, { "/app/media/a": png, "/tmp/a": "" });
+  const scanner = new Scanner(realLayers, realClock, { directory: directory.path, lowerDirectories: [] });
+  expect(await scanner.hasChanged()).toBe(true);
+  await scanner.scan(0, 0);
+  writeFiles(directory.path, { "/tmp/b": "" });
+  expect(await scanner.hasChanged()).toBe(false);
+  // A ctime is as coarse as the kernel's tick.
+  for (let count = 0; !(await scanner.hasChanged()); count++) writeFiles(directory.path, { [`/app/media/${count}`]: png });
+});
+
 test("of what a container made as it started, only databases are data", async () => {
   const { kinds } = await scan(
     { "/app/static/a.png": png, "/app/db": sqlite, "/sbin/mounted": "" },
@@ -105,6 +123,9 @@ test.each<[string, Files, string]>([
   ["/app/lib/a", { "/app/lib/deep/er/util.rb": "code" }, "/app/lib beside code"],
   ["/app/storage/app/public/a", { "/app/storage/framework/views/.gitignore": "*" }, "/app/storage/app"],
   ["/var/lib/shop/files/a", {}, "/var/lib/shop"],
+  ["/app/uploads/a", { "/app/uploads/index.html": "", "/app/uploads/1/index.php": "<?php\n// Silence\n" }, "/app/uploads"],
+  ["/app/files/a", { "/app/files/index.html": "<html><title>403 Forbidden</title></html>" }, "/app/files"],
+  ["/app/admin/a", { "/app/admin/index.php": "<?php // Admin\nrequire '../a.php';" }, "/app/admin beside code"],
   ["/etc/a", {}, "/etc beside code"],
   ["/a", {}, "/ beside code"],
 ])("the place of %s hides no code", async (path, image, place) => {

@@ -19,6 +19,8 @@ export interface ScanLimits {
 }
 
 const defaultLimits: ScanLimits = { entries: 50_000, depth: 40, timeMs: 60_000 };
+const maxNamedCount = 5;
+const skippedName = "is named like a directory for temporary files, caches or logs";
 const sqlitePageBytes = 512;
 
 export class Scanner {
@@ -28,6 +30,10 @@ export class Scanner {
   readonly #limits: ScanLimits;
   /** What the content of each file was at the last scan. */
   #contents = new Map<string, { readonly changedMs: number; readonly kind: DataKind | undefined }>();
+  /** The ctime of each directory of the last complete scan, parents first. */
+  #directories: ReadonlyMap<string, number | undefined> | undefined;
+  /** Whether the latest scan has found data, even if it is unfinished. */
+  hasMetData = false;
 
   constructor(layers: Layers, clock: Clock, overlay: Overlay, limits = defaultLimits) {
     this.#layers = layers;
@@ -36,11 +42,21 @@ export class Scanner {
     this.#limits = limits;
   }
 
+  /** Whether a file may have been added or removed since the last scan. It costs one call for each directory. */
+  async hasChanged(): Promise<boolean> {
+    // A directory that became a link has changed its parent, so nothing below it is asked for.
+    for (const [path, changedMs] of this.#directories ?? [])
+      if (changedMs === undefined || changedMs !== (await this.#layers.changedMs(this.#overlay.directory, path)))
+        return true;
+    return this.#directories === undefined;
+  }
+
   /** The container was created at `createdMs`, and had finished starting at `startEndMs`. */
   async scan(createdMs: number, startEndMs: number): Promise<Scan> {
     const deadlineMs = this.#clock.monotonicMs() + this.#limits.timeMs;
     const isLate = () => this.#clock.monotonicMs() > deadlineMs;
-    const { entries, gaps } = await this.#walk(isLate);
+    [this.#directories, this.hasMetData] = [undefined, false];
+    const { entries, gaps, directories, skipped } = await this.#walk(isLate);
     const image = new ImageContents(this.#layers, this.#overlay.lowerDirectories);
     const databases = await this.#databasesWithJournals(entries);
     const describe = async ([path, entry]: readonly [string, LayerEntry]): Promise<FoundFile[]> => {
@@ -56,21 +72,29 @@ export class Scanner {
       const mayBeData = bytes > 0 && (!isFromStart || bytes % sqlitePageBytes === 0) && !isLate();
       const content = isJournaled ? "database" : mayBeData ? await this.#kindOf(path, entry) : undefined;
       const kind = isFromStart && content !== "database" ? undefined : content;
+      this.hasMetData ||= kind !== undefined;
       return [{ path, bytes, modifiedMs, mode, uid, gid, kind, journalOf, isFromStart }];
     };
     const files = (await mapInBatches([...entries], describe)).flat();
     for (const path of this.#contents.keys()) if (!entries.has(path)) this.#contents.delete(path);
     if (isLate()) gaps.push({ reason: "time", isData: true, message: "there was no time to look at every file" });
-    return { files: await image.withPlaces(files.sort((a, b) => (a.path < b.path ? -1 : 1))), gaps };
+    const placed = await image.withPlaces(files.sort((a, b) => (a.path < b.path ? -1 : 1)));
+    // Among uploads, a directory with such a name may be a user's.
+    const places = [...new Set(placed.flatMap(({ place }) => (place?.isBesideCode === false ? `${place.path}/` : [])))];
+    for (const path of skipped.filter((one) => places.some((place) => one.startsWith(place))).slice(0, maxNamedCount))
+      gaps.push({ reason: "entries", isData: false, message: `${path} is left out, because it ${skippedName}` });
+    if (!isLate()) this.#directories = directories;
+    return { files: placed, gaps };
   }
 
   /** Goes breadth first, so that a huge tree does not hide the database beside it. */
-  async #walk(isLate: () => boolean): Promise<{ entries: Map<string, LayerEntry>; gaps: FilesGap[] }> {
+  async #walk(isLate: () => boolean) {
     const limits = this.#limits;
     const entries = new Map<string, LayerEntry>();
-    const directories = [""];
+    const directories = new Map([["", await this.#layers.changedMs(this.#overlay.directory, "")]]);
+    const skipped: string[] = [];
     let [leftCount, unreadableCount, isTooDeep] = [limits.entries, 0, false];
-    for (const directory of directories) {
+    for (const directory of directories.keys()) {
       if (leftCount < 0 || isLate()) break;
       const listed = await this.#layers.list(this.#overlay.directory, directory, leftCount + 1);
       for (const entry of listed ?? []) {
@@ -78,9 +102,10 @@ export class Scanner {
         const path = `${directory}/${entry.name}`;
         if (entry.type === "file" && !isShellHistory(entry.name)) entries.set(path, entry);
         if (entry.type === "unreadable") unreadableCount++;
-        if (entry.type !== "directory" || isSkippedDirectory(path)) continue;
-        if (path.split("/").length > limits.depth) isTooDeep = true;
-        else directories.push(path);
+        if (entry.type !== "directory") continue;
+        if (isSkippedDirectory(path)) skipped.push(path);
+        else if (path.split("/").length > limits.depth) isTooDeep = true;
+        else directories.set(path, entry.changedMs);
       }
     }
     const gaps: FilesGap[] = [];
@@ -92,7 +117,7 @@ export class Scanner {
       const message = "some files cannot be read, or have names that are not UTF-8";
       gaps.push({ reason: "unreadable", isData: true, count: unreadableCount, message });
     }
-    return { entries, gaps };
+    return { entries, gaps, directories, skipped };
   }
 
   /** Leaves out a database of the image that was only opened: its journals are empty. */

@@ -68,9 +68,14 @@ export async function listSets(
     const times = { stoppedMs, expiresMs: savedMs + retentionMs };
     result.push({ ...headOf(origin), state: "saved", ...times, restoredCount, places, gaps: [...gaps], files });
   }
-  for (const container of live) {
+  for (const [index, container] of live.entries()) {
     const { record, stoppedMs, lastScan: { files: found = [] } = {} } = container;
     const gaps = liveGapsOf(container, retentionMs);
+    // A deploy stops all of an app's containers, and they share its limit.
+    const { namespace, app } = record.origin;
+    const siblings = live.slice(0, index).filter((one) => isInScope(one.record.origin, { namespace, app, sinceMs: 0 }));
+    const earlier = siblings.flatMap(({ lastScan }) => lastScan?.files ?? []);
+    if (stoppedMs === undefined && retentionMs > 0) gaps.push(...(await sets.forecast(record.origin, found, earlier)));
     if (stoppedMs === undefined && found.length + gaps.length === 0) continue;
     const files = withFiles ? found.filter(isWithinLimit).map(describeFile) : undefined;
     const state = stoppedMs === undefined ? "running" : "saving";
@@ -79,18 +84,17 @@ export async function listSets(
   return result;
 }
 
-function liveGapsOf({ lastScan, stoppedMs }: AppContainer, retentionMs: number): FilesGap[] {
+function liveGapsOf({ lastScan, scanning, scanner, stoppedMs }: AppContainer, retentionMs: number): FilesGap[] {
   if (stoppedMs !== undefined) return [];
-  if (lastScan === undefined)
-    return [{ reason: "time", isData: false, message: "its files are still being looked at" }];
-  const gaps = [...lastScan.gaps];
-  const huge = lastScan.files.filter((file) => !isWithinLimit(file));
-  const hasData = (files: readonly FoundFile[]) => files.some(({ kind }) => kind !== undefined);
-  if (huge.length > 0) {
-    const message = `files above ${formatBytes(appLimit.maxQuantity)} are neither listed nor saved`;
-    gaps.push({ reason: "size", isData: hasData(huge), count: huge.length, message });
-  }
-  if (retentionMs === 0 && hasData(lastScan.files))
+  const { files = [], gaps: [...gaps] = [] } = lastScan ?? {};
+  const hasData = files.some(({ kind }) => kind !== undefined);
+  const hasNewData = scanning !== undefined && !hasData && scanner?.hasMetData === true;
+  if (lastScan === undefined || hasNewData)
+    gaps.push({ reason: "time", isData: hasNewData, message: "its files are still being looked at" });
+  const count = files.filter((file) => !isWithinLimit(file)).length;
+  const message = `files above ${formatBytes(appLimit.maxQuantity)} are neither listed nor saved. Copy them with wherry cp`;
+  if (count > 0) gaps.push({ reason: "size", isData: false, count, message });
+  if (retentionMs === 0 && hasData)
     gaps.push({ reason: "unsupported", isData: true, message: "nothing is kept, because --trash-retention is 0" });
   return gaps;
 }

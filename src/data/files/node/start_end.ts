@@ -18,7 +18,10 @@ export interface StartObservation {
   readonly nowMs: number;
   /** False if Wherry has not seen the container for a while, so its port may have opened long ago. */
   readonly isWatched: boolean;
-  hasBegunListening(): boolean;
+  /** When it was first seen to listen. */
+  readonly listenedMs: number | undefined;
+  /** Whether connections wait for it, and it has taken none since the last call. */
+  hasBacklog(): boolean;
 }
 
 /** Services that share a network are the containers and sidecars of one pod. */
@@ -27,20 +30,23 @@ export const serviceContainerOf = ({ containers, initContainers }: Observed<Pod>
 
 /** `atMs` is only an assumption while `isFinal` is false. */
 export function startEndOf(observation: StartObservation): { readonly atMs: number; readonly isFinal: boolean } {
-  const { container, pod, nowMs, isWatched } = observation;
+  const { container, pod, nowMs, isWatched, listenedMs } = observation;
   const startedMs = container.startedAtMs ?? container.createdAtMs;
   const spec = pod && serviceContainerOf(pod.spec, container.name);
   const hasProbe = (spec?.startupProbe ?? spec?.readinessProbe) !== undefined;
   const statuses = [...(pod?.status.containerStatuses ?? []), ...(pod?.status.initContainerStatuses ?? [])];
   const isReady = statuses.some((one) => one.ready && one.containerID?.endsWith(container.id));
-  if ((hasProbe && isReady) || observation.hasBegunListening()) {
+  const isFinal = nowMs >= startedMs + maxStartMs;
+  // Gunicorn listens before it loads the app, and leaves the probe's connection waiting until then.
+  if (isWatched && listenedMs !== undefined && ((hasProbe && !isReady) || observation.hasBacklog()))
+    return { atMs: listenedMs, isFinal };
+  if ((hasProbe && isReady) || listenedMs !== undefined) {
     if (isWatched) return { atMs: nowMs, isFinal: true };
     // A condition's time is rounded down to a second.
     const readyMs = timeMs(pod?.status.conditions?.find(({ type }) => type === "ContainersReady")?.lastTransitionTime);
     const isPlausible = hasProbe && isReady && readyMs !== undefined && readyMs < startedMs + maxStartMs;
     return { atMs: Math.min(nowMs, isPlausible ? readyMs + 1000 : startedMs + shortStartMs), isFinal: true };
   }
-  const isFinal = nowMs >= startedMs + maxStartMs;
   const isExpected = !isFinal && (hasProbe || Boolean(spec?.ports?.length));
   return { atMs: startedMs + (isExpected ? maxStartMs : shortStartMs), isFinal };
 }
@@ -48,9 +54,23 @@ export function startEndOf(observation: StartObservation): { readonly atMs: numb
 /** A socket table takes milliseconds to read, so it is read only if the number of its sockets has changed. */
 export class PortWatch {
   readonly #counts = new Map<string, string | undefined>();
+  #listenedMs: number | undefined;
+  #backlog = 0;
 
-  hasBegunListening(kernelFiles: KernelFiles, sandboxPid: number | undefined): boolean {
+  look(kernelFiles: KernelFiles, sandboxPid: number | undefined, nowMs: number) {
     const read = (name: string) => kernelFiles.read(`/proc/${sandboxPid}/net/${name}`) ?? "";
+    if (this.#listenedMs === undefined && this.#hasBegunListening(read)) this.#listenedMs = nowMs;
+    const hasBacklog = () => {
+      // A listening socket's receive queue counts the connections that it has not accepted.
+      const queues = [...(read("tcp") + read("tcp6")).matchAll(/ 0A [0-9A-F]{8}:([0-9A-F]{8}) /g)];
+      const previous = this.#backlog;
+      this.#backlog = queues.reduce((sum, [, hex = ""]) => sum + Number.parseInt(hex, 16), 0);
+      return this.#backlog > 0 && this.#backlog >= previous;
+    };
+    return { listenedMs: this.#listenedMs, hasBacklog };
+  }
+
+  #hasBegunListening(read: (name: string) => string): boolean {
     return ["", "6"].some((family) => {
       const count = /^TCP6?: inuse (\d+)/m.exec(read(`sockstat${family}`))?.[1];
       const isSame = count !== undefined && count === (this.#counts.get(family) ?? "0");

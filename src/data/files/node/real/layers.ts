@@ -38,6 +38,7 @@ export const realLayers: Layers = {
       const entries = await mapInBatches(names, (name) => entryOf(directory, name));
       return entries.filter((entry) => entry !== undefined);
     }),
+  changedMs: async (layer, path) => (await lstat(layer + path).catch(() => undefined))?.ctimeMs,
   open: (layer, path) =>
     withPinned(layer, path, async (pinnedPath, handle) => {
       const stats = await handle.stat();
