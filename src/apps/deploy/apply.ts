@@ -156,7 +156,8 @@ export async function applyPlan(
 ): Promise<ApplyResult> {
   const { options, conversionEvents = [] } = plan;
   const mayLoseData = !plan.isNoOp && plan.observed.record !== undefined;
-  const readData = askInBackground(given, mayLoseData ? appOf(plan.bundle) : undefined, earlierData);
+  const askAboutData = () => askInBackground(given, mayLoseData ? appOf(plan.bundle) : undefined, earlierData);
+  const readData = askAboutData();
   const recorder = options.release && new ReleaseRecorder(given, plan.inputs.bundle, options.release, options.only);
   recorder?.events.push(...conversionEvents);
   const recording: DeployContext = {
@@ -191,6 +192,11 @@ export async function applyPlan(
       await Promise.all(
         lastOfEach(manifests).flatMap((one) => (usesRollingUpdate(one) ? waitForOldPodsToStop(context, one) : [])),
       );
+    // A look at thousands of new files ends too late for the plan.
+    if (!preview.codedNotes?.some(({ code }) => code === "DataOutsideVolumes" || code === "DataToRestore")) {
+      const { codedNotes = [] } = withDataNotes({ ...preview, codedNotes: [] }, plan.bundle, await askAboutData()());
+      for (const note of codedNotes) if (note.code !== "DataAtRisk") await context.report(note);
+    }
     const allErrors = [...errors, ...untouched.errors];
     const [isOk, isComplete, trial] = [allErrors.length === 0, errors.length === 0, recorder?.trial];
     const release = await recorder?.finish(isComplete ? "deployed" : "failed");

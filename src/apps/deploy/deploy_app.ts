@@ -23,7 +23,7 @@ import { LockExpiredError } from "./execute/lock.ts";
 import { isStopped } from "./execute/stopped.ts";
 import { type ImageOptions, resolveImages } from "./images/resolve.ts";
 import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
-import { appOf, askForData } from "./outside_data/notes.ts";
+import { appOf, askForData, withEarlyRiskNote } from "./outside_data/notes.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { type BundlePlan, checkBundle, type Preview } from "./preview.ts";
 import { readinessOf } from "./readiness/judge.ts";
@@ -76,9 +76,10 @@ export interface DeployResult extends ApplyResult {
 }
 
 /** Throws, and changes no workload, if the plan is rejected, or a build or a rehearsal fails. */
-export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
+export async function deployApp(given: DeployContext, app: App): Promise<DeployResult> {
   // The apply cannot wait for a slow look at the containers, so one starts now.
-  const data = askForData(context.api, appOf(app.bundle), 2000);
+  const data = askForData(given.api, appOf(app.bundle), 2000);
+  const context = withEarlyRiskNote(given, data);
   const policy = await resolvePolicy(context, app.bundle, app.policy, app.options.only);
   const rehearsed = await prepare(context, app, policy).catch(async (error: unknown) => {
     // The owner fixes the app and deploys again, perhaps without the flags.

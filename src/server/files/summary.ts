@@ -1,6 +1,6 @@
 /** Tells `status`, the console and a deploy which data lies outside the apps' volumes. */
 import { objectName } from "../../apps/compose/names.ts";
-import { adviseOn, isInVolume, visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { adviseOn, copyAdvice, gapText, isInVolume } from "../../apps/deploy/outside_data/advice.ts";
 import { dismissedPathsOf } from "../../apps/deploy/outside_data/dismissed.ts";
 import { savedSettingsSecretName } from "../../apps/deploy/route/protocol.ts";
 import { parseSettingsSecret, settingsLabel } from "../../apps/deploy/settings/saved.ts";
@@ -40,11 +40,15 @@ function dataOf(sets: readonly FileSet[], dismissed: readonly string[]): Outside
     .sort((a, b) => Number(b.isDatabase) - Number(a.isDatabase) || b.bytes - a.bytes);
 }
 
-function gapNotices({ record: { id } }: CurrentApp, sets: readonly FileSet[]): DataNotice[] {
+function gapNotices({ record: { id } }: CurrentApp, sets: readonly FileSet[], code: DataNotice["code"]): DataNotice[] {
   const [gap] = sets.flatMap(({ gaps }) => gaps.filter(({ isData, reason }) => isData && reason !== "unsupported"));
   if (gap === undefined) return [];
-  const text = `${id.name} may have data outside its volumes that is not saved: ${visibleText(gap.message)}`;
-  return [{ code: "DataNotSaved", paths: [], text, advice: "For details, run:", command: appCommand("files", id) }];
+  if (code === "DataAtRisk" && (gap.reason === "size" || gap.reason === "diskPressure")) {
+    const text = `${id.name} has more data outside its volumes than there is room for: ${gapText(gap)}`;
+    return [{ code, paths: [], text, ...copyAdvice(id, "Copy it first, because a deploy or a restart destroys it. ") }];
+  }
+  const text = `${id.name} may have data outside its volumes that is not saved: ${gapText(gap)}`;
+  return [{ code, paths: [], text, advice: "For details, run:", command: appCommand("files", id) }];
 }
 
 async function describeApp(client: Client, current: CurrentApp, all: readonly FileSet[]): Promise<AppData[]> {
@@ -56,15 +60,19 @@ async function describeApp(client: Client, current: CurrentApp, all: readonly Fi
   );
   const dismissed = dismissedPathsOf(configMap);
   const data = dataOf(sets, dismissed).filter((one) => !(one.isDismissed && isInVolume({ services }, one)));
-  const gaps = dismissed.includes("/") ? [] : gapNotices(current, sets);
-  if (data.length + gaps.length === 0) return [];
+  const { running = [], saved = [] } = Object.groupBy(dismissed.includes("/") ? [] : sets, ({ state }) => state);
+  const isWanted = (set: FileSet) =>
+    set.places.length === 0 || dataOf([set], dismissed).some((one) => !one.isDismissed);
+  const risks = gapNotices(current, running.filter(isWanted), "DataAtRisk");
+  const gaps = gapNotices(current, saved, "DataNotSaved");
+  if (data.length + risks.length + gaps.length === 0) return [];
   const { items } = await client.list(secretKind, { ...cachedRead, namespace, labelSelector: settingsLabel });
   const secret = items.find(({ metadata }) => metadata.name === savedSettingsSecretName(objectName(name)));
   const { isDockerfileApp = false, directories } = parseSettingsSecret(secret) ?? {};
   const app = { name, namespace, isDockerfileApp, hasOnlySavedFiles: directories?.length === 0 };
   const isRemoved = !record.objects.some(({ kind }) => /^(Deployment|DaemonSet|Job)$/.test(kind));
   const notices = adviseOn({ ...app, owner: record.owner, services, isRemoved }, data);
-  return [{ ...app, data, notices: [...notices, ...gaps] }];
+  return [{ ...app, data, notices: [...risks, ...notices, ...gaps] }];
 }
 
 /** Answers soon after `waitMs`, whatever the nodes do. */

@@ -53,7 +53,7 @@ export type OutsideData = z.infer<typeof OutsideData>;
 
 /** What an owner is told. The texts contain names that a container chose, without control characters. */
 export const DataNotice = z.object({
-  code: z.enum(["DataOutsideVolumes", "DataBesideCode", "DataToRestore", "DataNotSaved"]),
+  code: z.enum(["DataOutsideVolumes", "DataBesideCode", "DataToRestore", "DataNotSaved", "DataAtRisk"]),
   /** The paths whose dismissal ends the notice. */
   paths: z.array(z.string()),
   text: z.string(),

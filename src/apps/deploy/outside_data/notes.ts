@@ -42,13 +42,32 @@ export function askInBackground(
 export const appOf = ({ project: name, namespace }: Bundle): AppRef | undefined =>
   name === undefined ? undefined : { name, namespace };
 
-/** Returns one note on the data that will be lost, and one on the data that a volume can take afterwards. */
-export function dataNotes({ apps: [app], retentionMs }: FilesSummary, notices: readonly DataNotice[]): Note[] {
-  const textOf = ({ text, advice, command }: DataNotice) =>
-    `${text}. ${advice}${command.includes("\n") ? `\n${command}`.replaceAll("\n", "\n    ") : ` ${command}`}`;
+const textOf = ({ text, advice, command }: DataNotice) =>
+  `${text}. ${advice}${command.includes("\n") ? `\n${command}`.replaceAll("\n", "\n    ") : ` ${command}`}`;
+
+const riskNotes = (summary: FilesSummary | undefined): Note[] =>
+  (summary?.apps[0]?.notices ?? []).flatMap((one) =>
+    one.code === "DataAtRisk" ? { type: "note", code: one.code, text: textOf(one) } : [],
+  );
+
+/** Says once, and as soon as `data` knows it, that data will not be saved: a build leaves the time to interrupt. */
+export function withEarlyRiskNote(context: DeployContext, data: Promise<FilesSummary | undefined>): DeployContext {
+  let count = 0;
+  const report: DeployContext["report"] = (event) =>
+    event.type === "note" && event.code === "DataAtRisk" && count++ > 0 ? undefined : context.report(event);
+  void data.then((summary) => Promise.all(riskNotes(summary).map(report))).catch(() => undefined);
+  return { ...context, report };
+}
+
+/** Returns a note each on the data that cannot be saved, that will be lost, and that a volume can take afterwards. */
+export function dataNotes(summary: FilesSummary, notices: readonly DataNotice[]): Note[] {
+  const {
+    apps: [app],
+    retentionMs,
+  } = summary;
   const lost = notices.filter(({ code }) => code === "DataOutsideVolumes" || code === "DataBesideCode");
   const restorable = notices.find(({ code }) => code === "DataToRestore");
-  const notes: Note[] = [];
+  const notes = riskNotes(summary);
   if (app !== undefined && lost.length > 0) {
     const fate =
       retentionMs === 0

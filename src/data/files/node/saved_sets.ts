@@ -190,7 +190,12 @@ export class SavedSets {
         if (new Allowance([], []).refusalOf(group, disk, [])?.isOwn) return refusal;
         const giver = (refusal.isOwn ? own() : [...sets.values()]).find((set) => !set.files.every(isData));
         if (giver === undefined || !group.some(isData)) return refusal;
-        await this.#drop(sets, giver, giver.files.filter((file) => !isData(file)), refusal);
+        await this.#drop(
+          sets,
+          giver,
+          giver.files.filter((file) => !isData(file)),
+          refusal,
+        );
         allowance = new Allowance([...sets.values()], own());
         allowance.add(files);
         await this.#objects.retainOnly(allowance);
@@ -315,7 +320,9 @@ export class SavedSets {
   #sweep(sets: ReadonlyMap<string, SetRecord>): Promise<void> {
     const all = [...sets.values()];
     const groups = [["", all] as const, ...Map.groupBy(all, ({ origin }) => appOf(origin))];
-    this.#dataBytes = new Map(groups.map(([key, own]) => [key, spaceOf(own.flatMap(({ files }) => files.filter(isData)))]));
+    this.#dataBytes = new Map(
+      groups.map(([key, own]) => [key, spaceOf(own.flatMap(({ files }) => files.filter(isData)))]),
+    );
     return this.#objects.retainOnly(new Allowance(all, []));
   }
 

@@ -73,7 +73,8 @@ test("only a change of a directory that was looked at calls for a new scan", asy
   writeFiles(directory.path, { "/tmp/b": "" });
   expect(await scanner.hasChanged()).toBe(false);
   // A ctime is as coarse as the kernel's tick.
-  for (let count = 0; !(await scanner.hasChanged()); count++) writeFiles(directory.path, { [`/app/media/${count}`]: png });
+  for (let count = 0; !(await scanner.hasChanged()); count++)
+    writeFiles(directory.path, { [`/app/media/${count}`]: png });
 });
 
 test("of what a container made as it started, only databases are data", async () => {
@@ -123,7 +124,11 @@ test.each<[string, Files, string]>([
   ["/app/lib/a", { "/app/lib/deep/er/util.rb": "code" }, "/app/lib beside code"],
   ["/app/storage/app/public/a", { "/app/storage/framework/views/.gitignore": "*" }, "/app/storage/app"],
   ["/var/lib/shop/files/a", {}, "/var/lib/shop"],
-  ["/app/uploads/a", { "/app/uploads/index.html": "", "/app/uploads/1/index.php": "<?php\n// Silence\n" }, "/app/uploads"],
+  [
+    "/app/uploads/a",
+    { "/app/uploads/index.html": "", "/app/uploads/1/index.php": "<?php\n// Silence\n" },
+    "/app/uploads",
+  ],
   ["/app/files/a", { "/app/files/index.html": "<html><title>403 Forbidden</title></html>" }, "/app/files"],
   ["/app/admin/a", { "/app/admin/index.php": "<?php // Admin\nrequire '../a.php';" }, "/app/admin beside code"],
   ["/etc/a", {}, "/etc beside code"],

@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { dismissedPathsOf } from "../../../apps/deploy/outside_data/dismissed.ts";
 import { png } from "../../../data/files/node/node.test_support.ts";
+import { sleep } from "../../../env/clock.ts";
 import { type FilesSummary, filesPath } from "../../../wherry_api/storage/app_files_api.ts";
 import { SimLayers } from "../../devices/layers.ts";
 import { Job } from "../access/people.test_support.ts";
@@ -99,3 +100,48 @@ scenario("a Git source gets its own command, and its deploy names the data", asy
   expect(await shop.mustRun("status shop")).toContain(command);
   expect(await shop.mustRun(command)).toContain("wherry files shop --restore");
 });
+
+/** Deploys an app, which then gets a picture. */
+async function withUpload(shop: Shop): Promise<SimLayers> {
+  const { cluster } = shop;
+  const layers = new SimLayers(cluster.clock);
+  layers.write("image", "/app/server.js", "code");
+  cluster.node.layers = layers;
+  await cluster.restartServer();
+  await cluster.writeProjectFiles(projectDir, { "README.md": "" });
+  await shop.mustRun(deploy);
+  await cluster.sleep(15_000);
+  for (const id of await shop.containerIds()) layers.write(id, "/app/uploads/a", png);
+  return layers;
+}
+
+scenario("data that will not fit is named while it can be copied, and refuses nothing", async (shop, { node }) => {
+  await withUpload(shop);
+  expect(await shop.mustRun("status shop")).not.toContain("--to");
+  node.diskStats.stats = { ...node.diskStats.stats, sizeBytes: 20_000 };
+  const warning = /will not be saved, because an app's saved files are limited to .* \(1 file\)/g;
+  expect(await shop.mustRun("files shop")).toMatch(warning);
+  for (const line of ["status shop", `${deploy} --volume uploads:/app/uploads`]) {
+    const output = await shop.mustRun(line);
+    expect(output.match(warning), line).toHaveLength(1);
+    expect(output).toContain("wherry files shop --to shop-files");
+  }
+});
+
+scenario("a slow look is answered with the periodic one", async (shop, cluster) => {
+  const layers = await withUpload(shop);
+  await cluster.sleep(310_000);
+  for (const id of await shop.containerIds()) layers.write(id, "/app/uploads/b", png);
+  layers.gate = new Promise(() => {});
+  for (const line of ["status shop", `${deploy} -e LEVEL=1`])
+    expect(await shop.mustRun(line)).toContain("/app/uploads");
+});
+
+scenario(
+  "a deploy that adds the volume prints --restore, even if the look ends after its plan",
+  async (shop, cluster) => {
+    const layers = await withUpload(shop);
+    layers.gate = sleep(cluster.clock, 500);
+    expect(await shop.mustRun(`${deploy} --volume uploads:/app/uploads`)).toContain("wherry files shop --restore");
+  },
+);
