@@ -20,6 +20,7 @@ const app = (name: string, state: string, project?: string) =>
     name,
     metadata: { labels: project && { [composeProjectLabel]: project } },
     services: [],
+    domainChecks: [],
     ownStatus: { reachabilityCauses: [], state, reason: "it crashed" },
     status: { reachabilityCauses: [], state, reason: "it crashed" },
   }) as unknown as App;
