@@ -46,7 +46,7 @@ const file = (path: string, kind?: WrittenFile["kind"]): WrittenFile => ({
 const uploads = { path: "/app/uploads", isDatabase: false, isBesideCode: false, kinds: [], count: 1, bytes: 9 };
 const set = (files: WrittenFile[], more: Partial<FileSet> = {}): FileSet => ({
   ...{ id: "0123456789ab", node: "n1", namespace: "shop", app: "shop", service: "web", state: "saved" },
-  ...{ startedMs: Date.now() + 1000, places: [uploads], gaps: [], files, ...more },
+  ...{ startedMs: Date.now() + 3_600_000, places: [uploads], gaps: [], files, ...more },
 });
 
 async function start(...sets: FileSet[]) {
