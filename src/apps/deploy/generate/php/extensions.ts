@@ -41,7 +41,7 @@ function otherExtensions({ settings }: Project, { packages, config }: Composer):
   const provided = packages.flatMap(({ provide, replace }) => namesIn({ ...provide, ...replace }));
   // Laravel and Symfony use the extension for Redis, but do not require it.
   const usesRedis =
-    Boolean(settings.databases?.redis) ||
+    settings.databases?.redis !== undefined ||
     Object.values(settings.variables ?? {}).some((one) => /^rediss?(:|$)/.test(one));
   const names = new Set(usesRedis ? ["redis"] : []);
   for (const one of packages)

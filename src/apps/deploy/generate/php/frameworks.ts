@@ -41,7 +41,7 @@ function debugNote(name: string, value: string | undefined, safeValue: string): 
 function laravelOf(project: Project): PhpFramework {
   const { variables = {}, databases = {}, host } = project.settings;
   const byDefault = /^\s*["']default["']\s*=>.*["'](\w+)["']/m.exec(project.read("config/database.php") ?? "")?.[1];
-  const hasServer = Object.entries(databases).some(([name, version]) => version && name !== "redis");
+  const hasServer = Object.keys(databases).some((name) => name !== "redis");
   const hasDefaultSqlite =
     (variables.DB_CONNECTION || hasServer || (byDefault ?? "sqlite")) === "sqlite" &&
     !(variables.DB_URL || variables.DB_DATABASE) &&

@@ -84,7 +84,7 @@ describe("extensions", () => {
       { require: { "ext-GMP": "*", "ext-pdo": "*" } },
       lockOf({ require: { "ext-imagick": "*" } }),
     );
-    const { dockerfile } = generate(files, { databases: { redis: "8" } });
+    const { dockerfile } = generate(files, { databases: { redis: "" } });
     expect(dockerfile).toMatch(/pgsql zip\n.*libgmp-dev.*install -j2 gmp.*pecl install imagick.*pecl install redis/s);
   });
 
@@ -161,7 +161,7 @@ describe("the build", () => {
   test("leaves an SQLite file that is in a volume where it is", () => {
     expect(generate(laravel()).dockerfile).toContain("ln -s ../storage/database");
     expect(generate(laravel(), { volumes: { "/app/database": "db" } }).dockerfile).not.toContain("ln -s");
-    expect(generate(laravel(), { databases: { postgres: "17" } }).dockerfile).not.toContain("ln -s");
+    expect(generate(laravel(), { databases: { postgres: "" } }).dockerfile).not.toContain("ln -s");
   });
 });
 
@@ -172,7 +172,7 @@ describe("notes", () => {
   test.each<[Files, Settings, string[]]>([
     [laravel(), {}, ["LaravelDatabase"]],
     [laravel(), { volumes }, ["PhpMigrations"]],
-    [laravel(), { databases: { pgvector: "17" } }, ["PhpMigrations"]],
+    [laravel(), { databases: { pgvector: "" } }, ["PhpMigrations"]],
     [laravel({ "config/database.php": "  'default' => env('DB_CONNECTION', 'mysql')," }), {}, ["PhpMigrations"]],
     [laravel(), { ...kept, variables: { APP_DEBUG: "false" } }, []],
     [laravel(), { ...kept, variables: { APP_DEBUG: "true" } }, ["PhpDebug"]],
