@@ -1,4 +1,4 @@
-/** Compares continuous backups, dumps and imports with plain PostgreSQL. See docs/internals/benchmarks.md. */
+/** Compares continuous backups, dumps and imports with plain PostgreSQL. See bench/benchmarks.md. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";

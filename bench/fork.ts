@@ -1,4 +1,4 @@
-/** Compares `wherry fork` of PostgreSQL with restic and pg_dump. The method is in docs/internals/benchmarks.md. */
+/** Compares `wherry fork` of PostgreSQL with restic and pg_dump. The method is in bench/benchmarks.md. */
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";

@@ -1,4 +1,4 @@
-/** The entry point of the benchmarks: `bun run bench --help`. Results are in docs/internals/benchmarks.md. */
+/** The entry point of the benchmarks: `bun run bench --help`. Results are in bench/benchmarks.md. */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { parseArgs } from "node:util";

@@ -1,4 +1,4 @@
-/** Generates docs/internals/access-matrix.md from a simulated cluster's responses: `bun scripts/access_matrix.ts`. */
+/** Generates src/sim/workloads/access/MATRIX.md from a simulated cluster: `bun scripts/access_matrix.ts`. */
 import { writeFileSync } from "node:fs";
 import { loadLazyModules } from "../src/sim/lazy_modules.test_support.ts";
 import { measureAccess } from "../src/sim/workloads/access/matrix.ts";

@@ -1,10 +1,10 @@
-/** Generates docs/reference/ingress-annotations.md from the table of annotations: `bun scripts/annotation_docs.ts`. */
+/** Generates ingress-annotations.md from the table of annotations: `bun scripts/annotation_docs.ts`. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type CatalogRow, type CatalogSection, catalog } from "../src/ingress/annotations/catalog.ts";
 import { ignorableDirectives, snippetRisk } from "../src/ingress/annotations/snippets.ts";
 
-export const pagePath = join(import.meta.dirname, "../docs/reference/ingress-annotations.md");
+export const pagePath = join(import.meta.dirname, "../docs/kubernetes/reference/ingress-annotations.md");
 
 const code = (names: readonly string[]) => names.map((name) => `\`${name}\``).join(", ");
 const wrapped = (text: string) => text.replace(/(.{1,120})(?: |$)/g, "$1\n").trimEnd();

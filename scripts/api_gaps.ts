@@ -1,4 +1,4 @@
-/** Reports what a Kubernetes release has that Wherry lacks. See `usage` below, and docs/internals/kubernetes-api.md. */
+/** Reports what a Kubernetes release has that Wherry lacks. See `usage` below, and scripts/kubernetes_api/README.md. */
 import { kubernetesMinor } from "../src/api/http/version.ts";
 import { allKinds } from "../src/kinds/all.ts";
 import { describeGate, findGaps, findGoGaps } from "./kubernetes_api/gaps.ts";

@@ -15,6 +15,8 @@ import {
   configurationReference,
   documented,
   exampleFile,
+  kubectlPath,
+  kubectlReference,
 } from "./reference_docs.ts";
 
 const sources = (argv: readonly string[]) => ({
@@ -25,8 +27,9 @@ const sources = (argv: readonly string[]) => ({
   hostAddress: () => "192.0.2.7",
 });
 
-test("docs/reference/cli.md is up to date: run bun scripts/reference_docs.ts", async () => {
+test("the references of the commands are up to date: run bun scripts/reference_docs.ts", async () => {
   expect(readFileSync(cliPath, "utf8")).toBe(await cliReference());
+  expect(readFileSync(kubectlPath, "utf8")).toBe(await kubectlReference());
 });
 
 test("docs/reference/configuration.md is up to date: run bun scripts/reference_docs.ts", () => {

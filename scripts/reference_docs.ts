@@ -1,4 +1,4 @@
-/** Generates the CLI and configuration references in docs/reference from the help: `bun scripts/reference_docs.ts`. */
+/** Generates the CLI and configuration references from the help: `bun scripts/reference_docs.ts`. */
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -26,6 +26,7 @@ import { upCommand } from "../src/server/config/up_command.ts";
 import { witnessCommand } from "../src/server/config/witness_config.ts";
 
 export const cliPath = join(import.meta.dirname, "../docs/reference/cli.md");
+export const kubectlPath = join(import.meta.dirname, "../docs/kubernetes/reference/commands.md");
 export const configurationPath = join(import.meta.dirname, "../docs/reference/configuration.md");
 
 export interface DocumentedCommand {
@@ -95,13 +96,34 @@ function sectionTable({ title, items }: HelpSection, path: string): string {
   return table([title.replace(/s$/, ""), "Description"], rows);
 }
 
-function commandBlocks({ path, aliases, page }: DocumentedCommand): string[] {
+/** The command under which each flag was first printed, by the flag's name and text. */
+type PrintedFlags = Map<string, string>;
+
+/** A flag that an earlier command has with the same text is only named. */
+function flagBlocks(section: HelpSection, path: string, printed: PrintedFlags): string[] {
+  const groups = Map.groupBy(section.items, ({ term, text }) => {
+    const key = `${term}\n${text}`;
+    if (!printed.has(key)) printed.set(key, path);
+    return printed.get(key) ?? path;
+  });
+  const items = groups.get(path);
+  groups.delete(path);
+  const repeated = [...groups].map(([first, flags]) => {
+    const names = flags.map(({ term }) => code(/--[\w-]+/.exec(term)?.[0] ?? term));
+    return `Flags as in [${code(first)}](${anchor(first)}):\n${wrapText(`${names.join(", ")}.`, 120).join("\n")}`;
+  });
+  return [...(items === undefined ? [] : [sectionTable({ ...section, items }, path)]), ...repeated];
+}
+
+function commandBlocks({ path, aliases, page }: DocumentedCommand, printed: PrintedFlags): string[] {
+  const sectionBlocks = (section: HelpSection) =>
+    section.title === "Flags" ? flagBlocks(section, path, printed) : [sectionTable(section, path)];
   return [
     `### ${path}`,
     prose(page.description),
     fenced("text", [page.usage]),
     ...(aliases.length === 0 ? [] : [`Aliases: ${aliases.map(code).join(", ")}`]),
-    ...page.sections.filter(({ items }) => items.length > 0).map((section) => sectionTable(section, path)),
+    ...page.sections.filter(({ items }) => items.length > 0).flatMap(sectionBlocks),
     ...page.notes.filter((note) => note !== globalFlagsNote).map(prose),
     ...(page.examples.length === 0 ? [] : [fenced("sh", page.examples)]),
   ];
@@ -112,11 +134,12 @@ function serverBlocks({ name, description, usage }: ServerCommand): string[] {
   return [`### wherry ${name}`, prose(description), fenced("text", [usage]), link];
 }
 
-async function entryBlocks(entry: CommandEntry): Promise<string[]> {
+async function entryBlocks(entry: CommandEntry, printed: PrintedFlags): Promise<string[]> {
   const serverCommand = serverCommands.find(({ name }) => name === entry.name);
   if (serverCommand !== undefined) return serverBlocks(serverCommand);
-  if (entry.name === "join") return commandBlocks({ path: "wherry join", aliases: [], page: joinPage });
-  return (await documented([entry.name === "manual" ? manualEntry : entry])).flatMap(commandBlocks);
+  if (entry.name === "join") return commandBlocks({ path: "wherry join", aliases: [], page: joinPage }, printed);
+  const commands = await documented([entry.name === "manual" ? manualEntry : entry]);
+  return commands.flatMap((command) => commandBlocks(command, printed));
 }
 
 function kubectlDifferences(): string {
@@ -157,22 +180,50 @@ ${table(["Command", "Missing flags"], rows)}
 existing file, and does not interpret quotes in it. Repeat \`-f\` instead.`;
 }
 
+const kubectlSections = commandSections.filter(({ title }) => title.startsWith("Kubernetes "));
+const ownSections = commandSections.filter((section) => !kubectlSections.includes(section));
+
+export async function kubectlReference(): Promise<string> {
+  const blocks: string[] = [];
+  const printed: PrintedFlags = new Map();
+  const isOwn = ({ path, page }: DocumentedCommand) =>
+    !(path.replace("wherry ", "") in unsupportedKubectlFlags || page.usage.endsWith("COMMAND [FLAGS]"));
+  for (const { title, commands } of kubectlSections) {
+    const all = await documented(commands);
+    const rows = all.filter((one) => !isOwn(one)).map(({ path, page }) => [code(path), markdown(page.description)]);
+    blocks.push(`## ${title}`, table(["Command", "Description"], rows));
+    blocks.push(...all.filter(isOwn).flatMap((command) => commandBlocks(command, printed)));
+  }
+  return `# kubectl's commands
+
+${generated}
+
+\`wherry\` has these commands of kubectl, with its flags and output, and [some exceptions](#differences-from-kubectl).
+\`wherry COMMAND --help\` lists their flags. Subcommands that kubectl lacks are described in full, and the other
+commands are in the [CLI reference](../../reference/cli.md).
+
+${blocks.join("\n\n")}
+
+${kubectlDifferences()}
+`;
+}
+
 export async function cliReference(): Promise<string> {
   const blocks: string[] = [];
-  for (const { title, commands } of commandSections) {
+  const printed: PrintedFlags = new Map();
+  for (const { title, commands } of ownSections) {
     const items = commands.map(({ name, summary }) => ({ term: name, text: summary }));
     blocks.push(`## ${title}`, sectionTable({ title: "Commands", items }, "wherry"));
-    for (const command of commands) blocks.push(...(await entryBlocks(command)));
+    for (const command of commands) blocks.push(...(await entryBlocks(command, printed)));
   }
   return `# CLI reference
 
 ${generated}
 
-This page lists every \`wherry\` command. \`wherry COMMAND --help\` prints the same text. Commands that kubectl also has use
-its flags and output, with [some exceptions](#differences-from-kubectl).
+This page lists Wherry's own commands, and \`wherry COMMAND --help\` prints the same text. \`wherry\` also has
+[kubectl's commands](../kubernetes/reference/commands.md).
 
-${commandSections.map(({ title }) => `- [${title}](${anchor(title.toLowerCase())})`).join("\n")}
-- [Differences from kubectl](#differences-from-kubectl)
+${ownSections.map(({ title }) => `- [${title}](${anchor(title.toLowerCase())})`).join("\n")}
 
 ## Global flags
 
@@ -191,8 +242,6 @@ ${sectionTable(globalFlagSection, "wherry")}
 A command that runs a process in a container, such as \`exec\`, exits with the code of that process.
 
 ${blocks.join("\n\n")}
-
-${kubectlDifferences()}
 `;
 }
 
@@ -261,5 +310,6 @@ ${serverCommands.flatMap(settingBlocks).join("\n\n")}
 
 if (import.meta.main) {
   writeFileSync(cliPath, await cliReference());
+  writeFileSync(kubectlPath, await kubectlReference());
   writeFileSync(configurationPath, configurationReference());
 }

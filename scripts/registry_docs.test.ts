@@ -1,9 +1,17 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { referencePage, referencePath, securityModelPath, withSecurityTables } from "./registry_docs.ts";
+import {
+  referencePage,
+  referencePath,
+  routesPage,
+  routesPath,
+  securityModelPath,
+  withSecurityTables,
+} from "./registry_docs.ts";
 
-test("the reference page is up to date: run bun scripts/registry_docs.ts", () => {
+test("the reference pages are up to date: run bun scripts/registry_docs.ts", () => {
   expect(readFileSync(referencePath, "utf8")).toBe(referencePage());
+  expect(readFileSync(routesPath, "utf8")).toBe(routesPage());
 });
 
 test("the security model's tables are up to date: run bun scripts/registry_docs.ts", () => {

@@ -1,12 +1,13 @@
-/** Generates the reference page and the security model's tables from src/registry: `bun scripts/registry_docs.ts`. */
+/** Generates two reference pages and the security model's tables from src/registry: `bun scripts/registry_docs.ts`. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Key, type Reach, registeredKeys, type Writer } from "../src/registry/keys.ts";
 import { operations } from "../src/registry/operations.ts";
 import { type Callers, type Route, routes } from "../src/registry/routes.ts";
 
-export const referencePath = join(import.meta.dirname, "../docs/reference/annotations-and-routes.md");
-export const securityModelPath = join(import.meta.dirname, "../docs/internals/security-model.md");
+export const referencePath = join(import.meta.dirname, "../docs/kubernetes/reference/annotations.md");
+export const routesPath = join(import.meta.dirname, "../src/registry/ROUTES.md");
+export const securityModelPath = join(import.meta.dirname, "../docs/security-model.md");
 
 const writers: Readonly<Record<Writer, string>> = {
   editor: "A user with `edit` in the namespace",
@@ -36,6 +37,7 @@ const callers: Readonly<Record<Callers, string>> = {
   admins: "Administrators",
 };
 
+const generated = "<!-- Generated from src/registry by `bun scripts/registry_docs.ts`. Do not edit. -->";
 const code = (text: string) => `\`${text}\``;
 const list = (names: readonly string[]) => [...new Set(names)].map(code).join(", ");
 
@@ -64,13 +66,14 @@ const routeTable = (listener: Route["listener"], isStandard: boolean) =>
   );
 
 export function referencePage(): string {
-  return `# Annotations, labels and routes
+  return `# Annotations and labels
 
-<!-- Generated from src/registry by \`bun scripts/registry_docs.ts\`. Do not edit. -->
+${generated}
 
-This page lists everything that Wherry adds to the Kubernetes API, who can use it, and what it can affect. The
+This page lists the keys that Wherry adds to the Kubernetes API, who can set them, and what they can affect. The
 annotations of other ingress controllers are in [Ingress annotations](ingress-annotations.md). The
-[security model](../internals/security-model.md) describes each identity.
+[security model](../../security-model.md) describes each identity, and [the routes](../../../src/registry/ROUTES.md) have
+their own page.
 
 "Set by" is the least privileged identity that can write a key. Wherry writes many of these keys itself: set only those
 that a guide describes.
@@ -94,14 +97,19 @@ ${keyTable("name")}
 ## Container labels
 
 ${keyTable("container label")}
+`;
+}
 
-## Routes
+export function routesPage(): string {
+  return `# Routes
+
+${generated}
 
 "Callers" assumes the default roles. You can grant the permission under "Requires" to other users.
 
 ${legend("Callers", callers)}
 
-### API port
+## API port
 
 ${routeTable("api", false)}
 
@@ -109,7 +117,7 @@ The API port also serves the resources under \`/api\` and \`/apis\`, and these r
 
 ${routeTable("api", true)}
 
-### Kubelet
+## Kubelet
 
 Each node serves these routes on its kubelet port. The API also serves them under \`/api/v1/nodes/NAME/proxy\`.
 
@@ -168,5 +176,6 @@ export function withSecurityTables(page: string): string {
 
 if (import.meta.main) {
   writeFileSync(referencePath, referencePage());
+  writeFileSync(routesPath, routesPage());
   writeFileSync(securityModelPath, withSecurityTables(readFileSync(securityModelPath, "utf8")));
 }

@@ -34,7 +34,8 @@ export function checkProse(file: SourceFile): Violation[] {
 function markdownFiles(root: string): string[] {
   const below = (directory: string) =>
     readdirSync(join(root, directory), { recursive: true, encoding: "utf8" }).map((name) => join(directory, name));
-  return [...readdirSync(root), ...below("docs"), ...below("src")].filter((path) => path.endsWith(".md"));
+  const paths = [...readdirSync(root), ...["docs", "src", ...otherDirectories].flatMap(below)];
+  return paths.filter((path) => path.endsWith(".md") && !path.startsWith("test/fixtures/"));
 }
 
 if (import.meta.main) {

@@ -1,4 +1,4 @@
-# Publishes a tag if it passes the release check. See docs/internals/releasing.md.
+# Publishes a tag if it passes the release check. See packaging/README.md.
 name: Release
 
 on:

@@ -1,4 +1,4 @@
-/** Compares a deploy from Git with `docker compose up --build`. The method is in docs/internals/benchmarks.md. */
+/** Compares a deploy from Git with `docker compose up --build`. The method is in bench/benchmarks.md. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";

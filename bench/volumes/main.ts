@@ -1,4 +1,4 @@
-/** Measures replicated volumes and volume backups. The method is in docs/internals/benchmarks.md. */
+/** Measures replicated volumes and volume backups. The method is in bench/benchmarks.md. */
 import { parseArgs } from "node:util";
 import { apply, VolumeCluster } from "../../test/e2e/support/volume_cluster.ts";
 import { type Measurement, print } from "../stats.ts";

@@ -1,4 +1,4 @@
-# Offers each /dev/ttyUSB* as the resource example.com/stick. See docs/guides/devices.md.
+# Offers each /dev/ttyUSB* as the resource example.com/stick. See docs/kubernetes/guides/devices.md.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {name: device-plugin, namespace: kube-system}

@@ -1,6 +1,6 @@
 /**
  * The settings of a node's ingress proxy: timeouts, limits, and which load balancers to trust. See
- * docs/reference/ingress-proxy.md.
+ * docs/kubernetes/reference/ingress-proxy.md.
  */
 export interface HttpSettings {
   /** CIDRs of the peers whose `X-Forwarded-*` headers are trusted. */

@@ -22,13 +22,13 @@ setDefaultTimeout(900_000);
 
 /** Each page, with a script that creates the files and volumes that the page assumes. */
 const pages: Readonly<Record<string, string>> = {
-  "tutorials/first-application": "",
+  "kubernetes/tutorials/first-application": "",
   "guides/compose": "",
   "guides/tls":
     "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=shop -addext subjectAltName=DNS:shop.example.org -keyout shop.key -out shop.crt",
-  "tutorials/persistent-volumes": "",
+  "kubernetes/tutorials/persistent-volumes": "",
   "tutorials/open-the-console": "",
-  "guides/authentication-and-rbac": "",
+  "kubernetes/guides/authentication-and-rbac": "",
   "guides/migration": `docker run --rm --network none -v wiki_pages:/pages busybox:1.36 sh -c 'echo the old wiki > /pages/index.html'
     echo row together > motto.txt; mkdir old-album; echo the old album > old-album/index.html`,
 };

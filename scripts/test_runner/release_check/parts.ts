@@ -1,4 +1,4 @@
-/** The parts of the release check, the shortest first. docs/internals/testing.md describes them. */
+/** The parts of the release check, the shortest first. test/README.md describes them. */
 import { earlierReleases, previousRelease } from "../../earlier_releases.ts";
 import { longParts } from "../options.ts";
 import type { Tool } from "./tools.ts";

@@ -152,7 +152,7 @@ test("a package script that opens a browser has a part that installs it", () => 
 test("every allowed skip names a part that exists, and the manual names every part", () => {
   const known = releaseParts.map(({ name }) => name);
   expect(known).toEqual(expect.arrayContaining(allowedSkips.flatMap(({ runsIn }) => runsIn ?? [])));
-  const manual = readFileSync(join(root, "docs/internals/testing.md"), "utf8");
+  const manual = readFileSync(join(root, "test/README.md"), "utf8");
   expect(known.filter((name) => !manual.includes(`\`${name.replace(/^upgrade-.*/, "upgrade-COMMIT")}\``))).toEqual([]);
 });
 

@@ -1,6 +1,6 @@
 /**
  * Every documented annotation of ingress-nginx, Traefik and F5's NGINX Ingress Controller, and the effect of ignoring
- * it. docs/reference/ingress-annotations.md is generated from this table: run `bun scripts/annotation_docs.ts` after a
+ * it. The manual's ingress-annotations.md is generated from this table: run `bun scripts/annotation_docs.ts` after a
  * change.
  */
 import { defaultTlsOptions } from "../../kinds/traefik/objects.ts";

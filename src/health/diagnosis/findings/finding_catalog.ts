@@ -37,7 +37,7 @@ const apps = {
   AppUnreachable: withAlert("high; medium if some requests still work", "Only an alert: the pods are ready, but a domain does not answer, a port is closed or taken, or a certificate cannot be issued", whyCommand),
   RequestsFail: withAlert("medium", "[Visitors get errors](requests.md#the-alert), although the app's check passes. Its `id` is `AppDegraded`, and its alert is `AppUnreachable`; `ignore` also takes this name", whyCommand),
   DomainDown: withAlert("high; low if nothing runs in its namespace", "A domain leads to no app, for example because its service was renamed", "Point the route at a service, or delete it"),
-  ManifestFails: withAlert("high", "A file in a server's [manifests directory](../guides/manifests-directory.md) cannot be applied", "Correct or remove the file"),
+  ManifestFails: withAlert("high", "A file in a server's [manifests directory](../kubernetes/guides/manifests-directory.md) cannot be applied", "Correct or remove the file"),
   ManifestsDiffer: withoutAlert("medium", "Two servers have different versions of a file in their manifests directories", "Copy the right version, or keep the file on one server"),
   ManifestWarning: withoutAlert("low", "The API accepted a file of the manifests directory with a warning", "Follow the warning"),
   PodDown: withAlert("medium; high if it serves a site", "Only an alert: a pod without a controller is not ready", whyCommand),
@@ -49,7 +49,7 @@ const apps = {
   PlainHttp: withoutAlert("low", "A domain has a certificate from Wherry, but [does not redirect HTTP to HTTPS](../guides/domains.md#https)", "Run the command that it shows"),
   ConnectionRefused: withoutAlert("medium", "An app's [limits](../guides/people-and-jobs.md#an-apps-limits) have refused a connection in the last hour", "An admin runs the `wherry access allow` command that it shows"),
   RefusalsUnknown: withoutAlert("low", "A node of an app with limits did not say which connections they have refused", "`wherry status`"),
-  RouteClosed: withoutAlert("high", "An Ingress is [closed](ingress-annotations.md#closed-routes)", "Change its annotations"),
+  RouteClosed: withoutAlert("high", "An Ingress is [closed](../kubernetes/reference/ingress-annotations.md#closed-routes)", "Change its annotations"),
   AccessControlLost: withoutAlert("high", "[Another controller](../guides/traefik.md#if-you-install-traefik) serves an Ingress, and ignores its access control", "Set its class to `wherry`"),
   ClosedToIPv6: withoutAlert("low", "Pods or published ports get no IPv6, because it would bypass your firewall rules", "See [IPv6](../guides/ipv6.md#your-own-firewall-rules)"),
   ImageUnsupported: withoutAlert("medium", "An app from a [built-in template](../guides/templates.md#the-built-in-templates) uses an image that gets no more security fixes", "Run the `wherry deploy` command that it shows"),
@@ -123,11 +123,11 @@ const backups = {
 
 // biome-ignore format: one row for each finding
 const volumes = {
-  ClaimUnbound: withAlert("medium", "Pods are waiting for a volume", "Read [the claim's events](volumes.md#events)"),
+  ClaimUnbound: withAlert("medium", "Pods are waiting for a volume", "Read [the claim's events](../kubernetes/reference/volumes.md#events)"),
   VolumeOnLostNode: withAlert("high; medium if no pod uses it", "A volume's node is unreachable, or the holder of a replicated volume has lost Docker or the data. A replicated volume waits for a failover, a move or a promotion", "Start the node, or [recover the volume](../guides/what-survives.md#a-dead-server)"),
-  VolumeOnRemovedNode: withAlert("high; medium if no pod uses it", "A volume's node is no longer in the cluster", "[Adopt its directory](../guides/volumes.md#adopt-a-directory), or [recover it](../guides/what-survives.md#a-dead-server)"),
+  VolumeOnRemovedNode: withAlert("high; medium if no pod uses it", "A volume's node is no longer in the cluster", "[Adopt its directory](../kubernetes/guides/volumes.md#adopt-a-directory), or [recover it](../guides/what-survives.md#a-dead-server)"),
   VolumeDirectoryMissing: withAlert("high", "A pod cannot start, because its local volume's directory does not exist", "Mount the disk (`mount -a`), adopt the directory that has the data, or restore a backup. `mkdir` gives the pod an **empty** volume"),
-  VolumeHeld: withAlert("high; medium if no pod uses it", "A volume has been [held](volumes.md#held-volumes) for ten minutes", "Repeat the interrupted command, which `wherry why` prints"),
+  VolumeHeld: withAlert("high; medium if no pod uses it", "A volume has been [held](../kubernetes/reference/volumes.md#held-volumes) for ten minutes", "Repeat the interrupted command, which `wherry why` prints"),
   VolumesOnDifferentNodes: withAlert("high", "Volumes that a pod uses together are on different nodes, so it cannot be scheduled", "`wherry volume move CLAIM --to NODE`"),
   TrashKeepsData: withoutAlert("low; medium if both apply", "[Data that never expires](../guides/what-survives.md#the-trash) is large, or on a disk that is short", "Bring it back, or run `wherry volume purge --id ID`"),
 };

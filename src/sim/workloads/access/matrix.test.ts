@@ -24,7 +24,7 @@ beforeAll(async () => {
   }
 });
 
-test("the responses match docs/internals/access-matrix.md (if not, run bun scripts/access_matrix.ts and review the diff)", () => {
+test("the responses match src/sim/workloads/access/MATRIX.md (if not, run bun scripts/access_matrix.ts and review the diff)", () => {
   expect(matrixPage(matrix)).toBe(readFileSync(matrixPath, "utf8"));
 });
 

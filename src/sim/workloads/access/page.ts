@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { type AccessMatrix, administrators, isDenied, type Outcome } from "./matrix.ts";
 import { scopes } from "./resource_probes.ts";
 
-export const matrixPath = join(import.meta.dirname, "../../../../docs/internals/access-matrix.md");
+export const matrixPath = join(import.meta.dirname, "MATRIX.md");
 
 const inlineCode = (text: string) => `\`${text}\``;
 
@@ -112,9 +112,9 @@ export function matrixPage(matrix: AccessMatrix): string {
 
 <!-- Generated from a simulated cluster's responses by \`bun scripts/access_matrix.ts\`. Do not edit. -->
 
-A test sends every [route](../reference/annotations-and-routes.md#routes) and every verb of every resource with each
+A test sends every [route](../../../registry/ROUTES.md) and every verb of every resource with each
 identity, and compares the responses with this page. Review a change to this page as a change to the
-[security model](security-model.md).
+[security model](../../../../docs/security-model.md).
 
 | Identity | Credential |
 |---|---|

@@ -59,7 +59,7 @@ const redirectsToDecodedPath = ({ annotations }: TestIngress) =>
     (name.endsWith("-redirect") ? /\$uri/ : /:\/\/.*\$\d/).test(value),
   );
 
-/** The intended differences from nginx. Each has a row in the table in docs/reference/ingress-nginx.md. */
+/** The intended differences from nginx. Each has a row in the table in docs/kubernetes/reference/ingress-nginx.md. */
 const intendedDifferences: Readonly<Record<string, (testCase: ComparisonCase) => boolean>> = {
   "access control of another route": (testCase) => {
     const { ingresses, wherry, nginx } = testCase;
