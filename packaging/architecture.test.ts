@@ -70,9 +70,9 @@ test("a runtime that does not match the lock file is deleted, and not used", () 
   const packages = { "node_modules/@oven/bun-linux-aarch64": { version: "1.0.0", integrity: "sha512-other" } };
   const root = writeTree({
     "package-lock.json": JSON.stringify({ packages }),
-    "node_modules/.cache/wherry/bun-1.0.0-arm64.tgz": "changed",
+    "node_modules/.cache/wherry/bun-1.0.0-linux-arm64.tgz": "changed",
   });
-  expect(() => unpackBunRuntime(root, "arm64", join(root, "runtime"))).toThrow("expects sha512-other");
+  expect(() => unpackBunRuntime(root, "linux-arm64", join(root, "runtime"))).toThrow("expects sha512-other");
   expect(readdirSync(join(root, "node_modules/.cache/wherry"))).toEqual([]);
   expect(existsSync(join(root, "runtime"))).toBe(false);
 });

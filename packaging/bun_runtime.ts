@@ -1,14 +1,10 @@
-/** Downloads Bun's runtime for another architecture, and verifies it against package-lock.json. */
+/** Downloads Bun's runtime for another platform, and verifies it against package-lock.json. */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { Architecture } from "../src/env/architecture.ts";
+import { executableSuffix, type Platform } from "./platforms.ts";
 
-const packageNames: Readonly<Record<Architecture, string>> = {
-  amd64: "@oven/bun-linux-x64",
-  arm64: "@oven/bun-linux-aarch64",
-};
 const timeout = 600_000;
 
 function download(specifier: string, cache: string, archive: string): void {
@@ -23,8 +19,8 @@ function download(specifier: string, cache: string, archive: string): void {
 }
 
 /** Unpacks the runtime into `directory` and returns its path. The download is cached, and verified on every use. */
-export function unpackBunRuntime(root: string, architecture: Architecture, directory: string): string {
-  const name = packageNames[architecture];
+export function unpackBunRuntime(root: string, platform: Platform, directory: string): string {
+  const name = `@oven/bun-${platform.replace("amd64", "x64").replace("arm64", "aarch64")}`;
   const lock: { packages: Record<string, { version: string; integrity?: string }> } = JSON.parse(
     readFileSync(join(root, "package-lock.json"), "utf8"),
   );
@@ -32,7 +28,7 @@ export function unpackBunRuntime(root: string, architecture: Architecture, direc
   if (locked?.integrity === undefined) throw new Error(`package-lock.json has no hash for ${name}; run npm install`);
   const cache = join(root, "node_modules/.cache/wherry");
   mkdirSync(cache, { recursive: true });
-  const archive = join(cache, `bun-${locked.version}-${architecture}.tgz`);
+  const archive = join(cache, `bun-${locked.version}-${platform}.tgz`);
   if (!existsSync(archive)) download(`${name}@${locked.version}`, cache, archive);
   const integrity = `sha512-${createHash("sha512").update(readFileSync(archive)).digest("base64")}`;
   if (integrity !== locked.integrity) {
@@ -43,6 +39,7 @@ export function unpackBunRuntime(root: string, architecture: Architecture, direc
     );
   }
   mkdirSync(directory, { recursive: true });
-  execFileSync("tar", ["-C", directory, "--strip-components=2", "-xzf", archive, "package/bin/bun"], { timeout });
-  return join(directory, "bun");
+  const file = `bun${executableSuffix(platform)}`;
+  execFileSync("tar", ["-C", directory, "--strip-components=2", "-xzf", archive, `package/bin/${file}`], { timeout });
+  return join(directory, file);
 }

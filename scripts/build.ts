@@ -2,6 +2,7 @@
  * Builds the executable dist/wherry: `bun scripts/build.ts [--arch ARCH] [--packages] [--outfile FILE]`.
  * - `--arch` is amd64 or arm64. If it is not the host's architecture, the output is dist/wherry-linux-ARCH.
  * - `--packages` also writes install.sh, SHA256SUMS, and a .deb and a .tar.xz for the host's architecture and for ARCH.
+ * - `--client PLATFORM` builds only that client, such as windows-amd64, as dist/wherry-client-PLATFORM. Repeatable.
  * - `--download-url URL` is where those files will be published, and `--homepage URL` goes into the .deb.
  * - `--version VERSION` overrides the version that is derived from git.
  */
@@ -24,6 +25,7 @@ import { buildVersion } from "../packaging/build_version.ts";
 import { unpackBunRuntime } from "../packaging/bun_runtime.ts";
 import { collectNotices } from "../packaging/notices.ts";
 import { isPlainUrl, writePackages } from "../packaging/packages.ts";
+import { type ClientPlatform, clientPlatforms, executableSuffix, type Platform } from "../packaging/platforms.ts";
 import { type Architecture, parseArchitecture, processArchitecture } from "../src/env/architecture.ts";
 import { bundleConsole } from "../src/server/process/bundled_console.ts";
 import { version as release } from "../src/server/version.ts";
@@ -33,6 +35,7 @@ const { values } = parseArgs({
   options: {
     arch: { type: "string" },
     baseline: { type: "boolean", default: false },
+    client: { type: "string", multiple: true },
     packages: { type: "boolean", default: false },
     "download-url": { type: "string" },
     homepage: { type: "string" },
@@ -58,6 +61,17 @@ if (values.packages && target !== host) {
   if (hostOutfile === outfile)
     usageError(`--packages writes the ${host} executable to ${outfile}; use another --outfile`);
   outfiles.set(host, hostOutfile);
+}
+const clients = new Map<ClientPlatform, string>();
+for (const name of values.client ?? []) {
+  const platform =
+    clientPlatforms.find((known) => known === name) ??
+    usageError(`--client must be one of ${clientPlatforms.join(", ")}, not "${name}"`);
+  if (values.packages || values.arch !== undefined) usageError("--client cannot be used with --packages or --arch");
+  if (values.outfile !== undefined && clients.size > 0) usageError("--outfile takes only one --client");
+  const file = `wherry-client-${platform}${executableSuffix(platform)}`;
+  clients.set(platform, values.outfile === undefined ? join(dirname(outfile), file) : outfile);
+  outfiles.clear();
 }
 if (values.baseline) console.error("--baseline is not needed: every amd64 build runs on CPUs without AVX2");
 for (const flag of ["download-url", "homepage"] as const) {
@@ -96,22 +110,22 @@ function neededPackages(): string[] {
     .map(([path]) => path);
 }
 
-function runtimeFor(architecture: Architecture, directory: string): Bun.CompileBuildOptions {
-  if (architecture === host) return {};
+function runtimeFor(platform: Platform, directory: string): Bun.CompileBuildOptions {
+  if (platform === `${process.platform}-${host}`) return {};
   return {
-    target: architecture === "amd64" ? "bun-linux-x64" : "bun-linux-arm64",
-    executablePath: unpackBunRuntime(root, architecture, join(directory, "runtime")),
+    target: `bun-${platform.replace("amd64", "x64")}` as Bun.Build.CompileTarget,
+    executablePath: unpackBunRuntime(root, platform, join(directory, "runtime")),
   };
 }
 
-async function compile(directory: string, architecture: Architecture, outfile: string): Promise<void> {
+async function compile(directory: string, entry: string, platform: Platform, outfile: string): Promise<void> {
   const startedAt = performance.now();
-  const built = join(directory, "wherry");
+  const built = join(directory, `wherry${executableSuffix(platform)}`);
   const result = await Bun.build({
-    entrypoints: ["./src/main.ts"],
+    entrypoints: [entry],
     compile: {
       outfile: built,
-      ...runtimeFor(architecture, directory),
+      ...runtimeFor(platform, directory),
       // Otherwise Bun reads these files from the working directory. A project's .env would count as the shell's
       // variables and override --env-file, and a bunfig.toml could run a script.
       autoloadDotenv: false,
@@ -162,7 +176,8 @@ try {
     `export type AppFiles = Readonly<Record<string, string>>;\nexport const builtApp: AppFiles | undefined = ${app};\n`,
   );
   process.chdir(directory);
-  for (const [architecture, path] of outfiles) await compile(directory, architecture, path);
+  for (const [architecture, path] of outfiles) await compile(directory, "./src/main.ts", `linux-${architecture}`, path);
+  for (const [platform, path] of clients) await compile(directory, "./src/client_main.ts", platform, path);
 } finally {
   process.chdir(root);
   rmSync(directory, { recursive: true, force: true });

@@ -10,6 +10,8 @@ export const isRealIo = (path: string): boolean => /\/real\/|^src\/proxy\/datapl
 /** The files that create real effects and inject them. */
 export const compositionRoots: readonly string[] = [
   "src/main.ts",
+  "src/client_main.ts",
+  "src/command_line.ts",
   "src/server/process/up.ts",
   "src/server/process/join.ts",
   "src/server/process/witness.ts",

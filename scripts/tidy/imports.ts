@@ -84,7 +84,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 const pureModules = ["lib", "raft", "kinds", "cel", "wherry_api"];
-const entryPoints = ["src/main.ts", "src/console/app/main.tsx"];
+const entryPoints = ["src/main.ts", "src/client_main.ts", "src/console/app/main.tsx"];
 
 /** A module is a directory of src/, or of its apps/, data/, health/ or cluster/. */
 const moduleOf = (path: string): string => /^src\/(?:(?:apps|data|health|cluster)\/)?([^/]+)\//.exec(path)?.[1] ?? path;

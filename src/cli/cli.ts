@@ -43,6 +43,8 @@ export interface CliEnv {
   readonly memoryBytes?: number;
   /** Wherry's version, such as "0.1.0". */
   readonly version: string;
+  /** True in the client, which cannot run a node, and so never looks for one on this host. */
+  readonly isClient?: boolean;
   /**
    * Returns the data directory of the node that is running on this host. Returns undefined if no node is running. Only
    * a node that belongs to root or to the current user is considered.
@@ -67,7 +69,7 @@ export interface CliEnv {
     dataDir: string,
   ): Promise<{ readonly executable: string; readonly from: string; readonly to: string }>;
   /** Removes a node from this host. main.ts supplies it, because the CLI may not import the server. */
-  readonly uninstall: Uninstall;
+  readonly uninstall?: Uninstall;
 }
 
 /**

@@ -103,7 +103,7 @@ if (values.help || unknown !== undefined) {
 
 const scratch = mkdtempSync(join(tmpdir(), "wherry-arm64-"));
 try {
-  const bun = unpackBunRuntime(root, "arm64", scratch);
+  const bun = unpackBunRuntime(root, "linux-arm64", scratch);
   for (const part of positionals.length === 0 ? parts : positionals) {
     const startedMs = performance.now();
     const files = suites[part];

@@ -1,4 +1,3 @@
-import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { readdir, readFile, readlink } from "node:fs/promises";
 import { request } from "node:http";
@@ -17,6 +16,7 @@ import { mountPoints } from "../fs/mounts.ts";
 import { parseRoutes } from "../net/route_table.ts";
 import { findBuildx, findProgram } from "./find_program.ts";
 import { run } from "./run_tool.ts";
+import { runInShell } from "./shell.ts";
 
 const readTextOrEmpty = (path: string) => readFile(path, "utf8").catch(() => "");
 
@@ -55,12 +55,7 @@ export const realHostInspector: HostInspector = {
       firewall: await activeFirewall(),
     };
   },
-  run: (line) =>
-    new Promise((resolve, reject) => {
-      const child = spawn("sh", ["-c", line], { stdio: "inherit" });
-      child.on("error", reject);
-      child.on("close", (code) => resolve(code ?? 1));
-    }),
+  run: runInShell,
 };
 
 function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
