@@ -26,7 +26,9 @@ import { unpackBunRuntime } from "../packaging/bun_runtime.ts";
 import { collectNotices } from "../packaging/notices.ts";
 import { isPlainUrl, writePackages } from "../packaging/packages.ts";
 import { type ClientPlatform, clientPlatforms, executableSuffix, type Platform } from "../packaging/platforms.ts";
+import { readPages } from "../src/cli/manual/pages.ts";
 import { type Architecture, parseArchitecture, processArchitecture } from "../src/env/architecture.ts";
+import { realDisk } from "../src/env/real/fs/disk.ts";
 import { bundleConsole } from "../src/server/process/bundled_console.ts";
 import { version as release } from "../src/server/version.ts";
 
@@ -169,6 +171,10 @@ try {
   writeFileSync(
     join(directory, "src/cli/notices.ts"),
     `export const licenceNotices: string | undefined = ${notices};\n`,
+  );
+  writeFileSync(
+    join(directory, "src/cli/manual/built_pages.ts"),
+    `export const builtPages = ${JSON.stringify(await readPages(realDisk))};\n`,
   );
   const app = JSON.stringify(await bundleConsole());
   writeFileSync(

@@ -1,6 +1,7 @@
 /** Finds links, anchors and repository paths in Markdown files that do not resolve. It makes no network requests. */
 import { readdirSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
+import { sectionsOf } from "../src/cli/manual/topics.ts";
 
 export interface Repository {
   /** Every file, relative to the root. */
@@ -66,7 +67,6 @@ interface Line {
   readonly text: string;
   readonly isCode: boolean;
   readonly isExternal: boolean;
-  readonly heading: string | undefined;
 }
 
 function linesOf(markdown: string): Line[] {
@@ -77,7 +77,7 @@ function linesOf(markdown: string): Line[] {
     const heading = isCode ? undefined : /^#+ (.*)/.exec(text)?.[1];
     if (heading !== undefined) isExternal = false;
     if (text === externalMarker) isExternal = true;
-    return { text, isCode, isExternal, heading };
+    return { text, isCode, isExternal };
   });
 }
 
@@ -98,21 +98,7 @@ function pathsOf({ text, isExternal }: Line): string[] {
   );
 }
 
-/** The anchors that GitHub generates. A repeated heading gets "-1", "-2" and so on. */
-function anchorsOf(markdown: string): Set<string> {
-  const anchors = new Set<string>();
-  for (const { heading } of linesOf(markdown)) {
-    if (heading === undefined) continue;
-    const slug = heading
-      .toLowerCase()
-      .replaceAll(/\]\([^)]*\)|[^\p{L}\p{N}_ -]/gu, "")
-      .replaceAll(" ", "-");
-    let anchor = slug;
-    for (let count = 1; anchors.has(anchor); count++) anchor = `${slug}-${count}`;
-    anchors.add(anchor);
-  }
-  return anchors;
-}
+const anchorsOf = (markdown: string) => new Set(sectionsOf(markdown).map(({ anchor }) => anchor));
 
 function parentsOf(path: string): string[] {
   const parent = posix.dirname(path);

@@ -13,7 +13,7 @@ export const commandsOutsideTable = [
   { name: "up", summary: "Run a node in the foreground" },
   { name: "join", summary: "Add this host to a cluster, and start its service" },
   { name: "witness", summary: "Run a witness, the third vote of a two-server cluster" },
-  { name: "manual", summary: "Print the manual page" },
+  { name: "manual", summary: "Read or search the manual" },
 ];
 
 const sectionCommandNames = {
@@ -50,7 +50,7 @@ export function rootPage(): HelpPage {
       'Wherry runs your sites on one to three small servers, with HTTPS, databases and backups. To begin, run "wherry deploy --host DOMAIN" beside a Dockerfile or a Compose file.',
     sections: [...sections, globalFlagSection],
     notes: [
-      'Wherry is also Kubernetes. Commands that kubectl also has use its output and most of its flags.\nRun "wherry COMMAND --help" for the flags of a command.\nThe manual begins at docs/README.md in Wherry\'s repository.',
+      'Wherry is also Kubernetes. Commands that kubectl also has use its output and most of its flags.\nRun "wherry COMMAND --help" for the flags of a command.\nRun "wherry manual --list" for the manual, and "wherry manual skill" if you are a coding agent.',
     ],
     examples: [],
   };
