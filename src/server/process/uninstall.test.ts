@@ -7,8 +7,10 @@ import {
   mkdtempSync,
   openSync,
   readdirSync,
+  readFileSync,
   rmdirSync,
   rmSync,
+  statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
@@ -93,6 +95,40 @@ test("the storage directory is removed if it is empty, and is otherwise kept and
     ],
     remainingEntries: ["storage", "storage/pvc-1"],
   });
+});
+
+test("saved data that was not restored is kept as ordinary files, which only root can read", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  for (const entry of ["witness", "saved-files/sets", "saved-files/objects"])
+    mkdirSync(join(dataDir, entry), { recursive: true });
+  recordRole(dataDir, "witness");
+  const files = [
+    { path: "/app/db.sqlite3", kind: "database" },
+    { path: "/app/media/a.png", kind: "picture" },
+    { path: "/app/media/restored.png", kind: "picture", isRestored: true },
+    { path: "/app/views.pyc" },
+  ].map((file, index) => {
+    writeFileSync(join(dataDir, "saved-files/objects", `${index}`), file.path);
+    return { bytes: 1, modifiedMs: 0, mode: 0, uid: 0, gid: 0, isFromStart: false, digest: `${index}`, ...file };
+  });
+  const origin = { id: "abc", namespace: "shops", app: "shop", service: "web", createdMs: 0, startedMs: 0 };
+  const set = { origin, stoppedMs: 0, savedMs: 0, files, gaps: [] };
+  writeFileSync(join(dataDir, "saved-files/sets/abc.json"), JSON.stringify(set));
+  const output: string[] = [];
+  try {
+    await removeNode({ dataDir, dockerHost: undefined }, async (line) => void output.push(line));
+    expect(output).toEqual([
+      expect.stringContaining(`kept in ${dataDir}/saved-data.`),
+      "Removed the node's other data.",
+    ]);
+    expect([readdirSync(dataDir), statSync(join(dataDir, "saved-data")).mode & 0o777]).toEqual([["saved-data"], 0o700]);
+    const folder = join(dataDir, "saved-data/shops/shop-web-abc");
+    const kept = ["/app/db.sqlite3", "/app/media/a.png"];
+    expect(files.map(({ path }) => path).filter((path) => existsSync(folder + path))).toEqual(kept);
+    expect(kept.map((path) => readFileSync(folder + path, "utf8"))).toEqual(kept);
+  } finally {
+    rmSync(dataDir, { recursive: true });
+  }
 });
 
 test.each(["default-local-storage-path", "volume-pool-path"])("the data in --%s is kept and reported", async (flag) => {

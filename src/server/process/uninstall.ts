@@ -11,6 +11,7 @@ import type { DiskReader } from "../../cluster/installation/files.ts";
 import { defaultDockerHost, findLocalNode, isSamePath } from "../../cluster/installation/local_node.ts";
 import { readInstallationRecord } from "../../cluster/installation/record.ts";
 import { witnessService } from "../../cluster/installation/service.ts";
+import { exportSavedData } from "../../data/files/node/real/export_data.ts";
 import { removeGuard } from "../../data/volumes/fencing/real/guard_process.ts";
 import { poolImageName } from "../../data/volumes/pool/pool_files.ts";
 import { unmountPoolImage } from "../../data/volumes/pool/real/unmount_pool.ts";
@@ -51,6 +52,7 @@ import { lockDataDirectory, runningNodeDataDir } from "./host.ts";
 import { clearServiceSettings, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
+const savedDataName = "saved-data";
 
 /**
  * Returns the data directories to remove. A host can also run a witness (a Raft member that only votes), which has a
@@ -109,7 +111,7 @@ export async function describeNodeRemoval({ dataDir }: Pick<LocalNode, "dataDir"
   if (entries.length === 0) return [];
   if (isWitnessDirectory(dataDir)) return [`${dataDir} (${entries.join(", ")}), including the witness's voting state`];
   return [
-    "all containers of this node's pods",
+    "all containers of this node's pods, with what they have written outside volumes",
     "the proxy process, its nftables rules and its private address",
     `the bridge ${bridgeName}, the pods' network interfaces, and the rules for their outbound traffic`,
     `${dataDir} (${entries.join(", ")}), including ${entries.includes(agentStateFile) ? "the agent's key" : "every object of the cluster"}`,
@@ -129,6 +131,7 @@ export async function removeNode(
   const trashDirectories = trashDirectoriesOf(dataDir);
   const customPaths = await customVolumePathsOf(dataDir);
   try {
+    await keepSavedData(dataDir, print);
     // A witness has no containers or pod network. If the host has any, they belong to a separate node and must stay.
     if (!isWitnessDirectory(dataDir))
       await removeStateOutsideDataDir(dataDir, dockerHost, await findRunningNode(), print);
@@ -154,7 +157,7 @@ export async function removeNode(
   const storageEntryCount = existsSync(storage) ? readdirSync(storage).length : undefined;
   if (storageEntryCount === 0) await removeEmptyDirectory(storage);
   const unrelatedEntries = readdirSync(dataDir).filter(
-    (name) => !["storage", poolImageName, keepListFileName].includes(name),
+    (name) => !["storage", savedDataName, poolImageName, keepListFileName].includes(name),
   );
   if (storageEntryCount && readdirSync(storage).some((name) => name !== trashDirectoryName))
     await print(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
@@ -175,6 +178,19 @@ export async function removeNode(
   else if (readdirSync(dataDir).length > 0) await print("Removed the node's other data.");
   else if (await removeEmptyDirectory(dataDir)) await print(`Removed ${dataDir}.`);
   else await print(`Removed the node's data; ${dataDir} was kept because it is a mount point.`);
+}
+
+/** Uploads and databases that an app wrote outside its volumes may have no other copy. */
+async function keepSavedData(dataDir: string, print: (line: string) => Promise<void>): Promise<void> {
+  const [from, to] = [join(dataDir, "saved-files"), join(dataDir, savedDataName)];
+  const { log } = realEnv({ logLevel: "warn", logFormat: "text" });
+  const count = await exportSavedData(from, to, log).catch((error: unknown) => {
+    throw new Error(
+      `cannot keep the data that apps wrote outside their volumes: ${describeError(error)}. Correct that, or delete ${from} if you do not need it, and repeat this command`,
+    );
+  });
+  if (count > 0)
+    await print(`Data that apps wrote outside their volumes was kept in ${to}. Delete it if you no longer need it.`);
 }
 
 /**

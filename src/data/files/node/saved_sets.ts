@@ -44,7 +44,7 @@ const maxSetsPerApp = 500;
 const negligibleBytes = 16 * 2 ** 20;
 
 /** What a restore has replaced was in a volume, so it is data whatever its content. What it has restored is in one. */
-const isData = ({ kind, isDeclined = false, isRestored }: FoundFile) =>
+export const isData = ({ kind, isDeclined = false, isRestored }: FoundFile) =>
   !isRestored && (kind !== undefined || isDeclined);
 const appOf = ({ namespace, app }: Origin) => `${namespace}/${app}`;
 
