@@ -69,3 +69,12 @@ test("the last known image is the app's language", () => {
   ]);
   expect(recipesOf(`${generatedHeading}\nFROM maven:3 AS build\nFROM eclipse-temurin:21-jre`)[0]).toBe("java");
 });
+
+test.each<[Framework, Values, number]>([
+  ["laravel", { APP_DEBUG: "true", APP_ENV: "local" }, 2],
+  ["laravel", { APP_DEBUG: "(false)", APP_ENV: "staging" }, 0],
+  ["symfony", { APP_DEBUG: "0", APP_ENV: "dev" }, 1],
+  ["spring", { APP_DEBUG: "true" }, 0],
+])("%s with %j gets %d warnings", (framework, variables, count) =>
+  expect(frameworkNotes(appWith(textOf(framework), {}, variables))).toHaveLength(count),
+);

@@ -18,7 +18,8 @@ const keys: Partial<Record<Framework, { name: string; generated: string; prefix:
   symfony: { name: "APP_SECRET", generated: "SERVICE_HEX_APPSECRET", prefix: "" },
 };
 
-export const keyVariables = Object.values(keys).map(({ generated }) => generated);
+export const frameworkKeys = Object.values(keys);
+export const keyVariables = frameworkKeys.map(({ generated }) => generated);
 
 /** Returns the key to generate, unless the owner has given one. */
 export function generatedKeyOf({ dockerfile, variables }: FrameworkApp) {
@@ -134,7 +135,32 @@ export function providedVariables(app: FrameworkApp, tagOf?: (service: string) =
 export const mayBeProvided = (name: string): boolean =>
   /^(APP_(KEY|SECRET)$|(DB|REDIS|JDBC_DATABASE|SPRING|QUARKUS)_)/.test(name);
 
-export const frameworkNotes = (app: FrameworkApp): Note[] =>
+const isOn = /^(?!(\(?(false|null|empty)\)?|0|)$)/i;
+const showsErrors = "shows your code and settings to visitors after an error";
+
+/** The variable, its unsafe values, its safe one, and the effect. */
+const debugVariables: Partial<Record<Framework, readonly (readonly [string, RegExp, string, string])[]>> = {
+  laravel: [
+    ["APP_DEBUG", isOn, "false", showsErrors],
+    ["APP_ENV", /^(local|dev|development|testing)$/, "production", "can open tools such as Horizon to every visitor"],
+  ],
+  symfony: [
+    ["APP_DEBUG", isOn, "0", showsErrors],
+    ["APP_ENV", /^(dev|test)$/, "prod", "shows the profiler to visitors, and needs packages that the image lacks"],
+  ],
+};
+
+/** These need no source code, so a change of the variables alone gets them too. */
+const debugNotes = ({ dockerfile, variables = {} }: FrameworkApp): Note[] =>
+  (debugVariables[frameworkOf(dockerfile.text).name ?? "jdbc"] ?? []).flatMap(([name, unsafe, safe, effect]) =>
+    unsafe.test(variables[name] ?? "")
+      ? noteOf`PhpDebug: ${name}=${variables[name]} ${effect}. Set ${name}=${safe}, with -e or wherry env`
+      : [],
+  );
+
+export const frameworkNotes = (app: FrameworkApp): Note[] => [...debugNotes(app), ...connectionNotes(app)];
+
+const connectionNotes = (app: FrameworkApp): Note[] =>
   connectionsOf(app).flatMap(({ name, rivals }) =>
     rivals.length === 0
       ? []

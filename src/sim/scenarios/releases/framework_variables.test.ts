@@ -14,6 +14,14 @@ async function variablesOf(shop: Shop): Promise<Record<string, string>> {
   return values;
 }
 
+async function deployWithPostgres(shop: Shop): Promise<Record<string, string>> {
+  const { docker } = shop.cluster.node;
+  docker.addRegistryImage("postgres:17-trixie");
+  for (const check of ["pg_isready", "/bin/sh"]) docker.programs.set(check, () => ["sim", "exit", "0"]);
+  await shop.mustRun("deploy --with postgres");
+  return variablesOf(shop);
+}
+
 scenario("Laravel's key is generated once, and every way to deploy keeps it", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, { ...laravel, ".env": "APP_KEY=\nA=1\n" });
   await shop.mustRun("deploy --dry-run");
@@ -58,4 +66,34 @@ scenario("a dry run always says which volumes are kept, and a deploy when that i
 scenario("without Git, what .gitignore keeps out of a repository's build is named once", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, { ...laravel, ".git": "", ".gitignore": "lib/", "a/lib/b.js": "" });
   expect((await shop.run("deploy")).stderr.match(/keeps a\/lib out of the build/g)).toHaveLength(1);
+});
+
+scenario("a developer's .env replaces neither the key nor the database without a question", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, { ...laravel, ".env": "APP_KEY=base64:laptop\nDB_CONNECTION=sqlite\n" });
+  const given = await deployWithPostgres(shop);
+  const { stderr } = await shop.run("deploy --env-file .env");
+  expect(stderr).toMatch(/-e APP_KEY-.*-e DB_CONNECTION-/s);
+  expect(await variablesOf(shop)).toEqual(given);
+  await shop.mustRun("deploy --env-file .env -e APP_KEY- -e DB_CONNECTION-");
+  await shop.mustRun(`deploy -e APP_KEY=${given.APP_KEY} -e DB_CONNECTION=pgsql`);
+  expect(await variablesOf(shop)).toEqual(given);
+  await shop.mustRun("deploy -e DB_HOST=elsewhere --allow blank:web:postgres");
+  expect((await variablesOf(shop)).DB_URL).toBeUndefined();
+});
+
+scenario("a saved Dockerfile that has lost its comments does not drop what was given", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, laravel);
+  const given = await deployWithPostgres(shop);
+  for (const Dockerfile of [`# syntax=docker/dockerfile:1\n${laravel.Dockerfile}`, "FROM php\nEXPOSE 80\n"]) {
+    await cluster.writeProjectFiles(projectDir, { Dockerfile });
+    expect((await shop.run("deploy")).stderr).toMatch(/APP_KEY that Wherry gave.*DB_URL.*# Framework/s);
+  }
+  expect(await variablesOf(shop)).toEqual(given);
+});
+
+scenario("debugging is warned of when only a variable changes", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, laravel);
+  await shop.mustRun("deploy");
+  for (const variable of ["APP_DEBUG=true", "APP_ENV=local"])
+    expect((await shop.run(`env shop ${variable}`)).stderr).toMatch(new RegExp(`${variable} .*visitor`));
 });

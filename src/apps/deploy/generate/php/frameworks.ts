@@ -33,11 +33,6 @@ const lacksRelease = ({ settings, procfile, givenCommand = "" }: Project) =>
 const migrationsNote = (command: string) =>
   noteOf`PhpMigrations: migrations do not run by themselves. To run them before each release, add --release-command '${command}'`;
 
-function debugNote(name: string, value: string | undefined, safeValue: string): Note | false {
-  if (value === undefined || /^(\(?(false|null)\)?|0|)$/i.test(value)) return false;
-  return noteOf`PhpDebug: ${name}=${value} shows your code and settings to visitors after an error. Turn it off with -e ${name}=${safeValue}`;
-}
-
 function laravelOf(project: Project): PhpFramework {
   const { variables = {}, databases = {}, host } = project.settings;
   const byDefault = /^\s*["']default["']\s*=>.*["'](\w+)["']/m.exec(project.read("config/database.php") ?? "")?.[1];
@@ -67,7 +62,6 @@ function laravelOf(project: Project): PhpFramework {
       : [],
     start,
     notes: [
-      debugNote("APP_DEBUG", variables.APP_DEBUG, "false"),
       losesDatabase &&
         noteOf`LaravelDatabase: Laravel's SQLite database starts afresh at each restart, and workers do not share it. To keep it and the uploads, add --volume storage:/app/storage --release-command '${migrate}'. Or add that command and --with postgres`,
       !losesDatabase &&
@@ -87,7 +81,6 @@ function laravelOf(project: Project): PhpFramework {
 }
 
 function symfonyOf(project: Project, { uses }: Composer): PhpFramework {
-  const { APP_ENV, APP_DEBUG } = project.settings.variables ?? {};
   const commands = [
     uses("symfonycasts/tailwind-bundle") && "tailwind:build --minify",
     uses("symfonycasts/sass-bundle") && "sass:build",
@@ -105,9 +98,6 @@ function symfonyOf(project: Project, { uses }: Composer): PhpFramework {
     buildLines: [...commands.map((command) => command && `RUN php bin/console ${command}`), "RUN rm -rf .cache"],
     start: "php bin/console cache:warmup --quiet",
     notes: [
-      debugNote("APP_DEBUG", APP_DEBUG, "0"),
-      APP_ENV === "dev" &&
-        noteOf`SymfonyEnvironment: APP_ENV=dev needs the development packages, which the image lacks, and shows the profiler to visitors. Use -e APP_ENV=prod`,
       uses("doctrine/doctrine-migrations-bundle") &&
         lacksRelease(project) &&
         migrationsNote("php bin/console doctrine:migrations:migrate -n --allow-no-migration"),

@@ -13,6 +13,7 @@ import { type Comparison, hazard, type ServiceChange } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import { isReleaseCommand } from "../release_command.ts";
 import { databasePasswordHazards } from "./database_passwords.ts";
+import { frameworkValueHazards } from "./framework_values.ts";
 
 interface LostVariable {
   readonly service: string;
@@ -36,6 +37,7 @@ export function emptiedValueHazards(comparison: Comparison): Hazard[] {
     ...groups.filter((group) => group.length > 0).map(lostVariablesHazard),
     ...emptiedSecretKeyHazards(comparison),
     ...dotEnvOverrideHazards(comparison),
+    ...frameworkValueHazards(comparison),
     ...(lost.length === 0 ? databasePasswordHazards(comparison) : []),
   ];
 }

@@ -1,0 +1,49 @@
+import { databasesOf } from "../../../compose/databases.ts";
+import { frameworkKeys, mayBeProvided } from "../../../compose/source_code/frameworks.ts";
+import { variablesOf } from "../../record/variables.ts";
+import { containersOf } from "../../record/workloads.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+
+/**
+ * Finds a key or a database connection that Wherry gave to a PHP or Java app, and that the deploy drops or replaces
+ * with the owner's variables. The usual causes are a developer's .env, and a saved Dockerfile without its comments.
+ */
+export function frameworkValueHazards({ bundle, changes, liveOf, manifestsToApply, observed }: Comparison): Hazard[] {
+  const { manifest, before, next } = changes.find((change) => change.next.name === "web") ?? {};
+  if (bundle.copyOf === "release" || !manifest || !before?.interpolated || !next) return [];
+  const { interpolated, description } = before;
+  const key = frameworkKeys.find(({ generated }) => interpolated.includes(generated));
+  if (!(description?.recipe === "php" || description?.recipe === "java" || (key && bundle.isDockerfileApp))) return [];
+
+  const webOf = (object = {}) => containersOf(object).find(({ name }) => name === next.name) ?? { name: next.name };
+  const oldValues = variablesOf(webOf(liveOf(manifest)?.object), before.namespace, observed.objects);
+  const newValues = variablesOf(webOf(manifest.object), next.namespace, [...manifestsToApply, ...observed.objects]);
+  const isOwners = (name: string) => next.interpolated?.includes(name) === true && next.variables.includes(name);
+  const lost = before.variables.filter(
+    (name) =>
+      !interpolated.includes(name) &&
+      (isOwners(name) ? newValues.get(name) !== oldValues.get(name) : !next.variables.includes(name)),
+  );
+  const hazardOf = (subject: string, names: readonly string[], effect: string) => {
+    const flags = names.filter(isOwners).map((name) => `-e ${name}-`);
+    const remedy =
+      flags.length > 0
+        ? `To keep what it has, leave out your own values, as with ${flags.join(" ")}`
+        : 'To keep what it has, keep the first line and the line "# Framework" of the generated Dockerfile, or set those variables yourself';
+    const message = `web would lose the ${names.join(", ")} that Wherry gave it, so ${effect}`;
+    return names.length === 0 ? [] : [hazard("blank", [next.name, subject], message, remedy)];
+  };
+  // Removing a database is a change of its own.
+  const databases = databasesOf(Object.fromEntries(bundle.declared.map((name) => [name, ""])));
+  const connections = lost.filter((name) => name !== key?.name && (name === "DATABASE_URL" || mayBeProvided(name)));
+  return [
+    ...(key && lost.includes(key.name)
+      ? hazardOf(key.name, [key.name], "its sessions, and what it has encrypted or signed, would become unreadable")
+      : []),
+    ...databases.flatMap(([service]) => {
+      const names = connections.filter((name) => name.includes("REDIS") === (service === "redis"));
+      return hazardOf(service, names, `it may no longer use its data in ${service}`);
+    }),
+  ];
+}
