@@ -18,6 +18,8 @@ export const languageByMarker: ReadonlyMap<string, Language> = new Map([
   ["pom.xml", "java"],
   ["build.gradle.kts", "java"],
   ["build.gradle", "java"],
+  ["settings.gradle.kts", "java"],
+  ["settings.gradle", "java"],
   ["index.php", "php"],
   ["public/index.php", "php"],
   ["public_html/index.php", "php"],

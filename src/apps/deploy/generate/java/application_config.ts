@@ -2,20 +2,40 @@
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import type { Project } from "../recipe.ts";
 
-/** Returns the settings by their dotted names, with each placeholder's default. Later documents belong to profiles. */
-export function applicationConfig({ paths, read }: Project): Map<string, string> {
-  const config = new Map<string, string>();
-  for (const path of paths.filter((one) => /src\/main\/resources\/application\.(properties|ya?ml)$/.test(one))) {
-    const [document = ""] = (read(path) ?? "").split(/^#?---\s*$/m).filter((one) => /^[^#\n]*[:=]/m.test(one));
-    let parents: { indent: number; key: string }[] = [];
-    for (const [, { length: indent } = "", key = "", value = ""] of document.matchAll(
-      /^([ \t]*)"?([%\w.-]+)"?[ \t]*[:=](.*)/gm,
-    )) {
-      parents = [...parents.filter((parent) => parent.indent < indent && path.endsWith("ml")), { indent, key }];
-      config.set(parents.map((parent) => parent.key).join("."), value.replace(/ #.*|["']|\$\{[\w.]+:|\}/g, "").trim());
-    }
+type Config = Map<string, string>;
+
+function parseDocument(document: string, isYaml: boolean): Config {
+  const config: Config = new Map();
+  let parents: { indent: number; key: string }[] = [];
+  for (const [, { length: indent } = "", key = "", value = ""] of document.matchAll(
+    /^([ \t]*)["']?([%\w.,-]+)["']?[ \t]*[:=](.*)/gm,
+  )) {
+    parents = [...parents.filter((parent) => parent.indent < indent && isYaml), { indent, key }];
+    config.set(parents.map((parent) => parent.key).join("."), value.replace(/ #.*|["']|\$\{[\w.]+:|\}/g, "").trim());
   }
   return config;
+}
+
+/** Returns the settings of the active profiles by their dotted names, with each placeholder's default. */
+export function applicationConfig({ paths, read, settings }: Project, isQuarkus: boolean): Config {
+  const documents = paths.flatMap((path) => {
+    const [name, ofFile] = /src\/main\/resources\/application(?:-([\w-]+))?\.(?:properties|ya?ml)$/.exec(path) ?? [];
+    return ((name && read(path)?.split(/^#?---\s*$/m)) || []).map((text) => {
+      const config = parseDocument(text, path.endsWith("ml"));
+      const profiles = config.get("spring.config.activate.on-profile") || config.get("spring.profiles") || ofFile;
+      return { profiles, entries: [...config] };
+    });
+  });
+  const common = new Map(documents.flatMap(({ profiles, entries }) => (profiles ? [] : entries)));
+  const [activeKey, byDefault] = isQuarkus ? ["quarkus.profile", "prod"] : ["spring.profiles.active", "default"];
+  const active = (settings.variables?.[variableOf(activeKey)] || common.get(activeKey) || byDefault).split(/[, ]+/);
+  const isActive = (profiles = "") => profiles.split(/[^\w!-]+/).some((one) => active.includes(one));
+  const entries = [...common, ...documents.flatMap((one) => (isActive(one.profiles) ? one.entries : []))];
+  const ofQuarkus = entries.flatMap(([key, value]): [string, string][] => {
+    const [, profiles, name = ""] = /^%([^.]+)\.(.+)/.exec(key) ?? [];
+    return isActive(profiles) ? [[name, value]] : [];
+  });
+  return new Map([...entries, ...ofQuarkus]);
 }
 
 /** The variable that overrides a setting. */

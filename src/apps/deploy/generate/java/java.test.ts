@@ -171,3 +171,41 @@ test.each<[string, Files]>([
   ["needs a server such as Tomcat", pom("<packaging>war</packaging>")],
   ["the image has no Maven", pom("", { Procfile: "web: ./mvnw spring-boot:run" })],
 ])("fails with: %s", (message, files) => expect(() => generate(files)).toThrow(message));
+
+test.each(["settings.gradle", "settings.gradle.kts"])("%s alone marks a project, as after gradle init", (name) => {
+  const { detected } = generate({ [name]: 'include("app")', "app/build.gradle.kts": "plugins {\n  application\n}" });
+  expect(detected).toMatchObject({ language: "java", start: { command: "./start-app" } });
+});
+
+const resources = (build: string, files: Files) =>
+  pom(build, Object.fromEntries(Object.entries(files).map(([name, text]) => [`src/main/resources/${name}`, text])));
+const spring = (text: string, others: Files = {}) =>
+  resources(`${boot("3.5.16")}<artifactId>spring-boot-starter-data-jpa</artifactId>`, {
+    "application.properties": text,
+    ...others,
+  });
+const quarkus = (text: string) => resources("<groupId>io.quarkus</groupId>", { "application.properties": text });
+const ddl = "spring.jpa.hibernate.ddl-auto";
+
+test.each<[string, Files]>([
+  ["KeptTables", spring(`${ddl}=create-drop\r\n`)],
+  ["KeptTables", spring("", { "application.yml": "spring:\n  jpa:\n    hibernate:\n      ddlAuto: create" })],
+  ["KeptTables", spring("spring.jpa.properties.hibernate.hbm2ddl.auto=create")],
+  ["KeptTables", spring("spring.profiles.active=live", { "application-live.properties": `${ddl}=create` })],
+  ["KeptTables", spring(`a=b\n#---\n${ddl}=create`)],
+  ["KeptTables", quarkus("quarkus.hibernate-orm.database.generation=drop-and-create")],
+  ["KeptTables", quarkus("%prod.quarkus.hibernate-orm.schema-management.strategy=drop-and-create")],
+  ["", quarkus("%dev.quarkus.hibernate-orm.schema-management.strategy=drop-and-create")],
+  ["", spring(`${ddl}=validate`, { "application-test.properties": `${ddl}=create` })],
+  ["DropsTables", spring("spring.sql.init.mode=always", { "schema.sql": "DROP TABLE IF EXISTS a;" })],
+  ["NoTables", spring("")],
+])("no table is dropped in silence: %s (%#)", (code, files) => {
+  const { notes, dockerfile } = generate(files, { databases: { postgres: "" } });
+  expect(notes.flatMap((note) => (note.code.endsWith("Tables") ? note.code : [])).join()).toBe(code);
+  expect(/^ENV \w+=update$/m.test(dockerfile)).toBe(code === "KeptTables");
+});
+
+test("the owner's variable may drop the tables, with a warning", () => {
+  const { notes } = generate(spring(""), { variables: { SPRING_JPA_HIBERNATE_DDL_AUTO: "create" } });
+  expect(notes.map(({ code }) => code)).toEqual(["DropsTables"]);
+});

@@ -17,6 +17,7 @@ import { buildHeapArgument } from "./build_tool.ts";
 import { gradleOf } from "./gradle.ts";
 import { javaVersion } from "./java_version.ts";
 import { mavenOf } from "./maven.ts";
+import { schemaOf } from "./schema.ts";
 import { entrypoint, linkProgram } from "./scripts.ts";
 
 /** The first whose group is in the build files applies. The last column makes it trust the proxy's headers. */
@@ -50,7 +51,8 @@ export function javaRecipe(project: Project): Recipe {
   const commands = [start.command, ...project.procfile.values(), project.settings.releaseCommand].join("\n");
   const words = commands.split(/\s+/).map((word) => word.replace(/^(\.|\/app)\//, ""));
   const link = [jarStart, scriptStart].find(({ basis }) => words.includes(basis));
-  const config = applicationConfig(project);
+  const config = applicationConfig(project, framework === "quarkus");
+  const schema = schemaOf(project, config, tool.text);
   const [proxyKey = "", proxyValue] = proxySetting.split("=");
   const { stages, run } = tool.steps(Number(version), framework);
   const settingsXml = ["settings.xml", ".mvn/settings.xml"].map((path) => project.read(path)?.replaceAll("{env.", "{"));
@@ -78,12 +80,13 @@ export function javaRecipe(project: Project): Recipe {
     "COPY --from=build --chown=app:app /app .",
     proxyKey !== "" && !config.has(proxyKey) && `ENV ${variableOf(proxyKey)}=${proxyValue}`,
     framework === "spring" && "ENV SPRING_DOCKER_COMPOSE_ENABLED=false",
+    ...schema.lines,
   ];
   const ownPort = portVariable ? `port=${project.settings.variables?.[portVariable]}` : mainSources(project);
   return {
     title: `Java ${version} with ${tool.name}${title ? ` and ${title}` : ""}`,
     port: fixedPortIn([start.command, ownPort]) ?? (tool.text.includes("com.sparkjava") ? 4567 : 8080),
-    notes: [...configNotes(project, config), assets.note ?? false],
+    notes: [...schema.notes, ...configNotes(project, config), assets.note ?? false],
     ...{ version, versionAdvice, start, lines, framework, user: "app" },
   };
 }
@@ -92,7 +95,7 @@ export function javaRecipe(project: Project): Recipe {
 function mainSources({ paths, read }: Project): string {
   const texts = paths.flatMap((path) => {
     const text = (path.includes("src/main/") && read(path)) || "";
-    return path.includes("/resources/") || /\b(void|fun) main\b|Verticle\b/.test(text) ? text : [];
+    return path.includes("/resources/application.") || /\b(void|fun) main\b|Verticle\b/.test(text) ? text : [];
   });
   return texts
     .join("\n")

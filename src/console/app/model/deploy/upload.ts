@@ -3,7 +3,7 @@ import { GitIgnore, needsDotEnv } from "../../../../apps/builds/context/gitignor
 import { maxRequestBytes } from "../../../../apps/deploy/route/protocol.ts";
 
 const projectFile =
-  /^((package|composer)\.json|pyproject\.toml|requirements\.txt|Pipfile|go\.mod|pom\.xml|build\.gradle(\.kts)?|index\.html|((public|public_html|web)\/)?index\.php)$/;
+  /^((package|composer)\.json|pyproject\.toml|requirements\.txt|Pipfile|go\.mod|pom\.xml|(build|settings)\.gradle(\.kts)?|index\.html|((public|public_html|web)\/)?index\.php)$/;
 /** A build reads its credentials and versions from these, even if they are ignored. */
 const settingsFile = /^(\.(npmrc|yarnrc\.yml|netrc|nvmrc|sdkmanrc|\w+-versions?)|auth\.json)$/;
 /** Libraries bring Dockerfiles of their own, and so does a new Quarkus project. */
