@@ -32,6 +32,10 @@ const plain = write({
     "dump.sql": "secret",
     "data/shop.sqlite": "secret",
     "config.inc": "secret",
+    "config.php.save": "secret",
+    "site.tar.gz": "secret",
+    "brochure.zip": "a download",
+    "link.php": `<?php echo $_SERVER["REQUEST_SCHEME"], " ", $_SERVER["SERVER_PORT"];`,
     ".well-known/security.txt": "contact",
   },
 });
@@ -117,6 +121,7 @@ export const phpProjects: readonly Framework[] = [
       ...{ "/uploads/new.txt": /written/, "/icons/a.css": /max-age=86400/, "/vendor/theme/a.css": 200 },
       ...{ "/.well-known/security.txt": 200, "/missing": 404, "/uploads/": 403, "/.user.ini": 403, "/Procfile": 403 },
       ...{ "/dump.sql": 403, "/data/shop.sqlite": 403, "/config.inc": 403, "/vendor/tool/run.php/more": 403 },
+      ...{ "/config.php.save": 403, "/site.tar.gz": 403, "/brochure.zip": 200, "/link.php": /http 80$/ },
     },
   },
   {

@@ -41,14 +41,23 @@ export function startOf(project: Project, isFramework: boolean) {
   return { start: { ...chosen, command }, root, notes };
 }
 
+const archive = "(zip|tar|t?gz|bz2|xz|zst|7z|rar)";
 const privateFiles = [
   "/\\.(?!well-known/)",
-  "\\.(sql|sqlite3?|db|dump)(\\.(gz|bz2|xz|zip)|-wal|-shm|-journal)?$",
-  "(\\.(log|env|ini|inc|bak|old|orig|swp|pem|key)|~)$",
-  "^/app/((composer|auth|package(-lock)?)\\.json|[^/]*\\.lock|Procfile|Dockerfile|(config/.*|[^/]*)\\.ya?ml)$",
+  `\\.(sql|sqlite3?|db3?|s3db|sl3|mdb|dump)((\\.${archive})*|-wal|-shm|-journal)$`,
+  "(\\.(log|env|ini|inc|phtml|php[0-9]|conf|bak|backup|old|orig|save|dist|swp|pem|key|p12|pfx|ppk|jks)|~)$",
+  // A copy of a script would be sent as text. Libraries for the browser have names such as mode.php.js.
+  "\\.php[._-](?![^/]*(?<=\\.)(php|css|m?js|map|svg|png|jpe?g|gif|webp|html|pdf)$)[^/]*$",
+  "/(id_(rsa|dsa|ecdsa|ed25519)|error_log|(auth|composer|credentials|secrets?)\\.(json|xml|ya?ml))$",
+  "^/app/(package(-lock)?\\.json|[^/]*\\.(lock|md)|Procfile|Dockerfile|(config|settings|phpunit)\\.xml)$",
+  "^/app/(config/.*\\.(xml|ya?ml)|[^/]*\\.ya?ml)$",
+  // Any other archive may be a download.
+  `^/app/(backups?|site|www|htdocs|public_html|dump|db|database)[-_.0-9]*(\\.${archive})+$`,
   "^/app/vendor/(?!.*\\.(css|m?js|map|svg|png|jpe?g|gif|webp|woff2?|ttf|eot)$)",
   "^/app/public/storage/.*\\.php$",
 ];
+
+const proxyScript = "/usr/local/etc/behind-proxy.php";
 
 /** `hasFrontController` makes index.php answer for the paths that are no files. */
 export function apacheLines(hasFrontController: boolean, isFramework: boolean): Lines {
@@ -90,7 +99,15 @@ export function apacheLines(hasFrontController: boolean, isFramework: boolean): 
     writeFile("$PHP_INI_DIR/conf.d/wherry.ini", [
       ...settings,
       "post_max_size=64M",
+      `auto_prepend_file=${proxyScript}`,
       !isFramework && "short_open_tag=On",
+    ]),
+    "# Apache describes its own connection, and no directive changes these two variables.",
+    writeFile(proxyScript, [
+      '<?php if (PHP_SAPI === "apache2handler" && isset($_SERVER["HTTP_X_FORWARDED_PROTO"], $_SERVER["HTTP_X_FORWARDED_PORT"])) {',
+      '  apache_setenv("REQUEST_SCHEME", $_SERVER["REQUEST_SCHEME"] = $_SERVER["HTTP_X_FORWARDED_PROTO"]);',
+      '  apache_setenv("SERVER_PORT", $_SERVER["SERVER_PORT"] = $_SERVER["HTTP_X_FORWARDED_PORT"]);',
+      "}",
     ]),
     `${writeFile("/usr/local/bin/start-apache", [
       "#!/bin/sh",

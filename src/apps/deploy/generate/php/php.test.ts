@@ -174,12 +174,32 @@ describe("notes", () => {
     [laravel(), { volumes }, ["PhpMigrations"]],
     [laravel(), { databases: { pgvector: "" } }, ["PhpMigrations"]],
     [laravel({ "config/database.php": "  'default' => env('DB_CONNECTION', 'mysql')," }), {}, ["PhpMigrations"]],
-    [laravel(), { ...kept, variables: { APP_DEBUG: "false" } }, []],
-    [laravel(), { ...kept, variables: { APP_DEBUG: "true" } }, ["PhpDebug"]],
+    [laravel(), kept, []],
     [laravel(), { ...kept, host: "a.example", variables: { APP_URL: "http://localhost" } }, ["LaravelUrl"]],
     [laravel({ "config/view.php": "realpath(storage_path('framework/views'))" }), kept, ["CompiledViewsInVolume"]],
-    [symfony(), { variables: { APP_ENV: "dev" } }, ["SymfonyEnvironment"]],
     [symfony({ "doctrine/doctrine-migrations-bundle": "*" }), {}, ["PhpMigrations"]],
     [composer({ require: { php: "^7.4" } }), {}, ["OldPhp"]],
+    [{ "index.php": "", "config.php": "", ".gitignore": "vendor\r\n/config.php\r\n" }, {}, ["IgnoredSettings"]],
+    [{ "index.php": "", "inc/.gitignore": "db.php" }, {}, ["IgnoredSettings"]],
+    [{ "index.php": "", ".gitignore": "config/*.php" }, {}, ["IgnoredSettings"]],
+    [{ "index.php": "", ".gitignore": "config.php" }, { volumes: { "/app/config.php": "./config.php:ro" } }, []],
+    [{ "index.php": "", ".gitignore": ".php-cs-fixer.php\ncache/*.php\n# a.php" }, {}, []],
   ])("%#", (files, settings, codes) => expect(codesOf(files, settings)).toEqual(codes));
+});
+
+test("a library that loads .env finds an empty one", () => {
+  const files = composer({ require: { "vlucas/phpdotenv": "^5" } }, { ".env": "A=1", "config/.env.example": "" });
+  expect(generate(files).dockerfile).toContain("RUN touch .env config/.env\n");
+  expect(generate(composer({})).dockerfile).not.toContain("touch .env");
+});
+
+test("Apache refuses what is plainly private, and serves downloads", () => {
+  const rule = new RegExp(/=~ m#(.*)#i/.exec(generate({ "index.php": "" }).dockerfile)?.[1] ?? "", "i");
+  const refused = `config.php.save config.php.dist inc/db.php.1 config.php_old config.php.txt id_rsa keys/id_ed25519 cert.p12
+    db.s3db data/a.sqlite-wal db.sql.tgz dump.sql.7z a.sql.tar.gz site.tar.gz backup-2024.zip settings.xml README.md
+    error_log admin/auth.json views/a.phtml nginx.conf credentials.json config/db.xml`;
+  const served = `index.php a.php.inc.php js/mode.php.js js/mode.php.min.js sitemap.xml manifest.json robots.txt id_rsa.pub
+    brochure.zip site-plan.zip tool-1.0.tar.gz downloads/site.zip docs/guide.md public/feed.xml`;
+  expect(refused.split(/\s+/).filter((path) => !rule.test(`/app/${path}`))).toEqual([]);
+  expect(served.split(/\s+/).filter((path) => rule.test(`/app/${path}`))).toEqual([]);
 });

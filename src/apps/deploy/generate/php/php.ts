@@ -20,6 +20,7 @@ import { apacheLines, htaccessLine, startOf } from "./apache.ts";
 import { allowedVersions, composerLines, readComposer } from "./composer.ts";
 import { extensionLines } from "./extensions.ts";
 import { frameworkOf } from "./frameworks.ts";
+import { dotEnvLines, ignoredSettingsNote } from "./local_settings.ts";
 
 export function phpRecipe(project: Project): Recipe {
   const composer = readComposer(project);
@@ -51,7 +52,7 @@ export function phpRecipe(project: Project): Recipe {
     ...argLines(argumentNames(project)),
     ...packages.install,
     ...(assets?.install ?? ["COPY . ."]),
-    ...(framework?.prepare ?? []),
+    ...(framework?.prepare ?? dotEnvLines(project, composer)),
     ...packages.finish,
     assets?.build,
     ...(framework?.buildLines ?? []),
@@ -75,7 +76,7 @@ export function phpRecipe(project: Project): Recipe {
     notes: [
       ...notes,
       assets?.note ?? false,
-      ...(framework?.notes ?? []),
+      ...(framework?.notes ?? [ignoredSettingsNote(project)]),
       version < "8.1" &&
         noteOf`OldPhp: the project allows nothing newer than PHP ${version}, which gets no security fixes, and whose Debian packages may be gone. Allow a newer one in composer.json, and run composer update`,
     ],
