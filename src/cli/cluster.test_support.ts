@@ -116,6 +116,7 @@ export interface CliTestOptions {
    * fires every timer immediately.
    */
   readonly maxTimerMs?: number;
+  readonly isClient?: boolean;
   readonly runningNodeDataDir?: string;
   readonly serviceAgeMs?: number | undefined;
   readonly localFiles?: CliEnv["files"];
@@ -172,6 +173,7 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
     disk: memoryDisk({ "/home/me/config": kubeconfig, ...files }, writtenFiles),
     random: new SeededRandom(1),
     pki: new SimulatedPki(clock),
+    isClient: options.isClient ?? false,
     terminal,
     httpClient,
     webSocketClient: {

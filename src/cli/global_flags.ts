@@ -8,7 +8,7 @@ export const globalOptions: readonly Option[] = [
   new Option("-n, --namespace <name>", "Namespace to use (default: the context's namespace)"),
   new Option(
     "--kubeconfig <file>",
-    "Kubeconfig to use (default: $KUBECONFIG, then that of the node on this host, then ~/.kube/config)",
+    "Kubeconfig to use (default: $KUBECONFIG, then on a server the node's, then ~/.kube/config)",
   ),
   new Option("--context <name>", "Kubeconfig context to use (default: the current context)"),
   new Option("--cluster <name>", "Kubeconfig cluster to use"),

@@ -12,10 +12,11 @@ import { ExitError, formatError, UsageError } from "./errors.ts";
 import { kustomizationAsFilename, normaliseFlags } from "./flags.ts";
 import { globalOptions, globalValueFlags, readGlobalFlags } from "./global_flags.ts";
 import { commandPage, commandsOutsideTable, parentCommandPage, rootPage } from "./help/pages.ts";
-import { renderHelp } from "./help/render.ts";
+import { type HelpPage, renderHelp } from "./help/render.ts";
 import { kubectlOnlyCommandError, kubectlOnlyFlagError } from "./kubectl_exceptions.ts";
 import { UnknownKindError } from "./objects/resource_args.ts";
 import { textWidth } from "./output/word_wrap.ts";
+import { pageForClient, rejectServerOnly } from "./server_only.ts";
 import { openSession } from "./session.ts";
 import { suggestionsFor } from "./suggestions.ts";
 
@@ -40,19 +41,22 @@ interface ResolvedCommand {
  * Commands such as `exec` pass on the container's exit code.
  */
 export async function runCommandLine(argv: readonly string[], env: CliEnv): Promise<number> {
-  const { terminal } = env;
   let commandName = "wherry";
   try {
     if (argv.length === 0 || (argv.length === 1 && ["help", "--help", "-h"].includes(argv[0] ?? ""))) {
-      await terminal.write(renderHelp(rootPage(), textWidth(terminal)));
+      await printHelp(env, [], rootPage());
       return 0;
     }
     const args =
       argv[0] === "help" ? [...argv.slice(1), "--help"] : argv[0] === "--version" ? ["version", "--client"] : argv;
+    // main.ts runs the commands that start a node, so the table lacks them.
+    if (env.isClient) rejectServerOnly(args.slice(0, 1));
     const resolved = resolveCommand(args);
+    const flagNames = resolved.rest.map((arg) => arg.replace(/=.*/s, ""));
+    if (env.isClient) rejectServerOnly(resolved.path, flagNames);
     commandName = ["wherry", ...resolved.path].join(" ");
     if (resolved.entry.load === undefined) {
-      await terminal.write(renderHelp(parentCommandPage(commandName, resolved.entry), textWidth(terminal)));
+      await printHelp(env, resolved.path, parentCommandPage(commandName, resolved.entry));
       return resolved.rest.some((arg) => arg === "--help" || arg === "-h") ? 0 : 2;
     }
     const { define } = await resolved.entry.load();
@@ -69,6 +73,10 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
   } catch (error) {
     return await reportError(error, commandName, env);
   }
+}
+
+function printHelp({ terminal, isClient }: CliEnv, path: readonly string[], page: HelpPage): Promise<void> {
+  return terminal.write(renderHelp(isClient ? pageForClient(path, page) : page, textWidth(terminal)));
 }
 
 async function execute(
@@ -125,7 +133,7 @@ async function execute(
     });
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
-      return await terminal.write(renderHelp(commandPage(commandName, resolved.entry, command), textWidth(terminal)));
+      return await printHelp(env, resolved.path, commandPage(commandName, resolved.entry, command));
     // If the user passed a flag that only kubectl supports, report that flag instead of Commander's error. Commander
     // leaves unknown flags in `command.args`. Look there after any parsing error, because a "missing required flag"
     // error can hide an unknown flag.

@@ -7,6 +7,7 @@ import { accountTokenPrefix } from "../wherry_api/access/names.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
 import { httpConnection } from "./client/http_connection.ts";
+import { withVersionCheck } from "./client/server_version.ts";
 import { UsageError } from "./errors.ts";
 import {
   type ClusterAccess,
@@ -35,7 +36,7 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
   const candidates =
     pathsFromEnvironment.length > 0
       ? pathsFromEnvironment.map((path) => absolutePath(env.workingDirectory, path))
-      : [...(await nodeKubeconfigPaths(env)), ...(home === undefined ? [] : [userPath])];
+      : [...(env.isClient ? [] : await nodeKubeconfigPaths(env)), ...(home === undefined ? [] : [userPath])];
   for (const path of candidates) if (await env.disk.exists(path)) return path;
   for (const path of candidates)
     if (await env.disk.exists(`${directoryOf(path)}/${agentStateFile}`))
@@ -45,6 +46,10 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
   // CI systems pass a secret that was never stored as an empty variable.
   if (env.environment.WHERRY_ACCESS?.trim() === "")
     throw new UsageError('WHERRY_ACCESS is empty: set it to the secret that "wherry invite --ci" prints');
+  if (env.isClient)
+    throw new UsageError(
+      `not logged in: there is no kubeconfig at ${candidates.join(" or ")}. Run "wherry login LINK" with the link of an invitation. An admin can also run "wherry connect USER@SERVER"`,
+    );
   throw new UsageError(
     `no kubeconfig at ${candidates.join(" or ")}: start a node with "wherry up", or specify a file with --kubeconfig or KUBECONFIG (a node started with --data-dir DIR writes DIR/kubeconfig.yaml)`,
   );
@@ -122,7 +127,7 @@ async function connect(env: CliEnv, flags: GlobalFlags, warn: (text: string) => 
 function connectionTo(access: ClusterAccess, env: CliEnv, flags: GlobalFlags, warn: (text: string) => void) {
   return httpConnection({
     access: flags.insecureSkipTlsVerify ? { ...access, tls: { ...access.tls, insecureSkipVerify: true } } : access,
-    httpClient: env.httpClient,
+    httpClient: env.isClient ? withVersionCheck(env, access.server, warn) : env.httpClient,
     webSocketClient: env.webSocketClient,
     httpRelay: env.httpRelay,
     userAgent: `wherry/${env.version}`,

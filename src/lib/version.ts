@@ -3,6 +3,9 @@
  * build of that release.
  */
 
+/** The header in which each response of the API has the server's version. */
+export const versionHeader = "wherry-version";
+
 /** Returns the release number of a version, such as "0.2.0". For a development build, this is the upcoming release. */
 export const releaseOf = (version: string): string | undefined => /^\d+\.\d+\.\d+/.exec(version)?.[0];
 

@@ -21,6 +21,13 @@ test("every response has an Audit-ID, and the client's own Audit-ID is reused if
   );
 });
 
+test("every response has the server's version, even a refusal", async () => {
+  const { fetch } = testServer();
+  for (const path of [pods, "/nothing"])
+    for (const headers of [{}, { authorization: "Bearer wrong" }])
+      expect((await fetch(path, { headers })).headers.get("wherry-version")).toMatch(/^\d+\.\d+\.\d+/);
+});
+
 test("a slow request gets 504 after 60 seconds, or after the client's shorter timeout", async () => {
   const clock = new VirtualClock();
   const { fetch, core } = testServer({ clock });

@@ -1,8 +1,10 @@
 /** Handling common to every request: flow control, timeouts, metrics, audit events and logging of slow requests. */
+
 import { type ProtocolSwitch, type WebSocketAccept, whenWritten } from "../../env/http.ts";
 import { uuid } from "../../env/random.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";
+import { versionHeader } from "../../lib/version.ts";
 import { type Attributes, isInSystemMasters } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import type { AdmissionTicket, FlowControl, PriorityLevelMetrics } from "../flowcontrol/flow_control.ts";
@@ -209,6 +211,7 @@ export class RequestControl {
     const isUpgrade = !(response instanceof Response);
     if (!isUpgrade) {
       response.headers.set("audit-id", ctx.id);
+      response.headers.set(versionHeader, this.#options.build.version);
       if (ctx.flowControlUids) {
         response.headers.set("x-kubernetes-pf-flowschema-uid", ctx.flowControlUids.flowSchemaUid);
         response.headers.set("x-kubernetes-pf-prioritylevel-uid", ctx.flowControlUids.priorityLevelUid);

@@ -1,4 +1,5 @@
 /** What `wherry restore` does in each scope. Those in a running cluster return whether they have succeeded. */
+
 import { findLocalNode } from "../../cluster/installation/local_node.ts";
 import { BackupError } from "../../data/backup/backup_error.ts";
 import { keyFileName } from "../../data/backup/names.ts";
@@ -19,6 +20,7 @@ import { describePlan, readBackupOrigin, readClusterUid, runPlan } from "../../d
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName } from "../path.ts";
+import { serverOnlyError } from "../server_only.ts";
 import { restoreCluster } from "./restore_cluster.ts";
 import { createRestoreContext } from "./restore_context.ts";
 import type { RestoreFlags } from "./restore_flags.ts";
@@ -27,6 +29,7 @@ import { type OpenedSource, openSource } from "./restore_source.ts";
 
 export async function restoreIntoDataDirectory(cli: Cli, location: string, flags: RestoreFlags): Promise<void> {
   const { env } = cli;
+  if (env.isClient) throw serverOnlyError("restoring a whole cluster (without --namespace or --volume)");
   if (flags.dataDir === "") throw new UsageError("--data-dir is empty: specify the directory to restore into");
   const dataDir = absolutePath(env.workingDirectory, flags.dataDir ?? (await findLocalNode(env)).dataDir);
   await checkHasNoCluster(env.disk, dataDir);

@@ -80,7 +80,8 @@ export async function verifyVolumes(
       `the volume data of this backup is missing: there is no repository at ${location}. Copy it there, or use another backup`,
     );
   try {
-    if (cli.env.restic === undefined) throw new ResticError("NotInstalled", "restic cannot run here");
+    if (cli.env.restic === undefined)
+      throw new ResticError("NotInstalled", "the client cannot read it: run this command on a server");
     const repository = cli.env.restic.open(access, new AbortController().signal);
     const allSnapshots = await repository.snapshots();
     const taggedSnapshots = snapshotsOfBackup(allSnapshots, backupName);

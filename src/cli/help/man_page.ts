@@ -20,7 +20,7 @@ export function manualPage(version: string): string {
     "[\\fIFLAGS\\fR]",
     ".SH DESCRIPTION",
     "Wherry runs your sites on one to three small servers with Docker, and gives them HTTPS, databases and backups.",
-    "The same executable is the server and the client. It is also Kubernetes.",
+    "A server's executable has every command. The client, for laptops, lacks those that run a node. Wherry is also Kubernetes.",
     "Commands that kubectl also has use its flags and output.",
     ".SH COMMANDS",
     "For the flags and examples of a command, run it with",

@@ -96,6 +96,7 @@ async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: string): Pr
  * whole cluster instead.
  */
 export async function inspectAgentIfNoKubeconfig(cli: Cli, dataDir?: string): Promise<LocalAgent | undefined> {
+  if (cli.env.isClient) return undefined;
   if (
     await cli.session().then(
       () => true,

@@ -8,6 +8,7 @@ import { abilityText, Summary } from "../../access/account_text.ts";
 import { findApi } from "../../access/find_api.ts";
 import type { Cli } from "../../cli.ts";
 import { httpConnection } from "../../client/http_connection.ts";
+import { withVersionCheck } from "../../client/server_version.ts";
 import { UsageError } from "../../errors.ts";
 import { readUserKubeconfig } from "../../kubeconfig/connect.ts";
 import { saveKubeconfig } from "../../kubeconfig/edit.ts";
@@ -36,7 +37,9 @@ export function define(cli: Cli) {
       await saveKubeconfig(cli, { path, file }, {});
 
       const userAgent = `wherry/${env.version}`;
-      const api = httpConnection({ ...env, access, userAgent, requestTimeoutMs: 30_000, warn: () => {} });
+      const warn = (text: string) => void cli.warn(`Warning: ${text}`);
+      const httpClient = env.isClient ? withVersionCheck(env, access.server, warn) : env.httpClient;
+      const api = httpConnection({ ...env, httpClient, access, userAgent, requestTimeoutMs: 30_000, warn: () => {} });
       const body = { code, retryId: env.random.bytes(16).toHex() };
       const redeem = () => api.json({ method: "POST", path: loginPath, body });
       const response = await redeem()

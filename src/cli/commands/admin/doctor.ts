@@ -75,8 +75,10 @@ export function define(cli: Cli) {
     .action(async ({ fix, yes, bundle, output, beforeInstall, nodes, ...flags }) => {
       if (yes === true && fix !== true) throw new UsageError("--yes requires --fix");
       if (nodes === true) return checkNodes(cli, output);
-      const dataDir = await dataDirectory(cli, flags.dataDir);
-      if (beforeInstall === true)
+      const dataDir = cli.env.isClient ? undefined : await dataDirectory(cli, flags.dataDir);
+      // The client has nothing to check without a cluster.
+      if (dataDir === undefined) await cli.session();
+      else if (beforeInstall === true)
         return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes, bundle, output });
       if ((await invitedApps(cli.session())).length > 0)
         throw new Error("only an admin can check the servers. To check your apps, run: wherry status");
@@ -107,7 +109,7 @@ export function define(cli: Cli) {
       const snapshotOrError = typeof clusterOrError === "string" ? clusterOrError : { ...clusterOrError, podsToCheck };
       const ownFindings =
         agent === undefined
-          ? clusterAndHostFindings(hostInfo, snapshotOrError, await nodeCertificates(cli, dataDir))
+          ? clusterAndHostFindings(cli, hostInfo, snapshotOrError, dataDir ? await nodeCertificates(cli, dataDir) : [])
           : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))];
       // A node reports a broken pod network itself, once that has lasted for a minute.
       const nodeFindings = (canListObjects ? nodeCheckFindings(await readNodeChecks(cli, clusterOrError)) : []).filter(
@@ -116,7 +118,7 @@ export function define(cli: Cli) {
       const unfilteredFindings = sortBySeverity([
         ...ownFindings,
         ...nodeFindings,
-        ...(await tokenFindings(cli.env.disk, dataDir)),
+        ...(dataDir ? await tokenFindings(cli.env.disk, dataDir) : []),
         ...(appsReport?.findings ?? []),
         ...(appsResult instanceof StatusError ? [appsNotCheckedFinding(appsResult)] : []),
         // If the host was inspected, its checks already report the current disk usage. In that case, keep only the
@@ -222,10 +224,10 @@ async function checkBeforeInstall(
  */
 async function inspectHostIfInstalled(
   cli: Cli,
-  dataDir: string,
+  dataDir: string | undefined,
   dockerHost?: string,
 ): Promise<HostDiagnostics | undefined> {
-  return (await cli.env.disk.exists(dataDir)) ? inspectHost(cli, dataDir, dockerHost) : undefined;
+  return dataDir && (await cli.env.disk.exists(dataDir)) ? inspectHost(cli, dataDir, dockerHost) : undefined;
 }
 
 async function inspectHost(
@@ -242,13 +244,14 @@ async function dataDirectory({ env }: Cli, dataDirFlag: string | undefined): Pro
 }
 
 function clusterAndHostFindings(
+  { env }: Cli,
   hostInfo: HostDiagnostics | undefined,
   clusterOrError: ClusterSnapshot | string,
   localCertificates: ClusterSnapshot["certificates"],
 ): Finding[] {
   return [
     ...(typeof clusterOrError === "string"
-      ? [apiUnreachableFinding(clusterOrError, hostInfo)]
+      ? [apiUnreachableFinding(clusterOrError, hostInfo, env.isClient)]
       : clusterFindings({ ...clusterOrError, certificates: [...localCertificates, ...clusterOrError.certificates] })),
     ...(typeof clusterOrError === "string"
       ? []
@@ -272,13 +275,14 @@ function sortBySeverity(found: readonly Finding[]): Finding[] {
   return severities.flatMap((severity) => found.filter((finding) => finding.severity === severity));
 }
 
-function apiUnreachableFinding(cause: string, hostInfo: HostDiagnostics | undefined): Finding {
+function apiUnreachableFinding(cause: string, hostInfo: HostDiagnostics | undefined, isClient = false): Finding {
+  const start = hostInfo?.units === undefined ? "wherry up" : "journalctl -u wherry -n 30; systemctl restart wherry";
   return {
     id: "ApiAway",
     severity: "high",
     finding: `the API server is not responding: ${cause.replace(/^error: /, "")}`,
     risk: "the cluster cannot be changed and cannot replace failed pods; pods keep running, but may freeze if their volumes have automatic failover",
-    command: hostInfo?.units === undefined ? "wherry up" : "journalctl -u wherry -n 30; systemctl restart wherry",
+    command: isClient ? "wherry doctor   # on the server" : start,
     autoFixable: false,
   };
 }

@@ -4,6 +4,7 @@ import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath } from "../../path.ts";
+import { serverOnlyError } from "../../server_only.ts";
 import { askForConfirmation } from "../../volumes/replica_prompts.ts";
 
 export function define(cli: Cli) {
@@ -27,7 +28,7 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExample:\n  wherry uninstall --yes")
     .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
       const { uninstall, environment, terminal, workingDirectory, disk } = cli.env;
-      if (uninstall === undefined) throw new UsageError("wherry uninstall runs only on a server");
+      if (uninstall === undefined) throw serverOnlyError("uninstalling");
       // Other commands treat an empty WHERRY_DATA_DIR as unset, but here that would be dangerous. The user probably
       // meant to name one node, and the default would remove the installed node and the binary instead.
       if (dataDir === undefined && environment.WHERRY_DATA_DIR === "")

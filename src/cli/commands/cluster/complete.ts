@@ -12,6 +12,7 @@ import { commandTable } from "../../command_table.ts";
 import { globalBooleanFlags, globalValueFlags } from "../../global_flags.ts";
 import { commandsOutsideTable } from "../../help/pages.ts";
 import { parseKubeconfig } from "../../kubeconfig/parse.ts";
+import { serverOnlyTerms } from "../../server_only.ts";
 import { openSession, readKubeconfig } from "../../session.ts";
 
 const globalFlagNames = [...globalValueFlags, ...globalBooleanFlags, "--help"].filter((flag) => flag.startsWith("--"));
@@ -31,7 +32,9 @@ export function define(cli: Cli) {
     const prefix = words.at(-1) === "=" ? "" : (words.at(-1) ?? "");
     // Ignore errors, because they would garble the shell prompt. The user sees them when running the completed command.
     const found = await candidates(cli, words.slice(0, -1), prefix).catch(() => []);
-    for (const word of [...new Set(found)].sort()) if (word.startsWith(prefix)) await cli.print(word);
+    const hidden = cli.env.isClient ? serverOnlyTerms(words.slice(0, -1)) : [];
+    for (const word of [...new Set(found)].sort())
+      if (word.startsWith(prefix) && !hidden.includes(word)) await cli.print(word);
   });
 }
 

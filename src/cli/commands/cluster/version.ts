@@ -12,7 +12,8 @@ export function define(cli: Cli) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json", "yaml"] as const))
     .addHelpText("after", "\nExample:\n  wherry version")
     .action(async ({ client, output }) => {
-      const { version } = cli.env;
+      const { version, isClient } = cli.env;
+      const platform = `${process.platform.replace("win32", "windows")}/${processArchitecture()}`;
       let serverVersion: unknown;
       let failure: unknown;
       if (client !== true) {
@@ -24,7 +25,7 @@ export function define(cli: Cli) {
       }
       const gitVersion = isRecord(serverVersion) ? String(serverVersion.gitVersion) : undefined;
       const versions = {
-        clientVersion: { version, platform: `linux/${processArchitecture()}` },
+        clientVersion: { version, platform, ...(isClient && { clientOnly: true }) },
         ...(serverVersion === undefined ? {} : { serverVersion }),
       };
       if (output === "json") await cli.print(goJson(versions, "  "));

@@ -16,7 +16,9 @@ import { loadLibc } from "../../../env/real/net/libc.ts";
 import { isOlderRelease, releaseOf } from "../../../lib/version.ts";
 import { firstUpgradableRelease } from "../node_protocol.ts";
 
-const VersionOutput = z.object({ clientVersion: z.object({ version: z.string() }) });
+const VersionOutput = z.object({
+  clientVersion: z.object({ version: z.string(), clientOnly: z.boolean().optional() }),
+});
 const commandTimeoutMs = 100_000;
 
 async function architectureOfFile(path: string): Promise<string | undefined> {
@@ -82,16 +84,19 @@ export async function unpack(archive: string, path: string): Promise<void> {
 }
 
 export async function versionOf(executable: string): Promise<string> {
-  let version: string;
+  let found: z.infer<typeof VersionOutput>;
   try {
     const args = ["version", "--client", "-o", "json"];
     const { stdout } = await promisify(execFile)(executable, args, { timeout: commandTimeoutMs, cwd: "/" });
-    version = VersionOutput.parse(JSON.parse(stdout)).clientVersion.version;
+    found = VersionOutput.parse(JSON.parse(stdout));
   } catch (error) {
     throw new Error(
       `the new executable is not Wherry, or does not run on this host (${describeError(error).split("\n")[0]}); check that it was built for this CPU, and that the data directory is not mounted noexec`,
     );
   }
+  const { version, clientOnly } = found.clientVersion;
+  if (clientOnly)
+    throw new Error("the new executable is the client, which has no server; specify wherry-VERSION-linux-ARCH.tar.xz");
   if (releaseOf(version) === undefined || isOlderRelease(version, firstUpgradableRelease))
     throw new Error(`version ${version} does not support wherry upgrade; use ${firstUpgradableRelease} or later`);
   return version;

@@ -152,6 +152,8 @@ test("rejects damaged, non-Wherry and outdated archives without leaving files be
   await expect(uploadAndStage(node, validArchive.subarray(0, 50))).rejects.toThrow("cannot unpack");
   await expect(uploadAndStage(node, archiveOf("text", "README"))).rejects.toThrow("cannot unpack");
   await expect(uploadAndStage(node, archiveOf("#!/bin/sh\necho hello"))).rejects.toThrow("is not Wherry");
+  const client = `#!/bin/sh\necho '{"clientVersion":{"version":"0.6.0","clientOnly":true}}'`;
+  await expect(uploadAndStage(node, archiveOf(client))).rejects.toThrow("is the client");
   await expect(uploadAndStage(node, archiveOf(fakeWherryScript("0.1.0")))).rejects.toThrow(
     "does not support wherry upgrade",
   );
