@@ -1,7 +1,8 @@
 #!/bin/sh
 # Installs Wherry: the executable, man page, shell completion and systemd units. Lists the changes and asks before making
 # them. The copy that is published with a release downloads that release. The copy in an archive installs the files
-# beside it, and needs no internet access.
+# beside it, and needs no internet access. On macOS, and with --client, it installs only the client, so the code that leads
+# there must work with BSD tools.
 
 # The shell reads up to the closing brace before it runs anything, so a truncated download of this script does nothing.
 {
@@ -21,7 +22,13 @@ the Debian package if the host has apt, unless Wherry is already installed from 
 
 ARCHIVE is the path or https URL of wherry-VERSION-linux-ARCH.tar.xz. An archive's own install.sh needs no argument.
 
+On macOS, or with --client, it installs only the client: one executable, which deploys to a server. That needs no root,
+and ARCHIVE is then the path of wherry-client_VERSION_SYSTEM_ARCH.tar.gz.
+
 Flags:
+      --client    Install only the client
+      --bin-dir DIR
+                  Install the client in DIR (default: /usr/local/bin if it is writable, or else ~/.local/bin)
       --from URL  Get the release from this URL or directory (default: where this script was published)
       --no-deb    Use the archive even if the host has apt, so that "wherry upgrade" can upgrade this host
   -y, --yes       Do not ask for confirmation
@@ -63,11 +70,11 @@ fetch_verified() {
   fetch "$release_url/SHA256SUMS" "$scratch/SHA256SUMS"
   entry=$(grep -Ex "[0-9a-f]{64}  $1" "$scratch/SHA256SUMS") ||
     fail "$release_url/SHA256SUMS lists no package for $arch, so nothing was installed; check that the release has one"
-  [ "$(echo "$entry" | wc -l)" = 1 ] || fail "$release_url/SHA256SUMS lists several versions, so nothing was installed; use the directory of one release"
+  [ "$(echo "$entry" | grep -c .)" = 1 ] || fail "$release_url/SHA256SUMS lists several versions, so nothing was installed; use the directory of one release"
   name=${entry##* } package=$scratch/${entry##* }
   echo "Getting $release_url/$name"
   fetch "$release_url/$name" "$package"
-  checksum=$(sha256sum <"$package")
+  if command -v sha256sum >/dev/null; then checksum=$(sha256sum <"$package"); else checksum=$(shasum -a 256 <"$package"); fi
   [ "${checksum%% *}" = "${entry%% *}" ] ||
     fail "$name is incomplete or was altered, so nothing was installed: its SHA-256 checksum is ${checksum%% *}, but SHA256SUMS lists ${entry%% *}; try again"
   echo "Verified its SHA-256 checksum"
@@ -94,8 +101,41 @@ install_deb() {
   [ -z "$tune" ] || wherry doctor --before-install --fix --yes || true
 }
 
+install_client() {
+  [ -z "$root$force$tune$no_deb" ] || fail "--root, --force, --tune-host and --no-deb apply only to a server, but this installs the client" 2
+  if [ -n "$bin_dir" ]; then :
+  elif [ -w /usr/local/bin ] || [ "$(id -u)" = 0 ]; then bin_dir=/usr/local/bin
+  else bin_dir=$HOME/.local/bin; fi
+  bin=$bin_dir/wherry
+  [ ! -L "$bin" ] || fail "$bin is a link, so nothing was installed; if Homebrew made it, run \"brew upgrade wherry\""
+  # A client in place of a node's executable would keep the node from starting, and one before it would hide it.
+  for other in "$bin" "$(command -v wherry || true)"; do
+    if [ "$system" = linux ] && [ -f "$other" ] && ! "$other" version --client -o json 2>/dev/null | grep -q clientOnly; then
+      fail "$other is not the client, so nothing was installed; if it is the server's executable, it has every command of the client"
+    fi
+  done
+  if [ -z "$archive" ]; then
+    [ -n "$release_url" ] || fail "pass the path of wherry-client_VERSION_${system}_$arch.tar.gz, or the release's URL or directory with --from" 2
+    fetch_verified "wherry-client_[0-9A-Za-z.-]+_${system}_$arch\\.tar\\.gz"
+    archive=$package
+  fi
+  tar -C "$scratch" -xzf "$archive" wherry || fail "cannot unpack $archive; it must be the path of wherry-client_VERSION_${system}_$arch.tar.gz"
+  version=$("$scratch/wherry" version --client) || fail "the client does not run on this host, so nothing was installed; it needs macOS 13 or later, or Linux with glibc"
+  echo "The client ${version#Client Version: } will be installed as $bin. No other file is changed."
+  [ -z "$dry" ] || return 0
+  confirm
+  # Rename a new file, because macOS kills a program whose file was overwritten after it had run.
+  { mkdir -p "$bin_dir" && cp "$scratch/wherry" "$bin.new" && chmod 755 "$bin.new" && mv -f "$bin.new" "$bin"; } ||
+    fail "cannot write $bin; run this script with sudo, or choose another directory with --bin-dir"
+  case ":$PATH:" in
+    *":$bin_dir:"*) ;;
+    *) printf 'Add this line to the profile of your shell, and run it:\n  export PATH="%s:%s"\n' "$bin_dir" "\$PATH" ;;
+  esac
+  printf 'Installed. Log in with the link of your invitation:\n  wherry login LINK\n'
+}
+
 bin=/usr/local/bin/wherry
-root='' yes='' force='' dry='' tune='' no_deb='' has_from='' archive=''
+client='' bin_dir='' root='' yes='' force='' dry='' tune='' no_deb='' has_from='' archive=''
 while [ $# -gt 0 ]; do
   case $1 in
     --yes | -y) yes=1 ;;
@@ -103,9 +143,11 @@ while [ $# -gt 0 ]; do
     --dry-run) dry=1 ;;
     --tune-host) tune=1 ;;
     --no-deb) no_deb=1 ;;
+    --client) client=1 ;;
+    --bin-dir) [ -n "${2:-}" ] || fail "--bin-dir requires a directory" 2; bin_dir=$2; shift ;;
     --from) [ -n "${2:-}" ] || fail "--from requires a URL or a directory" 2; release_url=${2%/} has_from=1; shift ;;
     --root) [ -n "${2:-}" ] || fail "--root requires a directory" 2; root=${2%/}; shift ;;
-    --from=* | --root=*) flag=$1; shift; set -- "${flag%%=*}" "${flag#*=}" "$@"; continue ;;
+    --from=* | --root=* | --bin-dir=*) flag=$1; shift; set -- "${flag%%=*}" "${flag#*=}" "$@"; continue ;;
     --help | -h) usage; exit 0 ;;
     -*) usage >&2; fail "unknown flag $1" 2 ;;
     *) [ -z "$archive" ] || fail "expected one archive, but got both $archive and $1" 2; archive=$1 ;;
@@ -115,18 +157,30 @@ done
 [ -z "$has_from" ] || [ -z "$archive" ] || fail "expected --from or an archive, but got both" 2
 
 case "$(uname -s) $(uname -m)" in
-  'Linux x86_64') arch=amd64 ;;
-  'Linux aarch64') arch=arm64 ;;
-  *) fail "Wherry requires Linux on amd64 (x86_64) or arm64 (aarch64), but this host is $(uname -s) on $(uname -m)" ;;
+  'Linux x86_64') system=linux arch=amd64 ;;
+  'Linux aarch64') system=linux arch=arm64 ;;
+  'Darwin arm64') system=darwin arch=arm64 client=1 ;;
+  'Darwin x86_64')
+    system=darwin arch=amd64 client=1
+    # Under Rosetta, uname reports the emulated CPU.
+    [ "$(sysctl -n hw.optional.arm64 2>/dev/null)" != 1 ] || arch=arm64 ;;
+  MINGW* | MSYS* | CYGWIN*) fail "on Windows, unpack the release's wherry-client_VERSION_windows_amd64.zip into a directory of your PATH" ;;
+  *) fail "Wherry requires Linux on amd64 (x86_64) or arm64 (aarch64), but this host is $(uname -s) on $(uname -m); its client also runs on macOS and Windows" ;;
 esac
 # Some boards run a 32-bit system on a 64-bit kernel.
 [ "$(getconf LONG_BIT 2>/dev/null)" != 32 ] || fail "Wherry requires a 64-bit operating system, but this one is 32-bit; install its $arch edition"
-[ -n "$root" ] || [ -n "$dry" ] || [ "$(id -u)" = 0 ] || fail "installation requires root; run this script with sudo"
-[ -z "$root" ] || [ -z "$tune" ] || fail "--tune-host changes the running host, so it cannot be used with --root" 2
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 trap 'exit 1' HUP INT TERM
+
+if [ -n "$client" ]; then
+  install_client
+  exit 0
+fi
+[ -z "$bin_dir" ] || fail "--bin-dir requires --client" 2
+[ -n "$root" ] || [ -n "$dry" ] || [ "$(id -u)" = 0 ] || fail "installation requires root; run this script with sudo, or add --client to install only the client"
+[ -z "$root" ] || [ -z "$tune" ] || fail "--tune-host changes the running host, so it cannot be used with --root" 2
 
 if [ -z "$archive" ] && [ -n "$release_url" ] && should_use_deb; then
   fetch_verified "wherry_[0-9A-Za-z.-]+_$arch\\.deb"

@@ -1,15 +1,19 @@
 /**
- * Packages the executable, systemd unit, man page, completions and notices as a .deb and a .tar.xz. The bytes do not
- * depend on the time, the directory, the user, the umask or the number of CPUs.
+ * Packages the executable, systemd unit, man page, completions and notices as a .deb and a .tar.xz, and each client as
+ * an archive. The bytes do not depend on the time, the directory, the user, the umask or the number of CPUs.
  */
 import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { type Architecture, executableArchitecture } from "../src/env/architecture.ts";
 import { lastCommit } from "./build_version.ts";
+import { homebrewFormula } from "./homebrew.ts";
+import { type ClientPlatform, clientPlatforms, executableSuffix } from "./platforms.ts";
 import { systemdUnits } from "./systemd_unit.ts";
+import { zipArchive } from "./zip.ts";
 
 export interface PackageOptions {
   /** Tests turn this off to avoid xz (default: true). */
@@ -18,6 +22,8 @@ export interface PackageOptions {
   readonly homepage?: string | undefined;
   /** Where the files will be published, and so where install.sh downloads them from. */
   readonly downloadUrl?: string | undefined;
+  /** The path of each client's executable. */
+  readonly clients?: Readonly<Record<ClientPlatform, string>>;
 }
 
 /** Whether the URL can go into install.sh and the control file without escaping. */
@@ -67,17 +73,70 @@ function normalize(tree: string): number {
   return seconds;
 }
 
+const ownerAndOrder = ["--sort=name", "--owner=0", "--group=0", "--numeric-owner"];
+
+const outputOf = (native: string, ...args: string[]) =>
+  execFileSync(native, args, { encoding: "utf8", maxBuffer: 1 << 24 });
+
+/** File names leave out the commit. */
+function versionsOf(native: string): { fullVersion: string; version: string } {
+  const fullVersion: string = JSON.parse(outputOf(native, "version", "--client", "-o", "json")).clientVersion.version;
+  return { fullVersion, version: fullVersion.replace(/\+.*/, "") };
+}
+
+/** The underscores keep "wherry upgrade DIRECTORY" and the install.sh of any release from taking it for the server. */
+const clientArchiveName = (version: string, platform: ClientPlatform) =>
+  `wherry-client_${version}_${platform.replace("-", "_")}.${platform.startsWith("windows") ? "zip" : "tar.gz"}`;
+
+/** The archive has no directory, so that no server can unpack it as an upgrade. */
+function writeClientArchive(executable: string, platform: ClientPlatform, notices: string, archive: string): void {
+  if (platform.startsWith("windows")) {
+    const files = { [`wherry${executableSuffix(platform)}`]: readFileSync(executable), NOTICES: Buffer.from(notices) };
+    writeFileSync(archive, zipArchive(files));
+    return;
+  }
+  const tree = mkdtempSync(join(tmpdir(), "wherry-packages-"));
+  try {
+    cpSync(executable, join(tree, "wherry"));
+    chmodSync(join(tree, "wherry"), 0o755);
+    put(join(tree, "NOTICES"), notices);
+    normalize(tree);
+    const flags = ["--format=ustar", ...ownerAndOrder, "--use-compress-program=gzip -n"];
+    execFileSync("tar", ["-C", tree, ...flags, "-cf", archive, "wherry", "NOTICES"], { stdio: "pipe" });
+  } finally {
+    rmSync(tree, { recursive: true, force: true });
+  }
+}
+
+/** Writes the clients' archives and, if the release has an address, the Homebrew formula. Returns their paths. */
+function writeClients(native: string, directory: string, url: string, { clients, homepage }: PackageOptions): string[] {
+  if (clients === undefined) return [];
+  const [{ version }, notices] = [versionsOf(native), outputOf(native, "licenses")];
+  const archiveOf = (platform: ClientPlatform) => join(directory, clientArchiveName(version, platform));
+  const archives = clientPlatforms.map((platform) => {
+    writeClientArchive(clients[platform], platform, notices, archiveOf(platform));
+    return archiveOf(platform);
+  });
+  if (url === "") return archives;
+  const formula = homebrewFormula(version, homepage ?? url, (platform) => ({
+    url: `${url}/${clientArchiveName(version, platform)}`,
+    sha256: createHash("sha256")
+      .update(readFileSync(archiveOf(platform)))
+      .digest("hex"),
+  }));
+  put(join(directory, "wherry.rb"), formula);
+  return [...archives, join(directory, "wherry.rb")];
+}
+
 /** Writes the .deb and the .tar.xz of `executable`. `native` is the same build for this host, which can be run. */
 function writeDebAndArchive(executable: string, native: string, directory: string, options: PackageOptions): string[] {
   const { compress = true, homepage } = options;
   const architecture = executableArchitecture(readFileSync(executable));
   if (architecture === undefined) throw new Error(`${executable} is not an executable for amd64 or arm64`);
-  const output = (...args: string[]) => execFileSync(native, args, { encoding: "utf8", maxBuffer: 1 << 24 });
+  const output = (...args: string[]) => outputOf(native, ...args);
   const scratch = mkdtempSync(join(tmpdir(), "wherry-packages-"));
   try {
-    const fullVersion: string = JSON.parse(output("version", "--client", "-o", "json")).clientVersion.version;
-    // File names leave out the commit.
-    const version = fullVersion.replace(/\+.*/, "");
+    const { fullVersion, version } = versionsOf(native);
     const notices = output("licenses");
     const deb = join(scratch, "deb");
     mkdirSync(join(deb, "usr/bin"), { recursive: true });
@@ -116,7 +175,7 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
     normalize(tree);
     // Not -T0, because xz writes another format if it uses only one thread.
     const env = { ...process.env, XZ_OPT: "-1 -T2" };
-    const flags = ["--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"];
+    const flags = ["--format=gnu", ...ownerAndOrder];
     execFileSync("tar", ["-C", scratch, ...flags, compress ? "-cJf" : "-cf", archive, name], { env, stdio: "pipe" });
     return [debian, archive];
   } finally {
@@ -125,8 +184,8 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
 }
 
 /**
- * Writes the .deb and the .tar.xz of each executable, install.sh and SHA256SUMS into `directory`. Returns their paths
- * in that order. `foreign` lists the same build for other architectures.
+ * Writes the .deb and the .tar.xz of each executable, the clients, install.sh and SHA256SUMS into `directory`. Returns
+ * their paths in that order. `foreign` lists the same build for other architectures.
  */
 export function writePackages(
   executable: string,
@@ -135,11 +194,12 @@ export function writePackages(
   options: PackageOptions = {},
 ): string[] {
   const installer = join(directory, "install.sh");
+  const url = options.downloadUrl?.replace(/\/+$/, "") ?? "";
   const packages = [
     ...[executable, ...foreign].flatMap((path) => writeDebAndArchive(path, executable, directory, options)),
+    ...writeClients(executable, directory, url, options),
     installer,
   ];
-  const url = options.downloadUrl?.replace(/\/+$/, "") ?? "";
   const script = readFileSync(installScript, "utf8").replace("release_url=''", `release_url='${url}'`);
   writeFileSync(installer, script, { mode: 0o755 });
   // Relative names, so that `sha256sum --check` works wherever the files are downloaded to.

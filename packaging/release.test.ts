@@ -14,9 +14,11 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { zipEntries } from "../scripts/zip.ts";
 import { processArchitecture } from "../src/env/architecture.ts";
 import { buildPauseBinary } from "../src/node/docker/pause_image.ts";
 import { isPlainUrl } from "./packages.ts";
+import { clientPlatforms } from "./platforms.ts";
 
 const scratch = mkdtempSync(join(tmpdir(), "wherry-release-"));
 const served = new Map<string, Buffer>();
@@ -48,13 +50,17 @@ const commands = writeScripts({
   doctor: '[ -n "$HAS_OWN_ROOT" ]',
 });
 
+const clientScript = (platform: string) => `# ${platform}\necho clientOnly`;
+const clientDirectory = writeScripts(Object.fromEntries(clientPlatforms.map((name) => [name, clientScript(name)])));
+const clients = Object.fromEntries(clientPlatforms.map((name) => [name, join(clientDirectory, name)]));
+
 function build(umask: string, env: Readonly<Record<string, string>> = {}): string {
   const directory = mkdtempSync(join(scratch, "dist-"));
   const [native, foreign] = [join(directory, "wherry"), join(directory, "wherry-foreign")];
   cpSync("/usr/bin/env", native, { dereference: true });
   writeFileSync(foreign, buildPauseBinary(architecture === "amd64" ? "arm64" : "amd64"), { mode: 0o755 });
   const code = `process.umask("${umask}");
-    require("./packages.ts").writePackages(...${JSON.stringify([native, directory, [foreign], options])})`;
+    require("./packages.ts").writePackages(...${JSON.stringify([native, directory, [foreign], { ...options, clients }])})`;
   const settings = { cwd: import.meta.dirname, env: { PATH: `${commands}:${process.env.PATH}`, ...env } };
   execFileSync(process.execPath, ["-e", code], settings);
   return directory;
@@ -65,7 +71,7 @@ const tools = join(scratch, "tools");
 beforeAll(() => {
   dist = build("022");
   mkdirSync(tools);
-  const names = "cat chmod cmp cp curl dirname getconf grep mkdir mktemp mv od rm sed sha256sum sync tar uname wc xz";
+  const names = "cat chmod cmp cp curl dirname getconf grep gzip mkdir mktemp mv od rm sed sha256sum sync tar uname xz";
   for (const name of names.split(" ")) symlinkSync(Bun.which(name) ?? `/usr/bin/${name}`, join(tools, name));
 });
 beforeEach(() => {
@@ -109,7 +115,7 @@ test("two builds give the same files, whatever the time, the directory, the umas
   const again = build("077", { TZ: "Asia/Tokyo", LC_ALL: "C.UTF-8" });
   expect(readFileSync(join(again, "SHA256SUMS"), "utf8")).toBe(published("SHA256SUMS").toString());
   const checked = execFileSync("sha256sum", ["--check", "SHA256SUMS"], { cwd: again, encoding: "utf8" });
-  expect(checked.match(/: OK$/gm)).toHaveLength(5);
+  expect(checked.match(/: OK$/gm)).toHaveLength(11);
 });
 
 test("the Debian package names the homepage", () => {
@@ -174,6 +180,77 @@ test.each([
 ])("nothing is installed if SHA256SUMS %s", async (_, edit, message) => {
   served.set("SHA256SUMS", Buffer.from(edit(published("SHA256SUMS").toString())));
   expect(await install("deb")).toMatchObject(failure(message));
+});
+
+/** Installs on a host that has only these programs, such as macOS, which lacks sha256sum. */
+function installClient(host: string, flags: readonly string[] = [], before: Readonly<Record<string, string>> = {}) {
+  const [system, machine, hasArm = "0"] = host.split(" ");
+  const bin = writeScripts(before);
+  const stubs = writeScripts({
+    uname: `if [ "$1" = -m ]; then echo ${machine}; else echo ${system}; fi`,
+    sysctl: `echo ${hasArm}`,
+    shasum: `[ "$*" = "-a 256" ] && ${tools}/sha256sum`,
+  });
+  for (const name of "chmod cp getconf grep gzip mkdir mktemp mv rm tar".split(" "))
+    symlinkSync(join(tools, name), join(stubs, name));
+  const args = [join(dist, "install.sh"), "--yes", "--from", dist, "--bin-dir", bin, ...flags];
+  const { status, stdout, stderr } = spawnSync("/bin/sh", args, { env: { PATH: stubs }, encoding: "utf8" });
+  const installed = readdirSync(bin).map((name) => `${name}: ${readFileSync(join(bin, name), "utf8").split("\n")[1]}`);
+  return { code: status, out: stdout, error: stderr, installed: installed[0] && installed.join() };
+}
+
+test.each([
+  ["Darwin arm64", [], "darwin-arm64"],
+  ["Darwin x86_64", [], "darwin-amd64"],
+  // Under Rosetta.
+  ["Darwin x86_64 1", [], "darwin-arm64"],
+  ["Linux x86_64", ["--client"], "linux-amd64"],
+  ["Linux aarch64", ["--client"], "linux-arm64"],
+])("on %s with the flags %j, the script installs or upgrades only the client for %s", (host, flags, platform) => {
+  const expected = {
+    code: 0,
+    error: "",
+    out: expect.stringContaining("export PATH="),
+    installed: `wherry: # ${platform}`,
+  };
+  expect(installClient(host, flags)).toEqual(expected);
+  expect(installClient(host, flags, { wherry: clientScript("older") })).toEqual(expected);
+});
+
+test("the client does not replace a server's executable", () => {
+  const { code, error, installed } = installClient("Linux x86_64", ["--client"], { wherry: "# server" });
+  expect([code, error, installed]).toEqual([1, expect.stringContaining("is not the client"), "wherry: # server"]);
+});
+
+test("no client is installed in a dry run, with a server's flag, on Windows, or from an altered archive", () => {
+  expect(installClient("Darwin arm64", ["--dry-run"])).toMatchObject({ code: 0, installed: undefined });
+  expect(installClient("Darwin arm64", ["--tune-host"])).toMatchObject(failure("apply only to a server", 2));
+  expect(installClient("Linux x86_64")).toMatchObject(failure("--bin-dir requires --client", 2));
+  expect(installClient("MINGW64_NT-10.0 x86_64")).toMatchObject(failure("windows_amd64.zip"));
+  const altered = mkdtempSync(join(scratch, "altered-"));
+  cpSync(join(dist, "SHA256SUMS"), join(altered, "SHA256SUMS"));
+  const name = (arch: string) => `wherry-client_1.2.3_darwin_${arch}.tar.gz`;
+  cpSync(join(dist, name("amd64")), join(altered, name("arm64")));
+  expect(installClient("Darwin arm64", ["--from", altered])).toMatchObject(failure("is incomplete or was altered"));
+});
+
+test("the archive for Windows has the executable and the notices", () => {
+  const entries = zipEntries(published("wherry-client_1.2.3_windows_amd64.zip"));
+  expect([...entries].map(([name, read]) => [name, read().toString()])).toEqual([
+    ["wherry.exe", expect.stringContaining("windows-amd64")],
+    ["NOTICES", "text\n"],
+  ]);
+});
+
+test("the Homebrew formula has the address and the checksum of each system's archive", () => {
+  const blocks = published("wherry.rb")
+    .toString()
+    .matchAll(/on_(arm|intel) do\n +url "(.+\/)(.+)"\n +sha256 "(.+)"/g);
+  const found = [...blocks].map(([, cpu, url, name, sha256]) => {
+    expect([url, published("SHA256SUMS").includes(`${sha256}  ${name}\n`)]).toEqual([options.downloadUrl, true]);
+    return `${cpu} ${name?.match(/_([a-z]+_\w+)/)?.[1]}`;
+  });
+  expect(found).toEqual(["arm darwin_arm64", "intel darwin_amd64", "arm linux_arm64", "intel linux_amd64"]);
 });
 
 test("a truncated script runs no command", async () => {

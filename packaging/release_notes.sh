@@ -11,7 +11,7 @@ changes=$(awk -v version="$version" '/^## / { found = $2 == version && $3 ~ /^\(
 [ -n "$changes" ] || fail "CHANGELOG.md has no section \"## $version (DATE)\"; add the date, and tag that commit"
 
 cat <<END
-Install it as root:
+A laptop needs only [the client]($repository/blob/$tag/docs/guides/client.md). On a server, install Wherry as root:
 
 \`\`\`sh
 curl -fsSL $repository/releases/download/$tag/install.sh | sh

@@ -2,10 +2,13 @@
  * Builds the executable dist/wherry: `bun scripts/build.ts [--arch ARCH] [--packages] [--outfile FILE]`.
  * - `--arch` is amd64 or arm64. If it is not the host's architecture, the output is dist/wherry-linux-ARCH.
  * - `--packages` also writes install.sh, SHA256SUMS, and a .deb and a .tar.xz for the host's architecture and for ARCH.
- * - `--client PLATFORM` builds only that client, such as windows-amd64, as dist/wherry-client-PLATFORM. Repeatable.
+ *   It also writes an archive of each client and, with `--download-url`, the Homebrew formula.
+ * - `--client PLATFORM` builds only that client, such as windows-amd64, as dist/wherry-client-PLATFORM. It is
+ *   repeatable, and "all" builds every client.
  * - `--download-url URL` is where those files will be published, and `--homepage URL` goes into the .deb.
  * - `--version VERSION` overrides the version that is derived from git.
  */
+
 import {
   cpSync,
   existsSync,
@@ -23,6 +26,7 @@ import { parseArgs } from "node:util";
 import type { BunPlugin } from "bun";
 import { buildVersion } from "../packaging/build_version.ts";
 import { unpackBunRuntime } from "../packaging/bun_runtime.ts";
+import { withValidSignature } from "../packaging/mach_o.ts";
 import { collectNotices } from "../packaging/notices.ts";
 import { isPlainUrl, writePackages } from "../packaging/packages.ts";
 import { type ClientPlatform, clientPlatforms, executableSuffix, type Platform } from "../packaging/platforms.ts";
@@ -64,17 +68,20 @@ if (values.packages && target !== host) {
     usageError(`--packages writes the ${host} executable to ${outfile}; use another --outfile`);
   outfiles.set(host, hostOutfile);
 }
-const clients = new Map<ClientPlatform, string>();
-for (const name of values.client ?? []) {
-  const platform =
-    clientPlatforms.find((known) => known === name) ??
-    usageError(`--client must be one of ${clientPlatforms.join(", ")}, not "${name}"`);
+const clientNames = values.client ?? (values.packages ? ["all"] : []);
+for (const name of clientNames)
+  if (!["all", ...clientPlatforms].includes(name))
+    usageError(`--client must be all or one of ${clientPlatforms.join(", ")}, not "${name}"`);
+const clients = clientPlatforms.filter((platform) => clientNames.includes("all") || clientNames.includes(platform));
+if (values.client !== undefined) {
   if (values.packages || values.arch !== undefined) usageError("--client cannot be used with --packages or --arch");
-  if (values.outfile !== undefined && clients.size > 0) usageError("--outfile takes only one --client");
-  const file = `wherry-client-${platform}${executableSuffix(platform)}`;
-  clients.set(platform, values.outfile === undefined ? join(dirname(outfile), file) : outfile);
   outfiles.clear();
 }
+/** Several clients go into the directory of --outfile. */
+const clientOutfile = (platform: ClientPlatform) =>
+  values.outfile !== undefined && clients.length === 1
+    ? outfile
+    : join(dirname(outfile), `wherry-client-${platform}${executableSuffix(platform)}`);
 if (values.baseline) console.error("--baseline is not needed: every amd64 build runs on CPUs without AVX2");
 for (const flag of ["download-url", "homepage"] as const) {
   const url = values[flag];
@@ -120,6 +127,8 @@ function runtimeFor(platform: Platform, directory: string): Bun.CompileBuildOpti
   };
 }
 
+const clientEntry = "./src/client_main.ts";
+
 async function compile(directory: string, entry: string, platform: Platform, outfile: string): Promise<void> {
   const startedAt = performance.now();
   const built = join(directory, `wherry${executableSuffix(platform)}`);
@@ -136,7 +145,8 @@ async function compile(directory: string, entry: string, platform: Platform, out
     target: "bun",
     format: "esm",
     minify: true,
-    bytecode: true,
+    // Bytecode would save the client 0.05 s at each start, but add 10 MB to its download.
+    bytecode: entry !== clientEntry,
     // The CLI, the node and the proxy each load only their own code, which saves half of the startup time and a tenth
     // of the memory.
     splitting: true,
@@ -150,6 +160,7 @@ async function compile(directory: string, entry: string, platform: Platform, out
   if (!result.success || !existsSync(built)) throw new Error("the build failed");
   if (readFileSync(built).includes(basename(directory)))
     throw new Error(`the executable contains the path ${directory}, so the build is not reproducible`);
+  if (platform.startsWith("darwin")) writeFileSync(built, withValidSignature(readFileSync(built)));
   mkdirSync(dirname(outfile), { recursive: true });
   // Replace the file by renaming, because a node may be running the old one.
   cpSync(built, `${outfile}.new`);
@@ -183,12 +194,17 @@ try {
   );
   process.chdir(directory);
   for (const [architecture, path] of outfiles) await compile(directory, "./src/main.ts", `linux-${architecture}`, path);
-  for (const [platform, path] of clients) await compile(directory, "./src/client_main.ts", platform, path);
+  for (const platform of clients) await compile(directory, clientEntry, platform, clientOutfile(platform));
 } finally {
   process.chdir(root);
   rmSync(directory, { recursive: true, force: true });
 }
 if (values.packages) {
-  const options = { homepage: values.homepage, downloadUrl: values["download-url"] };
+  const paths = Object.fromEntries(clients.map((platform) => [platform, clientOutfile(platform)]));
+  const options = {
+    homepage: values.homepage,
+    downloadUrl: values["download-url"],
+    clients: paths as Record<ClientPlatform, string>,
+  };
   console.log(writePackages(hostOutfile, dirname(outfile), target === host ? [] : [outfile], options).join("\n"));
 }

@@ -17,6 +17,31 @@ describe("tidy", () => {
     expect(rules).toEqual(["src/kinds/pod.ts: kinds may import nothing, not store"]);
   });
 
+  describe("the client", () => {
+    const rulesOfClient = (statement: string, path: string, text: string) =>
+      rulesOf(
+        ["src/client_main.ts", `import "./command_line.ts";`],
+        ["src/command_line.ts", statement.replace("PATH", `./${path}`)],
+        [`src/${path}`, text],
+      );
+
+    test.each([
+      ["server/process/host.ts", ""],
+      ["node/docker/real/connection.ts", ""],
+      ["env/real/a.ts", 'read("/proc/self/mounts");'],
+      ["env/real/a.ts", 'await import("bun:ffi");'],
+      ["env/real/a.ts", 'run("systemctl", []);'],
+    ])("may not load %s with the text '%s', even on demand", (path, text) => {
+      for (const statement of ['import {\n  a,\n} from "PATH";', 'const load = () => import("PATH");'])
+        expect(rulesOfClient(statement, path, text)).toEqual([expect.stringContaining(`the client loads src/${path}`)]);
+    });
+
+    test("may import the server's types, and portable I/O", () => {
+      expect(rulesOfClient('import type {\n  A,\n} from "PATH";', "server/process/host.ts", "")).toEqual([]);
+      expect(rulesOfClient('import "PATH";', "env/real/a.ts", 'import "node:fs";')).toEqual([]);
+    });
+  });
+
   describe("the order of the layers", () => {
     const layers = ["console", "data/forks", "apps/deploy", "health/diagnosis", "cluster/inventory"];
     const rulesOfImport = (from: string, to: string) =>

@@ -4,6 +4,7 @@
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { checkClient } from "./tidy/client.ts";
 import { checkEffects } from "./tidy/effects.ts";
 import { checkImports } from "./tidy/imports.ts";
 import { checkLayout } from "./tidy/layout.ts";
@@ -16,6 +17,7 @@ import { checkComments, checkMarkdownWording, checkStringWording, checkTestTitle
 export function check(files: readonly SourceFile[]): Violation[] {
   return [
     ...checkImports(files),
+    ...checkClient(files),
     ...files.flatMap(checkEffects),
     ...files.flatMap(checkMessages),
     ...checkLayout(files),

@@ -38,6 +38,8 @@ jobs:
           path: |
             dist/*.deb
             dist/*.tar.xz
+            dist/wherry-client_*
+            dist/wherry.rb
             dist/install.sh
             dist/SHA256SUMS
 
@@ -55,3 +57,34 @@ jobs:
         run: |
           sudo sh dist/install.sh --yes --from dist
           wherry version --client
+
+  client:
+    needs: build
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 15
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15, macos-15-intel, ubuntu-24.04, ubuntu-24.04-arm, windows-2025]
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: packages
+          path: dist
+      - if: runner.os != 'Windows'
+        run: sh dist/install.sh --client --yes --from dist --bin-dir "$PWD/bin"
+      - if: runner.os == 'Windows'
+        shell: pwsh
+        run: Expand-Archive dist/wherry-client_*.zip bin
+      - if: runner.os == 'macOS'
+        run: codesign --verify --strict --verbose bin/wherry
+      - name: Run the client
+        run: |
+          bin/wherry version --client
+          bin/wherry manual client | grep 'wherry login'
+          printf 'services:\n  web:\n    image: nginx\n    volumes: [./site:/srv]\n' >compose.yaml
+          bin/wherry compose --project-name shop config | grep 'image: nginx'
+          bin/wherry up 2>error.txt || grep 'only on a server' error.txt

@@ -120,6 +120,7 @@ async function privilegedTests(run: TestRun, files: readonly TestFile[], checked
   const preparations = [
     { name: "downloads", command: [bun, "scripts/test_runner/downloads.ts", ...kinds] },
     ...(kinds.has("e2e") ? [{ name: "build", command: ["./scripts/build.sh"] }] : []),
+    ...(kinds.has("e2e") ? [{ name: "build the clients", command: ["./scripts/build.sh", "--client", "all"] }] : []),
   ];
   for (const step of preparations) {
     const outcome = await run.attempt(step);
