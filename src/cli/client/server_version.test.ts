@@ -1,4 +1,6 @@
 import { expect, test } from "bun:test";
+import { caFingerprintOf, linkOfCode, newCode } from "../../cluster/access/codes.ts";
+import { SeededRandom } from "../../sim/random.ts";
 import { type Responder, wherry } from "../cluster.test_support.ts";
 import { versionWarning } from "./server_version.ts";
 
@@ -50,4 +52,13 @@ test("nothing is said about another Kubernetes, or if the version cannot be read
 
 test("a server's executable does not check, because versions differ during an upgrade", async () => {
   expect(await list({ "audit-id": "1", "wherry-version": "0.2.0" }, undefined, /* isClient */ false)).toEqual(quiet);
+});
+
+test("login reports a mismatch, although the response to a login has no version", async () => {
+  const location = { addresses: ["192.0.2.7:6443"], caFingerprint: caFingerprintOf("ca") };
+  const link = linkOfCode("192.0.2.7", newCode(new SeededRandom(1), "0".repeat(32), location));
+  const headers = { "audit-id": "1", "wherry-version": "0.2.0" };
+  const respond: Responder = ({ path }) =>
+    path === "/cacerts" ? new Response("ca") : path === "/version" ? Response.json({}, { headers }) : undefined;
+  expect((await wherry(["login", link], { isClient: true, respond })).err).toContain("too new");
 });

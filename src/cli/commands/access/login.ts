@@ -40,6 +40,8 @@ export function define(cli: Cli) {
       const warn = (text: string) => void cli.warn(`Warning: ${text}`);
       const httpClient = env.isClient ? withVersionCheck(env, access.server, warn) : env.httpClient;
       const api = httpConnection({ ...env, httpClient, access, userAgent, requestTimeoutMs: 30_000, warn: () => {} });
+      // The response to a login has no version, so the check needs a request of its own. The login reports any failure.
+      if (env.isClient) await api.json({ method: "GET", path: "/version" }).catch(() => undefined);
       const body = { code, retryId: env.random.bytes(16).toHex() };
       const redeem = () => api.json({ method: "POST", path: loginPath, body });
       const response = await redeem()
