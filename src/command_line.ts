@@ -19,6 +19,8 @@ async function exitWithNotes(): Promise<void> {
   for (const note of [...interruptionNotes.keys()].flatMap((notes) => notes()))
     process.stderr.write(`\nnote: ${note}\n`);
   // End by the signal, so that a calling script stops too.
+  // Windows has no such ending, so it gets the code that a shell would report.
+  if (process.platform === "win32") process.exit(130);
   process.off("SIGINT", exitWithNotes).kill(process.pid, "SIGINT");
 }
 
@@ -49,7 +51,7 @@ export async function runCli(host?: NodeHost): Promise<number> {
       process.stderr.write(`${formatError(error)}\n`);
       process.exit(1);
     });
-  return runCommandLine(process.argv.slice(2), {
+  const env: CliEnv = {
     clock: realClock,
     disk: realDisk,
     random: realRandom,
@@ -91,6 +93,7 @@ export async function runCli(host?: NodeHost): Promise<number> {
     workingDirectory: process.cwd(),
     memoryBytes: (await import("node:os")).totalmem(),
     version,
+    platform: process.platform,
     isClient: host === undefined,
     runningNodeDataDir: async () => undefined,
     ...host,
@@ -107,7 +110,13 @@ export async function runCli(host?: NodeHost): Promise<number> {
         if (interruptionNotes.delete(notes) && interruptionNotes.size === 0) process.off("SIGINT", exitWithNotes);
       };
     },
-  });
+  };
+  if (process.platform !== "win32") return runCommandLine(process.argv.slice(2), env);
+  // Otherwise, a git.exe in a checkout would run instead of the installed one.
+  process.env.NoDefaultCurrentDirectoryInExePath = "1";
+  const { onWindows } = await import("./cli/laptop/windows.ts");
+  const { restoreArguments } = await import("./cli/laptop/git_bash.ts");
+  return runCommandLine(restoreArguments(process.argv.slice(2), process.env), onWindows(env));
 }
 
 /** Ends the process with the exit code, or prints the error. */

@@ -43,6 +43,8 @@ export interface CliEnv {
   readonly memoryBytes?: number;
   /** Wherry's version, such as "0.1.0". */
   readonly version: string;
+  /** Node.js's name of this system, such as "win32" or "darwin" (default: "linux"). */
+  readonly platform?: string;
   /** True in the client, which cannot run a node, and so never looks for one on this host. */
   readonly isClient?: boolean;
   /**

@@ -2,6 +2,7 @@ import { findLocalNode, type LocalHost } from "../cluster/installation/local_nod
 import { nodeService } from "../cluster/installation/service.ts";
 import { DiskError } from "../env/disk.ts";
 import { describeError } from "../env/log.ts";
+import { decodeWithBom } from "../lib/windows/text.ts";
 import { yamlErrorMessage } from "../lib/yaml/error_message.ts";
 import { accountTokenPrefix } from "../wherry_api/access/names.ts";
 import { agentStateFile } from "../wherry_api/cluster/agent_state.ts";
@@ -15,7 +16,7 @@ import {
   parseKubeconfig,
   resolveClusterAccess,
 } from "./kubeconfig/parse.ts";
-import { absolutePath, directoryOf } from "./path.ts";
+import { absolutePath, directoryOf, splitPathList } from "./path.ts";
 import { waitForStartingService } from "./starting_service.ts";
 
 /**
@@ -28,7 +29,7 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
     if (await env.disk.exists(path)) return path;
     throw new UsageError(`no kubeconfig at ${path} (set by --kubeconfig)`);
   }
-  const pathsFromEnvironment = (env.environment.KUBECONFIG ?? "").split(":").filter((path) => path !== "");
+  const pathsFromEnvironment = splitPathList(env.workingDirectory, env.environment.KUBECONFIG);
   const home = env.environment.HOME;
   const userPath = `${home}/.kube/config`;
   if (pathsFromEnvironment.length === 0 && home !== undefined && (await hasCurrentLogin(env, userPath)))
@@ -83,7 +84,7 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
   const readText = async (name: string): Promise<string> => {
     const file = absolutePath(directoryOf(path), name);
     try {
-      return new TextDecoder().decode(await env.disk.readFile(file));
+      return decodeWithBom(await env.disk.readFile(file));
     } catch (cause) {
       if (cause instanceof DiskError) throw new UsageError(`the kubeconfig ${file} cannot be read: ${cause.code}`);
       throw cause;

@@ -1,4 +1,5 @@
 import { parseEnvFile } from "../apps/compose/env_file.ts";
+import { decodeWithBom } from "../lib/windows/text.ts";
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./errors.ts";
 import { absolutePath } from "./path.ts";
@@ -14,7 +15,7 @@ export async function readVariableFlags(
 ): Promise<Record<string, string | null>> {
   const fromFiles: Record<string, string> = {};
   for (const file of flags.envFile ?? []) {
-    const text = new TextDecoder().decode(await readUserFile(env.disk, absolutePath(env.workingDirectory, file)));
+    const text = decodeWithBom(await readUserFile(env.disk, absolutePath(env.workingDirectory, file)));
     Object.assign(fromFiles, parseEnvFile(text, file, {}, { earlierValues: fromFiles }));
   }
   const variables: Record<string, string | null> = fromFiles;

@@ -1,4 +1,5 @@
 import { fieldOf, isRecord } from "../../lib/record.ts";
+import { fromWindowsPath, hasDrive, windowsRootOf } from "../../lib/windows/path.ts";
 import { type Note, noteOf, uniqueNotes } from "../../wherry_api/deploy/note.ts";
 import { ComposeError, MissingFileError } from "./compose_error.ts";
 import { derivedDomainVariables, domainOf, isCoolifyTemplate, variableAliasesIn } from "./coolify.ts";
@@ -250,7 +251,10 @@ function activeServices(
 const directoryOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf("/")));
 
 /** Resolves a path such as "../a/./b" against a directory, and normalises it. */
-export function resolvePath(directory: string, path: string, home: string | undefined): string {
+export function resolvePath(directory: string, written: string, home: string | undefined): string {
+  // A path such as .\conf means the same on every system, so that colleagues can share the file.
+  const isForWindows = windowsRootOf(directory) !== undefined || /^(\.\.?\\|[a-z]:[\\/])/i.test(written);
+  const path = isForWindows ? fromWindowsPath(written) : written;
   const absolute = path.startsWith("~")
     ? `${home ?? ""}${path.slice(1)}`
     : path.startsWith("/")
@@ -356,7 +360,7 @@ class Reader {
 
   #resolve(directory: string, path: string): string {
     const resolved = resolvePath(directory, path, this.#home);
-    if (!/^[/~]/.test(path)) this.#references.relativePaths.add(resolved);
+    if (!/^[/~]/.test(path) && !hasDrive(path)) this.#references.relativePaths.add(resolved);
     return resolved;
   }
 

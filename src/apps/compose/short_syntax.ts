@@ -1,6 +1,7 @@
 /** Converts Compose's short syntax to the long syntax, so that files can be merged and other code reads one form. */
 
 import { isRecord } from "../../lib/record.ts";
+import { hasDrive } from "../../lib/windows/path.ts";
 import { ComposeError } from "./compose_error.ts";
 import { shellSplit } from "./shell_split.ts";
 
@@ -171,12 +172,13 @@ function parseVolume(value: unknown, where: string, resolve: (path: string) => s
     return isPath ? { ...value, source: resolve(String(value.source)) } : value;
   }
   const text = String(value);
-  const parts = text.split(":");
+  // In "c:/data:ro", c is a volume. It is a drive only if a target follows the path.
+  const parts = hasDrive(text) && /:.*:\//.test(text) ? text.split(/(?<!^\/?[a-z]):/i) : text.split(":");
   if (parts.length > 3) throw ComposeError.at(where, `: "${text}" is not of the form SOURCE:TARGET:MODE`);
   const [first = "", second, mode = ""] = parts;
   if (second === undefined) return { type: "volume", target: first };
   const readOnly = mode.split(",").includes("ro") ? { read_only: true } : {};
-  const isPath = /^[./~]/.test(first);
+  const isPath = /^[./~\\]/.test(first) || hasDrive(first);
   const propagation = mode.split(",").find((option) => /^r?(shared|slave)$/.test(option));
   const selinux = isPath ? mode.split(",").find((option) => /^z$/i.test(option)) : undefined;
   const bind = { ...(propagation === undefined ? {} : { propagation }), ...(selinux === undefined ? {} : { selinux }) };

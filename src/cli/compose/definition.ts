@@ -13,7 +13,7 @@ import type { Owner } from "../../apps/deploy/record/record.ts";
 import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
 import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import type { Cli } from "../cli.ts";
-import { absolutePath, directoryOf } from "../path.ts";
+import { absolutePath, directoryOf, splitPathList } from "../path.ts";
 import { projectFiles } from "./files.ts";
 import type { ProjectFlags } from "./project_flags.ts";
 
@@ -111,9 +111,8 @@ export async function findSources(cli: Cli, flags: ProjectFlags): Promise<Projec
         parseEnvFile((await files.readText(path)) ?? "", path, shell, { earlierValues: envFileVariables }),
       );
   const { COMPOSE_FILE: composeFileList, COMPOSE_PATH_SEPARATOR: separator } = { ...envFileVariables, ...shell };
-  const paths =
-    flags.file ??
-    (composeFileList ? composeFileList.split(separator || ":") : await searchUpwards(cli, searchDirectory));
+  const split = (list: string) => (separator ? list.split(separator) : splitPathList(workingDirectory, list));
+  const paths = flags.file ?? (composeFileList ? split(composeFileList) : await searchUpwards(cli, searchDirectory));
   const sources: Source[] = [];
   for (const path of paths) sources.push(await readSource(cli, path));
   if (sources[0] === undefined) return undefined;

@@ -31,7 +31,7 @@ import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/history.ts";
 import { buildsOf } from "./builds/selection.ts";
-import { localDirectories, projectFiles } from "./files.ts";
+import { localDirectories, projectFiles, withDeployedModes } from "./files.ts";
 import { noteFirewallGaps } from "./firewall_notes.ts";
 import { checkPreview, reportAllowedHazards, withAllowFlagHints } from "./hazards.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
@@ -76,7 +76,9 @@ export async function loadServices(
   const { api } = await cli.session();
   const { definition, namespace, flags, replicas = new Map<string, number>() } = target;
   const { settings, projectForImages, saved } = definition;
-  const collector = new DefinitionCollector(saved?.files ?? projectFiles(cli), saved?.files ?? localDirectories(cli));
+  const readOrigin = async () => (await readDefinition(api, { type: "compose", name: target.name, namespace }))?.origin;
+  const directories = saved?.files ?? withDeployedModes(localDirectories(cli), project.directory, readOrigin);
+  const collector = new DefinitionCollector(saved?.files ?? projectFiles(cli), directories);
   const scale = Object.fromEntries(Object.entries(settings?.scale ?? {}).filter(([service]) => !replicas.has(service)));
   let history: ReturnType<typeof readBuildHistory> | undefined;
   const imagesOf = async (builds: ReturnType<typeof buildsOf>): Promise<BuiltImages> => {
@@ -88,8 +90,7 @@ export async function loadServices(
   // The Compose commands do not ask Git, and a shallow clone cannot name its repository.
   const withRepository = async () => {
     if (target.repository !== undefined) return target;
-    const deployed = await readDefinition(api, { type: "compose", name: target.name, namespace });
-    return { ...target, repository: deployed?.origin?.repository };
+    return { ...target, repository: (await readOrigin())?.repository };
   };
   const app = await loadApp(api, {
     // The command has parsed the project with its variables already, to select the services.

@@ -1,4 +1,5 @@
 /** Writes files that were copied from a container to the local file system, following the same rules as `docker cp`. */
+import { posix } from "node:path";
 import type { LocalFiles } from "../../env/local_files.ts";
 import { type CopiedEntry, contentOf } from "../commands/pods/cp.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
@@ -32,7 +33,7 @@ export async function unpackDownload(
       throw new Error(`cannot replace the directory ${download.destinationPath} with a file`);
     let path = destination.directory;
     for (const part of parts) {
-      path = absolutePath(path, part);
+      path = posix.join(path, part);
       await files.removeLink(path);
     }
     if (type !== "directory" && (await files.kindOf(path)) === "directory")

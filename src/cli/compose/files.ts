@@ -1,20 +1,25 @@
+import { posix } from "node:path";
 import type { LocalDirectories, LocalFile } from "../../apps/compose/context.ts";
 import type { ProjectFiles } from "../../apps/compose/project.ts";
+import type { HostOrigin } from "../../apps/deploy/settings/definition.ts";
 import { readList } from "../../client/rest/object.ts";
 import { findLocalNode } from "../../cluster/installation/local_node.ts";
 import { DiskError } from "../../env/disk.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { decodeWithBom } from "../../lib/windows/text.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
+import { checkoutOf } from "../laptop/checkout.ts";
 
-export function projectFiles({ env, replacedFiles }: Cli): ProjectFiles {
+export function projectFiles(cli: Cli): ProjectFiles {
+  const { env, replacedFiles } = cli;
   return {
     readText: async (path) => {
       const replaced = replacedFiles?.get(path);
       if (replacedFiles?.has(path)) return replaced && new TextDecoder().decode(replaced);
       try {
-        return new TextDecoder().decode(await env.disk.readFile(path));
+        return decodeWithBom(await env.disk.readFile(await checkoutOf(cli).follow(path)));
       } catch (error) {
         if (error instanceof DiskError && (error.code === "ENOENT" || error.code === "EISDIR")) return undefined;
         throw error;
@@ -32,22 +37,49 @@ const maxFiles = 500;
 
 /** Reads the files at or below `path`, except `skipped`. The `others` are added, and count towards the limits. */
 export async function readLocalFiles(
-  { env }: Cli,
+  cli: Cli,
   path: string,
   skipped: ReadonlySet<string> = new Set(),
   others: readonly LocalFile[] = [],
 ): Promise<LocalFile[] | "tooLarge"> {
   const found = [...others];
   let size = others.reduce((sum, { bytes }) => sum + bytes.length, 0);
-  for await (const entry of env.files.walk(path)) {
+  for await (const entry of checkoutOf(cli).walk(path)) {
     if (entry.type !== "file" || skipped.has(entry.path)) continue;
     size += entry.size;
     if (size > maxBytes || found.length >= maxFiles) return "tooLarge";
     const chunks: Uint8Array[] = [];
     for await (const chunk of entry.read()) chunks.push(chunk);
-    found.push({ path: entry.path, mode: entry.mode, bytes: Buffer.concat(chunks) });
+    const { mode, modeOnDisk } = entry;
+    found.push({ path: entry.path, mode, bytes: Buffer.concat(chunks), ...(modeOnDisk && { modeOnDisk }) });
   }
   return found;
+}
+
+const isWidened = ({ mode, modeOnDisk = mode }: LocalFile) => (mode & ~modeOnDisk) !== 0;
+const withModeOnDisk = ({ modeOnDisk, ...file }: LocalFile): LocalFile => ({ ...file, mode: modeOnDisk ?? file.mode });
+
+/** Keeps a file's mode on disk if the deployed release has it, so that an upgrade of Wherry restarts nothing. */
+export function withDeployedModes(
+  directories: LocalDirectories,
+  projectDirectory: string,
+  readOrigin: () => Promise<HostOrigin | undefined>,
+): LocalDirectories {
+  let origin: ReturnType<typeof readOrigin> | undefined;
+  return {
+    nodeName: () => directories.nodeName(),
+    async read(path) {
+      const source = await directories.read(path);
+      if (source === undefined || source.files === "tooLarge" || !source.files.some(({ modeOnDisk }) => modeOnDisk))
+        return source;
+      origin ??= readOrigin();
+      const { mounts = {}, directory = "/" } = (await origin) ?? {};
+      const deployed = (mounts[posix.join(directory, posix.relative(projectDirectory, path))] ?? mounts[path])?.files;
+      const isDeployed = (file: LocalFile) =>
+        Array.isArray(deployed) && deployed.some((one) => one.path === file.path && one.mode === file.modeOnDisk);
+      return { ...source, files: source.files.map((file) => (isDeployed(file) ? withModeOnDisk(file) : file)) };
+    },
+  };
 }
 
 export function localDirectories(cli: Cli): LocalDirectories {
@@ -63,10 +95,14 @@ export function localDirectories(cli: Cli): LocalDirectories {
     read: async (path) => {
       const bytes = cli.replacedFiles?.get(path);
       if (bytes !== undefined) return { kind: "file", files: [{ path: "", mode: 0o644, bytes }] };
-      const kind = await files.kindOf(path);
+      const kind = await files.kindOf(await checkoutOf(cli).follow(path));
       if (kind === undefined) return undefined;
       try {
-        return { kind, files: await readLocalFiles(cli, path) };
+        const found = await readLocalFiles(cli, path);
+        if (found === "tooLarge" || !found.some(isWidened) || (await findNodeName()) === undefined)
+          return { kind, files: found };
+        // A node may mount the file itself, and then its own mode counts.
+        return { kind, files: found.map((file) => (isWidened(file) ? withModeOnDisk(file) : file)) };
       } catch (error) {
         // A database's directory is often readable only by the container's user. On a node, it need not be copied.
         if (fieldOf(error, "code") !== "EACCES" || (await findNodeName()) === undefined) throw error;

@@ -13,7 +13,6 @@ import type { Cli } from "../cli.ts";
 import { findTarget } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName } from "../path.ts";
-import { readUserFile } from "../read_file.ts";
 import { printableLines } from "../sources/source_details.ts";
 import type { DeployRequest } from "./settings.ts";
 
@@ -125,14 +124,14 @@ async function readSourceCode(cli: Cli, directory: string, path: string) {
   const root = absolutePath(directory, path);
   const files = new Map<string, TreeFile>();
   const unloadedPaths: string[] = [];
+  const onDisk = diskBuildFiles(cli);
   const read = async (name: string) => {
-    if ((await env.files.kindOf(`${root}/${name}`)) === "file")
-      files.set(posix.join(path, name), { bytes: await readUserFile(env.disk, `${root}/${name}`) });
+    if ((await onDisk.kindOf(`${root}/${name}`)) === "file")
+      files.set(posix.join(path, name), { bytes: await onDisk.readFile(`${root}/${name}`) });
   };
   // Files such as .npmrc and .python-version count even if they are ignored. A lock file would be missing in the build.
   for await (const entry of env.files.walk(`${root}/`, (one) => one === ""))
     if (isReadByGenerator(entry.path) && !entry.path.includes("lock")) await read(entry.path);
-  const onDisk = diskBuildFiles(cli);
   const kept = new Set<string>();
   for await (const entry of withoutIgnored(onDisk, root, (shouldEnter) => onDisk.walk(root, shouldEnter))) {
     if (entry.type === "directory") continue;
@@ -145,11 +144,12 @@ async function readSourceCode(cli: Cli, directory: string, path: string) {
   return { files, unloadedPaths, ignoredPaths: [...files.keys()].filter((one) => !kept.has(one)) };
 }
 
-async function readCandidates({ env }: Cli, directory: string, paths: readonly string[], isRecursive: boolean) {
+async function readCandidates(cli: Cli, directory: string, paths: readonly string[], isRecursive: boolean) {
+  const { env } = cli;
   const tree = new Map<string, TreeFile>();
   let totalBytes = 0;
   const add = async (path: string) => {
-    const bytes = await readUserFile(env.disk, absolutePath(directory, path));
+    const bytes = await diskBuildFiles(cli).readFile(absolutePath(directory, path));
     if (bytes.length > limits.treeBytes)
       throw new UsageError(
         `${path} is larger than ${limits.treeBytes >> 20} MiB, the limit for an app's files. Put large data in an image or a volume, or name other files with -f`,

@@ -26,7 +26,7 @@ function checkout(files: Record<string, string>, ...gitCommands: string[]): stri
 
 async function ignoredIn(project: string, paths: readonly string[], commandRunner: CommandRunner = realCommandRunner) {
   // Safe cast: only these effects are used.
-  const cli = { env: { disk: realDisk, files: realLocalFiles, commandRunner } } as unknown as Cli;
+  const cli = { env: { disk: realDisk, files: realLocalFiles, commandRunner }, warn: async () => {} } as unknown as Cli;
   const ignored = new IgnoredFiles(cli, project);
   const found: string[] = [];
   for (const path of paths) if (await ignored.has(`${project}/${path}`)) found.push(path);
@@ -69,7 +69,10 @@ test("a checkout is identified by its first commit and its subdirectory", async 
   const commit = (message: string) => `-c user.name=a -c user.email=a@example.com commit --allow-empty -m ${message}`;
   const root = checkout(files, ...forceAdd, commit("first"));
   // Safe cast: only these effects are used.
-  const cli = { env: { files: realLocalFiles, commandRunner: realCommandRunner } } as unknown as Cli;
+  const cli = {
+    env: { files: realLocalFiles, commandRunner: realCommandRunner },
+    warn: async () => {},
+  } as unknown as Cli;
   const identify = (directory: string) => identifyRepository(cli, directory);
   const shop = await identify(`${root}/apps/shop`);
   expect(shop).toMatch(/^[0-9a-f]{40,}:apps\/shop$/);

@@ -44,7 +44,7 @@ async function deploy(given: Deploy) {
   };
   const env = { disk: realDisk, files: realLocalFiles, terminal, runningNodeDataDir: async () => undefined };
   // Safe cast: only these effects are used.
-  const cli = { env, flags: { asksAboutHazards: true } } as unknown as Cli;
+  const cli = { env, flags: { asksAboutHazards: true }, warn: async () => {} } as unknown as Cli;
   const [path, isWritable] = [`/srv/shop/${mounted}`, stored === "writable"];
   const files =
     typeof stored === "string"

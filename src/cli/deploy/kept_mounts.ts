@@ -1,4 +1,5 @@
 /** Gives an invited user's deploy the app's own version of each mounted file that is not code. See DESIGN.md. */
+
 import { posix } from "node:path";
 import type { LocalDirectories, LocalFile, MountSource } from "../../apps/compose/context.ts";
 import { placeholderFilePattern } from "../../apps/compose/volumes/binds.ts";
@@ -6,6 +7,7 @@ import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import type { Cli } from "../cli.ts";
 import { localDirectories, readLocalFiles } from "../compose/files.ts";
 import { acceptsHazards, ask, canAskAboutHazards } from "../hazard_prompt.ts";
+import { checkoutOf } from "../laptop/checkout.ts";
 import { printable } from "../output/table.ts";
 import { absolutePath } from "../path.ts";
 import { shellQuote } from "../ssh.ts";
@@ -225,7 +227,7 @@ export class KeptMounts implements LocalDirectories {
     for (const path of new Set([...own, ...theirFiles.keys()].filter(isContent))) {
       const [file, { mode = 0, bytes } = {}] = [posix.join(source, path), theirFiles.get(path)];
       if (!own.has(path) || bytes === undefined) return file;
-      for await (const mine of this.#cli.env.files.walk(file)) {
+      for await (const mine of checkoutOf(this.#cli).walk(file)) {
         if (mine.size !== bytes.length || ((mine.mode ^ mode) & 0o100) !== 0) return file;
         if (!Buffer.concat(await Array.fromAsync(mine.read())).equals(bytes)) return file;
       }
@@ -287,7 +289,7 @@ export class KeptMounts implements LocalDirectories {
   async #listOwn(source: string, isDirectory: boolean): Promise<string[]> {
     if (!isDirectory) return [""];
     const paths: string[] = [];
-    for await (const { type, path } of this.#cli.env.files.walk(source)) if (type === "file") paths.push(path);
+    for await (const { type, path } of checkoutOf(this.#cli).walk(source)) if (type === "file") paths.push(path);
     return paths;
   }
 

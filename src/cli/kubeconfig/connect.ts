@@ -1,9 +1,11 @@
 /** Adds a remote cluster to the user's kubeconfig, for `wherry connect`. */
+
 import { parse } from "yaml";
 import { isRecord } from "../../lib/record.ts";
+import { decodeWithBom } from "../../lib/windows/text.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { absolutePath } from "../path.ts";
+import { absolutePath, splitPathList } from "../path.ts";
 import { type Kubeconfig, parseKubeconfig } from "./parse.ts";
 
 /**
@@ -20,11 +22,11 @@ export interface UserKubeconfig {
 /** Reads the user's kubeconfig, never the local node's. A missing file is treated as empty. */
 export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubeconfig> {
   const { KUBECONFIG, HOME } = env.environment;
-  const explicitPath = flags.kubeconfig ?? KUBECONFIG?.split(":").find((path) => path !== "");
+  const explicitPath = flags.kubeconfig ?? splitPathList(env.workingDirectory, KUBECONFIG)[0];
   if (explicitPath === undefined && !HOME)
     throw new UsageError("cannot locate the kubeconfig because HOME is not set: use --kubeconfig FILE");
   const path = absolutePath(env.workingDirectory, explicitPath ?? `${HOME}/.kube/config`);
-  const text = (await env.disk.exists(path)) ? new TextDecoder().decode(await env.disk.readFile(path)) : "{}";
+  const text = (await env.disk.exists(path)) ? decodeWithBom(await env.disk.readFile(path)) : "{}";
   return { path, content: parseKubeconfig(path, parse(text)) };
 }
 

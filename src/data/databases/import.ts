@@ -95,7 +95,9 @@ async function plainDump(upload: Chunks): Promise<Chunks> {
   const { head, chunks } = await peek(unpack(), 256);
   const start = head.toString("latin1");
   if (/^(\xff\xfe|\xfe\xff)/.test(start))
-    throw new Error("the dump is in UTF-16, as PowerShell's > writes it. Convert it to UTF-8");
+    throw new Error(
+      "the dump is in UTF-16, as PowerShell's > writes it, which can damage its text. Dump it again with wherry db dump --to FILE or pg_dump -f FILE, or convert it to UTF-8",
+    );
   if (start.includes("\0") && !isPostgresArchive(head))
     throw new Error(
       "the file is neither SQL nor from pg_dump. If it is a zip or tar archive, import the dump that is in it. If that is a directory, convert it first: pg_restore -f dump.sql DIRECTORY",

@@ -1,8 +1,8 @@
-import { spawn } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { DiffTool, FileTexts } from "../diff_tool.ts";
+import { runInShell } from "./host/shell.ts";
 
 export const realDiffTool: DiffTool = {
   async compare(command, live, merged) {
@@ -13,11 +13,7 @@ export const realDiffTool: DiffTool = {
         ["MERGED-", merged],
       ] as const)
         directories.push(await writeDirectory(prefix, texts));
-      return await new Promise((resolve, reject) => {
-        const child = spawn("/bin/sh", ["-c", `${command} "$1" "$2"`, "sh", ...directories], { stdio: "inherit" });
-        child.on("error", reject);
-        child.on("exit", (code) => resolve(code ?? 2));
-      });
+      return await runInShell(command, directories, /* codeIfKilled */ 2);
     } finally {
       for (const directory of directories) await rm(directory, { recursive: true, force: true });
     }

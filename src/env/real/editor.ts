@@ -1,8 +1,8 @@
-import { spawn } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Editor } from "../editor.ts";
+import { runInShell } from "./host/shell.ts";
 
 export const realEditor: Editor = {
   async edit(command, text) {
@@ -12,13 +12,11 @@ export const realEditor: Editor = {
     const remove = () => rm(directory, { recursive: true, force: true });
     await writeFile(path, text, { mode: 0o600 });
     try {
-      const code = await new Promise<number | null>((resolve, reject) => {
-        const editor = spawn("/bin/sh", ["-c", `${command} "$1"`, "sh", path], { stdio: "inherit" });
-        editor.on("error", reject);
-        editor.on("exit", resolve);
-      });
+      const code = await runInShell(command, [path]);
       if (code !== 0) throw new Error(`there was a problem with the editor "${command}"`);
-      return { text: await readFile(path, "utf8"), path, remove };
+      // An editor may add a byte order mark, and change the line endings.
+      const edited = (await readFile(path, "utf8")).replace(/^\uFEFF/, "").replaceAll("\r\n", "\n");
+      return { text: edited, path, remove };
     } catch (error) {
       await remove();
       throw error;

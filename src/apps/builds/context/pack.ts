@@ -11,6 +11,8 @@ import { blobHash, InputsDigest } from "./inputs_digest.ts";
 export interface ContextEntry extends LocalEntry {
   /** Git's hash of a file's content, if it is known. */
   readonly blobId?: string;
+  /** The mode that earlier releases sent, if it is not `mode`. */
+  readonly modeOnDisk?: number;
 }
 
 export interface ContextFiles {
@@ -32,6 +34,8 @@ export interface PackedContext {
   archive(): AsyncIterable<Uint8Array>;
   /** Returns the digest that a node computes for this build. Reads the files that have no `blobId`. */
   inputsDigest(spec: BuildSpec): Promise<string>;
+  /** The context as earlier releases packed it, if that differs. */
+  readonly withModesOnDisk?: PackedContext | undefined;
 }
 
 /**
@@ -39,7 +43,7 @@ export interface PackedContext {
  * BuildFailed if the files are too many or too large.
  */
 export async function packContext(contexts: readonly ContextFiles[]): Promise<PackedContext> {
-  const entries: LocalEntry[] = [];
+  const entries: ContextEntry[] = [];
   let sizeBytes = tarEnd.length;
   for (const context of contexts)
     for await (const entry of includedEntries(context)) {
@@ -49,12 +53,15 @@ export async function packContext(contexts: readonly ContextFiles[]): Promise<Pa
     }
   if (sizeBytes > maxContextBytes)
     throw contextTooLargeError(` It has ${formatBytes(sizeBytes)}, ${describeLargestTopLevelEntry(entries)}.`);
-  return {
+  const packed = (all: readonly ContextEntry[]): PackedContext => ({
     sizeBytes,
-    fileCount: entries.filter(({ type }) => type !== "directory").length,
-    archive: () => archiveOf(entries),
-    inputsDigest: (spec) => inputsDigestOf(entries, spec),
-  };
+    fileCount: all.filter(({ type }) => type !== "directory").length,
+    archive: () => archiveOf(all),
+    inputsDigest: (spec) => inputsDigestOf(all, spec),
+  });
+  if (entries.every(({ modeOnDisk }) => modeOnDisk === undefined)) return packed(entries);
+  const onDisk = entries.map((entry) => ({ ...entry, mode: entry.modeOnDisk ?? entry.mode }));
+  return { ...packed(entries), withModesOnDisk: packed(onDisk) };
 }
 
 const advice = "List the files that the build does not need in .dockerignore";

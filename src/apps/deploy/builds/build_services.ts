@@ -40,6 +40,8 @@ export interface BuildServicesOptions {
    * that a moved base image is noticed.
    */
   readonly reuse?: Reuse | undefined;
+  /** Returns the image that a service runs now. */
+  runningImage?(service: string): Promise<string | undefined>;
   /** Called before each build. It may throw, or return an image to use without building. */
   beforeBuild?(build: PreparedService, inputsDigest: () => Promise<string>): Promise<BuiltImage | undefined>;
 }
@@ -84,7 +86,8 @@ export async function buildServices(context: DeployContext, options: BuildServic
   const rethrowFor = (service: string) => (error: unknown) => {
     throw error instanceof BuildFailed ? new ServiceBuildFailed(service, error, log) : error;
   };
-  const run = async (build: PreparedService) => {
+  const run = async (prepared: PreparedService) => {
+    const build = await withEarlierModes(context, options, prepared);
     const known = await imageWithoutBuilding(context, options, build);
     if (known !== undefined) return known;
     const onEvent: BuildRequest["onEvent"] = (event) => {
@@ -144,6 +147,19 @@ function explainGenerated({ manifests, projectName: name = "", namespace }: Bund
     ];
     throw new BuildFailed({ ...error.failure, message: lines.filter(Boolean).join("\n") });
   };
+}
+
+/** Keeps the modes on disk while they give the running image, so that an upgrade of Wherry restarts nothing. */
+async function withEarlierModes(
+  { api, signal }: DeployContext,
+  { bundle, runningImage }: BuildServicesOptions,
+  build: PreparedService,
+): Promise<PreparedService> {
+  const context = build.context.withModesOnDisk;
+  const image = context && (await runningImage?.(build.service));
+  if (context === undefined || image === undefined) return build;
+  const query = { name: build.spec.name, inputs: await context.inputsDigest(build.spec), running: [image] };
+  return (await findBuiltImage(api, bundle.namespace, query, signal))?.image === image ? { ...build, context } : build;
 }
 
 async function imageWithoutBuilding(

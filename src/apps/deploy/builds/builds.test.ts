@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { readTar } from "../../../lib/tar.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { buildFailedError } from "../../builds/protocol.ts";
 import type { DeployContext } from "../context.ts";
@@ -23,11 +24,16 @@ const builtImageExposing = (...ports: number[]) => ({
 });
 
 /** Returns the builds that would be sent to the cluster. */
-async function requestedBuilds(files: Files, variables = {}, options: Partial<BuildServicesOptions> = {}) {
+async function requestedBuilds(
+  files: Files,
+  variables = {},
+  options: Partial<BuildServicesOptions> = {},
+  context = {} as DeployContext,
+) {
   const { builds = [], problem } = await read(files, { variables, buildsNamedImages: true });
   if (problem !== undefined) throw new Error(problem);
   const requested: PreparedService[] = [];
-  await buildServices({} as DeployContext, {
+  await buildServices(context, {
     bundle: { namespace: "shop", project: "shop", manifests: [], services: [], declared: [], notes: [] },
     builds,
     files: treeBuildFiles(treeOf(files)),
@@ -98,6 +104,27 @@ describe("a build section", () => {
     expect((await requestedBuilds(files))[1]?.spec.contexts).toEqual([{ name, image: "built-base" }]);
     const [web] = await requestedBuilds(files, {}, { existingImages: { base: { image: "kept" } } });
     expect(web?.spec.contexts).toEqual([{ name, image: "kept" }]);
+  });
+
+  test.each([
+    ["old", 0o664],
+    ["another", 0o644],
+  ])("keeps the modes on disk only if they give the running image (found: %s)", async (found, mode) => {
+    const files = projectFiles({ web: { build: "." } });
+    const tree = treeBuildFiles(treeOf(files));
+    async function* walk(directory: string) {
+      for await (const entry of tree.walk(directory, () => true)) yield { ...entry, modeOnDisk: entry.mode | 0o020 };
+    }
+    const built = { image: found, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] };
+    const context = { api: { json: async () => ({ built }) } } as unknown as DeployContext;
+    const [web] = await requestedBuilds(
+      files,
+      {},
+      { files: { ...tree, walk }, runningImage: async () => "old" },
+      context,
+    );
+    const modes = web && (await Array.fromAsync(readTar(web.context.archive()), (entry) => entry.mode));
+    expect(modes?.at(-1)).toBe(mode);
   });
 
   test("is built only once if several services have identical sections", async () => {

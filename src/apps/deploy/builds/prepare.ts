@@ -1,5 +1,7 @@
 /** Reads a service's Dockerfile and secrets, and lists the files of its contexts. */
+
 import { posix } from "node:path";
+import { decodeWithBom } from "../../../lib/windows/text.ts";
 import { rulesForSource } from "../../builds/context/dockerignore.ts";
 import { type ContextFiles, findRestoreData, type PackedContext, packContext } from "../../builds/context/pack.ts";
 import { withoutIgnored } from "../../builds/context/without_ignored.ts";
@@ -150,7 +152,7 @@ async function contextFiles(
     throw new InvalidBuildSetting(`the build context "${directory || "."}" is not a directory`);
   const ignorePath = await firstExistingFile(files, [...preferredIgnoreFiles, posix.join(directory, ".dockerignore")]);
   return {
-    dockerignoreText: ignorePath === undefined ? "" : Buffer.from(await files.readFile(ignorePath)).toString(),
+    dockerignoreText: ignorePath === undefined ? "" : decodeWithBom(await files.readFile(ignorePath)),
     walk: (shouldEnter) => files.walk(directory, shouldEnter),
   };
 }

@@ -1,3 +1,4 @@
+import { decodeWithBom } from "../../../lib/windows/text.ts";
 import { DeployError } from "../context.ts";
 
 /** Decodes UTF-8 without its byte order mark. Throws DeployError for any other encoding. */
@@ -14,8 +15,7 @@ export function decodeUtf8(path: string, bytes: Uint8Array): string {
 
 /** Decodes a project's file as its own tools do. PowerShell's `pip freeze >` writes UTF-16, for example. */
 export function decodeText(bytes: Uint8Array): string {
-  const encoding = bytes[0] === 0xff ? "utf-16le" : bytes[0] === 0xfe ? "utf-16be" : "utf-8";
-  return new TextDecoder(encoding).decode(bytes).replace(/\r\n?/g, "\n");
+  return decodeWithBom(bytes).replace(/\r\n?/g, "\n");
 }
 
 /**

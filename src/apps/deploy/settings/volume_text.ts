@@ -3,7 +3,8 @@
 /** Parses "SOURCE:/PATH:MODE", "SOURCE:/PATH" or "/PATH". "/PATH-" removes the volume. */
 export function parseVolumeText(text: string): [path: string, source: string | null] {
   const [first = "", path, ...mode] = text.split(":");
-  if (path !== undefined) return [path, [first, ...mode].join(":")];
+  const source = /^\.\.?\\/.test(first) ? first.replaceAll("\\", "/") : first;
+  if (path !== undefined) return [path, [source, ...mode].join(":")];
   return first.endsWith("-") ? [first.slice(0, -1), null] : [first, ""];
 }
 

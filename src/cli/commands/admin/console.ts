@@ -3,6 +3,7 @@ import { z } from "zod";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
+import { openInBrowser } from "../../laptop/browser.ts";
 import { publishConsole, unpublishConsole } from "../../objects/console_host.ts";
 
 /**
@@ -22,21 +23,23 @@ export function define(cli: Cli) {
     .option("--timeout <duration>", "With --host, the time to wait for the certificate (default: 2m)", parseDurationMs)
     .addOption(new Option("--remove-host", "Stop serving the console under a hostname").conflicts(["host", "direct"]))
     .option("--direct", "Print a link to the server's own address, even if the console has a hostname")
+    .option("--no-open", "Only print the link (default: also open it, in a terminal on Windows or macOS)")
     .addHelpText(
       "after",
       "\nExamples:\n  wherry console\n  wherry console --host console.example.com\n  wherry console --remove-host",
     )
-    .action(async ({ host, tls, timeout, removeHost, direct }) => {
+    .action(async ({ host, tls, timeout, removeHost, direct, open }) => {
       if (host === undefined && (tls !== undefined || timeout !== undefined))
         throw new UsageError(`${tls === undefined ? "--timeout" : "--tls"} needs --host`);
       if (removeHost) return unpublishConsole(cli);
       if (host !== undefined) await publishConsole(cli, host, tls ?? "auto", timeout ?? 120_000);
       const { api } = await cli.session();
       const { code, address, link } = SignInCode.parse(await api.json({ method: "POST", path: "/console/code" }));
-      if (link !== undefined && !direct) return cli.print(link);
       // If this command runs on a server, the kubeconfig points at 127.0.0.1, which a browser on another host cannot
       // reach. Use the address that the server reports instead.
       const isLocal = URL.parse(api.server)?.hostname === "127.0.0.1";
-      await cli.print(`${isLocal ? `https://${address}` : api.server}/console/#code=${code}`);
+      const url = (!direct && link) || `${isLocal ? `https://${address}` : api.server}/console/#code=${code}`;
+      await cli.print(url);
+      if (open) await openInBrowser(cli, url);
     });
 }

@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
+import { absolutePath, splitPathList } from "../../path.ts";
 import { nodeKubeconfigPaths } from "../../session.ts";
 
 export function define(cli: Cli) {
@@ -13,20 +14,18 @@ export function define(cli: Cli) {
     .option("--path", "Print only the path of the file")
     .addHelpText("after", "\nExample:\n  wherry kubeconfig > ~/.kube/config")
     .action(async ({ dataDir, path }) => {
+      const { workingDirectory, environment } = cli.env;
       const kubeconfigFlag = cli.flags.kubeconfig;
       const candidates =
         kubeconfigFlag !== undefined
           ? [kubeconfigFlag]
           : dataDir !== undefined
             ? [`${dataDir}/kubeconfig.yaml`]
-            : [
-                ...(await nodeKubeconfigPaths(cli.env)),
-                ...(cli.env.environment.KUBECONFIG ?? "").split(":").filter((file) => file !== ""),
-              ];
+            : [...(await nodeKubeconfigPaths(cli.env)), ...splitPathList(workingDirectory, environment.KUBECONFIG)];
       for (const file of candidates) {
-        if (!(await cli.env.disk.exists(file))) continue;
+        if (!(await cli.env.disk.exists(absolutePath(workingDirectory, file)))) continue;
         if (path === true) return cli.print(file);
-        return cli.env.terminal.write(await cli.env.disk.readFile(file));
+        return cli.env.terminal.write(await cli.env.disk.readFile(absolutePath(workingDirectory, file)));
       }
       throw new UsageError(
         `no kubeconfig at ${candidates.join(" or ")}: start a node with "wherry up", or specify --data-dir`,

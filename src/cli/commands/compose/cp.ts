@@ -7,7 +7,7 @@ import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { localDockerFlags } from "../../images/docker_hosts.ts";
-import { absolutePath, baseName, directoryOf } from "../../path.ts";
+import { absolutePath, baseName, directoryOf, isOnDrive } from "../../path.ts";
 import { shellQuote } from "../../ssh.ts";
 import { copyIn, copyOut, runTar } from "../pods/cp.ts";
 
@@ -20,7 +20,8 @@ interface Transfer {
 }
 
 /** Parses PATH or SERVICE:PATH. As in Docker, a local path that contains a colon must start with "/" or ".". */
-function parseLocation(text: string): { readonly service?: string; readonly path: string } {
+function parseLocation({ env }: Cli, text: string): { readonly service?: string; readonly path: string } {
+  if (isOnDrive(env.workingDirectory, text)) return { path: text };
   const [, service, path = text] = /^([^/.:][^:]*):(.*)$/s.exec(text) ?? [];
   return service === undefined ? { path } : { service, path };
 }
@@ -35,7 +36,7 @@ export function define(cli: Cli) {
     .option("-L, --follow-link", "Follow the source if it is a symbolic link; works only on the pod's node")
     .addHelpText("after", "\nExample:\n  wherry compose cp db:/tmp/dump.sql .")
     .action(async (source, destination, flags) => {
-      const [from, to] = [parseLocation(source), parseLocation(destination)];
+      const [from, to] = [parseLocation(cli, source), parseLocation(cli, destination)];
       const service = from.service ?? to.service;
       if (from.service && to.service) throw new Error("copying between services is not supported");
       if (service === undefined) throw new Error("unknown copy direction: write one of the paths as SERVICE:PATH");
@@ -91,7 +92,7 @@ async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Tra
   const { files, terminal, workingDirectory } = cli.env;
   const { name: pod, namespace } = container.pod.metadata;
   const containerFlags = { namespace, container: container.name };
-  const copiesContents = /(^|\/)\.$/.test(isUpload ? local : remote);
+  const copiesContents = /(^|[\\/])\.$/.test(isUpload ? local : remote);
   const path = absolutePath("/", remote);
   if (local === "-") {
     const args = isUpload ? ["-xf", "-", "-C", path] : ["-cf", "-", "-C", directoryOf(path), baseName(path) || "."];
@@ -103,7 +104,7 @@ async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Tra
     // destination directory must then already exist.
     const copiesIntoDirectory =
       remote.endsWith("/") && (await files.kindOf(absolutePath(workingDirectory, local))) === "file";
-    const to = copiesIntoDirectory ? absolutePath(path, baseName(local)) : path;
+    const to = copiesIntoDirectory ? absolutePath(path, baseName(absolutePath(workingDirectory, local))) : path;
     return copyIn(cli, local, { namespace, pod, path: to }, flags);
   }
   // Append "/." so that tar follows a symbolic link to a directory, and fails if the path is a file.

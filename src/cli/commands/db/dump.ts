@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { deserializeError } from "../../../cluster/rpc/wire.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
 import { downloadedData } from "../../../protocols/download_frames.ts";
 import { databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
 import { selectionHelp } from "../../apps/selection.ts";
@@ -7,12 +8,14 @@ import type { Cli } from "../../cli.ts";
 import { databaseOption, rethrowPlainly, selectDatabase } from "../../databases/select.ts";
 import { UsageError } from "../../errors.ts";
 import { withProgress } from "../../images/progress.ts";
+import { absolutePath } from "../../path.ts";
 import { printableLines } from "../../sources/source_details.ts";
+import { checkDestination, writeWhole } from "../../write_file.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Write a dump of an app's PostgreSQL, MariaDB or MySQL to standard output, while the app keeps running",
+      "Write a dump of an app's PostgreSQL, MariaDB or MySQL to standard output or a file, while the app keeps running",
     )
     .argument("<app>", selectionHelp)
     .addOption(
@@ -20,19 +23,30 @@ export function define(cli: Cli) {
         .choices(["plain", "custom"] as const)
         .default("plain" as const),
     )
+    .option(
+      "--to <file>",
+      "Write to this file, which appears only when the dump is complete (default: standard output)",
+    )
     .addOption(databaseOption)
-    .addHelpText("after", "\nExamples:\n  wherry db dump shop >shop.sql\n  wherry db dump shop | gzip >shop.sql.gz")
-    .action(async (argument, { format, database }) => {
-      const { terminal } = cli.env;
-      if (format === "custom" && terminal.outputIsTerminal)
-        throw new UsageError("the custom format is binary. Redirect it to a file, as in >shop.dump");
+    .addHelpText("after", "\nExamples:\n  wherry db dump shop --to shop.sql\n  wherry db dump shop | gzip >shop.sql.gz")
+    .action(async (argument, { format, database, to }) => {
+      const { terminal, workingDirectory } = cli.env;
+      if (format === "custom" && to === undefined && terminal.outputIsTerminal)
+        throw new UsageError("the custom format is binary. Write it to a file, as in --to shop.dump");
+      const path = absolutePath(workingDirectory, to ?? "");
+      if (to !== undefined) await checkDestination(cli, to, path);
       const { target } = await selectDatabase(cli, argument, database);
       const { api } = await cli.session();
       const frames = await api.stream(databaseRequest("dump", target, { format })).catch(rethrowPlainly);
       const dump = downloadedData(frames, (error) => {
         const cause = error === undefined ? "the connection was lost" : deserializeError(error).message;
-        return new Error(printableLines(`the dump has failed, so do not use its output: ${cause}`));
+        const result = to === undefined ? "do not use its output" : `${to} was not written`;
+        return new Error(printableLines(`the dump has failed, so ${result}: ${cause}`));
       });
+      if (to !== undefined) {
+        const bytes = await writeWhole(cli, path, withProgress(cli, "Dumping", undefined, dump));
+        return cli.warn(`Wrote ${to} (${formatBytes(bytes)})`);
+      }
       for await (const bytes of terminal.outputIsTerminal ? dump : withProgress(cli, "Dumping", undefined, dump))
         await terminal.write(bytes);
     });

@@ -21,7 +21,7 @@ const editorHeader = `# Please edit the object below. Lines beginning with a '#'
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Edit objects in KUBE_EDITOR, EDITOR or vi, in that order of preference")
+    .description("Edit objects in KUBE_EDITOR, EDITOR or vi (Notepad on Windows), in that order of preference")
     .argument("[target...]", "TYPE NAME... or TYPE/NAME...")
     .option("-f, --filename <file>", "Select the objects listed in this file", collect)
     .addOption(kustomizeOption)
@@ -54,13 +54,14 @@ async function editObject(
 ): Promise<void> {
   const { api } = await cli.session();
   const { KUBE_EDITOR, EDITOR } = cli.env.environment;
+  const editor = KUBE_EDITOR || EDITOR || (cli.env.platform === "win32" ? "notepad" : "vi");
   const path = resourcePath(kind, namespace, name, ...subresourcePath);
   const original = withoutManagedFields(anyObject(await api.json({ method: "GET", path })));
   let text = goYaml(original);
   let failure: string | undefined;
   for (;;) {
     const failureComment = failure === undefined ? "" : `${failure.replace(/^/gm, "# ")}\n#\n`;
-    const editedFile = await cli.env.editor.edit(KUBE_EDITOR || EDITOR || "vi", editorHeader + failureComment + text);
+    const editedFile = await cli.env.editor.edit(editor, editorHeader + failureComment + text);
     const content = editedFile.text.replace(/^#.*\n?/gm, "");
     const abort = async (message: string): Promise<never> => {
       await cli.warn(`A copy of your changes has been stored to "${editedFile.path}"\nerror: ${message}`);

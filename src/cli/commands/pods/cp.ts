@@ -5,7 +5,7 @@ import type { Terminal } from "../../../env/terminal.ts";
 import { readTar, type StreamedTarEntry, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
-import { absolutePath, baseName, directoryOf } from "../../path.ts";
+import { absolutePath, baseName, directoryOf, isOnDrive } from "../../path.ts";
 import { type StreamFlags, streamPod } from "../../streams/pod_stream.ts";
 
 interface Location {
@@ -37,7 +37,7 @@ export function define(cli: Cli) {
     .action(async (source, destination, flags) => {
       if (source === undefined || destination === undefined)
         throw new UsageError("source and destination are required");
-      const [from, to] = [parseLocation(source), parseLocation(destination)];
+      const [from, to] = [parseLocation(cli, source), parseLocation(cli, destination)];
       if (from.path === "" || to.path === "") throw new UsageError("filepath can not be empty");
       if (from.pod === undefined && to.pod === undefined)
         throw new UsageError("one of src or dest must be a remote file specification");
@@ -49,9 +49,9 @@ export function define(cli: Cli) {
     });
 }
 
-function parseLocation(text: string): Location {
+function parseLocation({ env }: Cli, text: string): Location {
   const colon = text.indexOf(":");
-  if (colon < 0) return { namespace: undefined, pod: undefined, path: text };
+  if (colon < 0 || isOnDrive(env.workingDirectory, text)) return { namespace: undefined, pod: undefined, path: text };
   const [first = "", second, ...more] = text.slice(0, colon).split("/");
   // A path that starts with "./" or "../" is local, even if it contains a colon.
   if (first === "." || first === "..") return { namespace: undefined, pod: undefined, path: text };

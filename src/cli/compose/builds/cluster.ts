@@ -1,4 +1,5 @@
 /** Builds a project's services in the cluster, from the user's disk. */
+
 import type { ServiceBuild } from "../../../apps/compose/service_builds.ts";
 import {
   type BuildServicesOptions,
@@ -11,11 +12,12 @@ import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts"
 import type { Cli } from "../../cli.ts";
 import { deployContext } from "../../deploy_context.ts";
 import type { ComposeDeployment } from "../deployment.ts";
+import { readBuildHistory } from "./history.ts";
 
 /** Runs `builds` in the cluster. With `isQuiet`, the build log is printed only if a build fails. */
 export async function buildInCluster(
   cli: Cli,
-  { bundle, converted, images }: ComposeDeployment,
+  { bundle, converted, images, target }: ComposeDeployment,
   builds: readonly ServiceBuild[],
   {
     isQuiet,
@@ -36,6 +38,8 @@ export async function buildInCluster(
       existingImages,
       noCache,
       pull,
+      runningImage: async (service) =>
+        (await readBuildHistory((await cli.session()).api, target)).deployedImage(service),
       files: diskBuildFiles(cli),
       archiveOf: ({ context }) => (isQuiet ? context.archive() : archiveWithProgress(cli, context)),
       onEvent,

@@ -170,7 +170,14 @@ const disk: Disk = {
   },
 
   rename: async (from, to) => {
-    await callFs<void>("rename", from, (done) => fs.rename(from, to, done));
+    // On Windows, a rename fails while another program, such as a virus scanner, has one of the files open.
+    for (let retries = process.platform === "win32" ? 30 : 0; ; retries--)
+      try {
+        return await callFs<void>("rename", from, (done) => fs.rename(from, to, done));
+      } catch (error) {
+        if (retries === 0 || !(error instanceof DiskError && /^(EPERM|EACCES|EBUSY)$/.test(error.code))) throw error;
+        await new Promise((resolve) => setTimeout(resolve, 100));
+      }
   },
 
   remove: async (path) => {
@@ -182,6 +189,8 @@ const disk: Disk = {
   },
 
   syncDirectory: async (path) => {
+    // Windows cannot sync a directory.
+    if (process.platform === "win32") return;
     const fd = await callFs<number>("open directory", path, (done) => fs.open(path, fs.constants.O_RDONLY, done));
     if (fd === undefined) throw new DiskError("open directory", path, "EUNKNOWN");
     try {

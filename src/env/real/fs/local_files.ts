@@ -1,6 +1,6 @@
 import { createReadStream, createWriteStream } from "node:fs";
 import { lstat, mkdir, readdir, readlink, stat, symlink, unlink } from "node:fs/promises";
-import { join } from "node:path";
+import { join, posix } from "node:path";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { LocalEntry, LocalFiles } from "../../local_files.ts";
@@ -46,6 +46,11 @@ async function* walk(
   else if (stats.isDirectory()) {
     yield { ...header, type: "directory" };
     if (!shouldEnter(path)) return;
-    for (const name of (await readdir(fullPath)).sort()) yield* walk(root, join(path, name), shouldEnter);
+    for (const name of sortedNames(await readdir(fullPath), process.platform))
+      yield* walk(root, posix.join(path, name), shouldEnter);
   }
 }
+
+/** macOS may list "é" as "e" and an accent, and finds the file by either name. Git and other systems use the first. */
+export const sortedNames = (names: readonly string[], platform: string): string[] =>
+  names.map((name) => (platform === "darwin" ? name.normalize("NFC") : name)).sort();

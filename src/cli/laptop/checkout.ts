@@ -1,0 +1,170 @@
+/** Reads a project's files as they would be in a checkout on Linux with the umask 022. See DESIGN.md. */
+import { posix } from "node:path";
+import type { ContextEntry } from "../../apps/builds/context/pack.ts";
+import type { LocalEntry } from "../../env/local_files.ts";
+import { describeError } from "../../env/log.ts";
+import { listTracked } from "../builds/tracked_files.ts";
+import type { Cli } from "../cli.ts";
+import { showProgress } from "../images/progress.ts";
+import { printable } from "../output/table.ts";
+import { absolutePath } from "../path.ts";
+import { readUserFile } from "../read_file.ts";
+
+interface Tracked {
+  /** Git's mode, such as "100755". Empty for a directory. */
+  readonly mode: string;
+  /** Whether Git has changed LF to CRLF, which it would not do on Linux. Known only on Windows. */
+  readonly isConverted?: boolean;
+}
+
+interface Repository {
+  readonly top: string;
+  /** The umask with which the repository was cloned. */
+  readonly umask: number;
+  /** By absolute path. It is read when it is first needed. */
+  index?: Promise<ReadonlyMap<string, Tracked>>;
+}
+
+const linkMode = "120000";
+const fileManagersFiles = /(^|\/)(\.DS_Store|\._[^/]*|Thumbs\.db|desktop\.ini)$/;
+const lineEndingAdvice = 'Add the line "* text=auto eol=lf" to .gitattributes, commit it, and clone again';
+const maxNotes = 8;
+
+class Checkout {
+  readonly #cli: Cli;
+  readonly #isWindows: boolean;
+  readonly #isLinux: boolean;
+  readonly #repositories = new Map<string, Promise<Repository | undefined>>();
+  readonly #noted = new Set<string>();
+
+  constructor(cli: Cli) {
+    this.#cli = cli;
+    this.#isWindows = cli.env.platform === "win32";
+    this.#isLinux = (cli.env.platform ?? "linux") === "linux";
+  }
+
+  /** Like `LocalFiles.walk`. Reading an entry prints the notes on its line endings. */
+  async *walk(root: string, shouldEnter?: (directory: string) => boolean): AsyncGenerator<ContextEntry> {
+    for await (const entry of this.#cli.env.files.walk(root, shouldEnter)) {
+      const path = posix.resolve(root, entry.path);
+      if (!this.#isLinux && fileManagersFiles.test(entry.path) && !(await this.#tracked(path))) continue;
+      if (entry.type === "symlink") yield { ...entry, mode: 0o777 };
+      else if (await this.#isLinkAsFile(path, entry))
+        yield { ...entry, type: "symlink", mode: 0o777, size: 0, target: await this.#targetOf(path) };
+      else {
+        const mode = await this.#modeOf(path, entry);
+        const modeOnDisk = this.#isLinux && mode !== entry.mode ? { modeOnDisk: entry.mode } : {};
+        yield { ...entry, mode, ...modeOnDisk, read: () => this.#readWithNotes(path, entry) };
+      }
+    }
+  }
+
+  /** Returns the path that a link leads to, if Git has checked it out as a file. Windows follows real links itself. */
+  async follow(path: string, remainingLinks = 40): Promise<string> {
+    const { files } = this.#cli.env;
+    if (!this.#isWindows || remainingLinks === 0 || (await files.kindOf(path)) !== "file") return path;
+    for await (const entry of files.walk(path))
+      if (await this.#isLinkAsFile(path, entry))
+        return this.follow(absolutePath(posix.dirname(path), await this.#targetOf(path)), remainingLinks - 1);
+    return path;
+  }
+
+  async #isLinkAsFile(path: string, { type }: LocalEntry): Promise<boolean> {
+    return this.#isWindows && type === "file" && (await this.#tracked(path))?.mode === linkMode;
+  }
+
+  async #targetOf(path: string): Promise<string> {
+    return new TextDecoder().decode(await readUserFile(this.#cli.env.disk, path));
+  }
+
+  async #modeOf(path: string, { type, mode }: LocalEntry): Promise<number> {
+    if (this.#isWindows) {
+      const inGit = type === "file" && (await this.#tracked(path))?.mode;
+      return inGit ? (inGit === "100755" ? 0o755 : 0o644) : mode;
+    }
+    // A directory inherits the setgid bit from its parent.
+    const bits = type === "directory" ? mode & ~0o2000 : mode;
+    const unmasked = type === "directory" || (mode & 0o100) !== 0 ? 0o777 : 0o666;
+    const usual = unmasked & ~0o022;
+    if (bits === usual || bits === (unmasked & ~0o002)) return usual;
+    const repository = await this.#repositoryOf(type === "directory" ? path : posix.dirname(path));
+    const isFromUmask = repository?.umask && bits === (unmasked & ~repository.umask);
+    return isFromUmask && (path === repository.top || (await this.#tracked(path))) ? usual : mode;
+  }
+
+  async *#readWithNotes(path: string, entry: LocalEntry): AsyncGenerator<Uint8Array> {
+    let isFirst = true;
+    for await (const chunk of entry.read()) {
+      if (isFirst && /^#![^[\n][^\n]*\r\n/.test(Buffer.from(chunk.subarray(0, 256)).toString("latin1")))
+        await this.#note(path, `${path} cannot start on Linux, because its #! line ends in CRLF. Save it with LF`);
+      if (isFirst && this.#isWindows && (await this.#tracked(path))?.isConverted)
+        await this.#note(
+          "converted",
+          `Git has changed the line endings of files such as ${path} to CRLF, so a deploy from another system would restart the app. ${lineEndingAdvice}`,
+        );
+      isFirst = false;
+      yield chunk;
+    }
+  }
+
+  async #note(key: string, text: string): Promise<void> {
+    if (this.#noted.has(key) || this.#noted.size >= maxNotes) return;
+    this.#noted.add(key);
+    await showProgress(this.#cli, "");
+    await this.#cli.warn(printable(`note: ${text}`));
+  }
+
+  async #tracked(path: string): Promise<Tracked | undefined> {
+    const repository = await this.#repositoryOf(posix.dirname(path));
+    if (repository === undefined) return undefined;
+    repository.index ??= this.#readIndex(repository.top);
+    return (await repository.index).get(this.#keyOf(path));
+  }
+
+  /** The user may type a path in another case than Git has. */
+  #keyOf(path: string): string {
+    return this.#isLinux ? path : path.toLowerCase();
+  }
+
+  /** Returns the nearest repository, which may be a submodule. */
+  #repositoryOf(directory: string): Promise<Repository | undefined> {
+    const find = async () => {
+      const { files } = this.#cli.env;
+      const git = posix.join(directory, ".git");
+      if (await files.kindOf(git).catch(() => undefined))
+        for await (const { type, mode } of files.walk(git, () => false))
+          return { top: directory, umask: ~(type === "file" ? mode | ((mode & 0o044) >> 2) : mode) & 0o077 };
+      return directory === "/" ? undefined : this.#repositoryOf(posix.dirname(directory));
+    };
+    const found = this.#repositories.get(directory) ?? find();
+    this.#repositories.set(directory, found);
+    return found;
+  }
+
+  async #readIndex(top: string): Promise<ReadonlyMap<string, Tracked>> {
+    const index = new Map<string, Tracked>();
+    try {
+      for (const line of await listTracked(this.#cli, top, "--stage", ...(this.#isWindows ? ["--eol"] : []))) {
+        const [, mode, endings = "", file = ""] = /^(\d+) \w+ \d\t(i\/.*? attr\/[^\t]*\t)?(.+)$/s.exec(line) ?? [];
+        if (mode === undefined) continue;
+        const isConverted = /^i\/lf +w\/crlf /.test(endings) && !endings.includes("eol=crlf");
+        index.set(this.#keyOf(posix.join(top, file)), { mode, isConverted });
+        for (const { index: end } of file.matchAll(/\//g))
+          index.set(this.#keyOf(posix.join(top, file.slice(0, end))), { mode: "" });
+      }
+    } catch (error) {
+      const cause = describeError(error).split("\n")[0];
+      await this.#note("git", `modes and links may differ from those in Git, because Git did not answer (${cause})`);
+    }
+    return index;
+  }
+}
+
+/** A command asks Git once, and prints each note once. Every copy of one command's `cli` has the same `warn`. */
+const checkouts = new WeakMap<Cli["warn"], Checkout>();
+
+export function checkoutOf(cli: Cli): Checkout {
+  const checkout = checkouts.get(cli.warn) ?? new Checkout(cli);
+  checkouts.set(cli.warn, checkout);
+  return checkout;
+}
