@@ -42,6 +42,7 @@ import { busyDeploys } from "./under_load/busy_deploys.ts";
 import { goodDeploys } from "./under_load/good_deploys.ts";
 import { matrices } from "./under_load/matrix.ts";
 import { Visitor } from "./visitor.ts";
+import { windowsClient } from "./windows/check.ts";
 
 const journeys = [wagtailJourney, wordpressJourney, wordpressIpv6Journey, templatesJourney, updatesJourney];
 const apps = [wordpress, gitea, nodeRed, wagtail, mediawiki, mosquitto, fastapi];
@@ -52,9 +53,10 @@ const groups = {
   apps: [...apps, rehearsals, ...forks, ...forgottenVolumes],
   load: [...matrices, busyDeploys, goodDeploys],
   journeys,
+  clients: [windowsClient],
   frameworks: [...frameworks, ...phpProjects, ...javaProjects],
 };
-const all = [...groups.apps, ...groups.load, ...groups.journeys, ...groups.frameworks];
+const all = [...groups.apps, ...groups.load, ...groups.journeys, ...groups.clients, ...groups.frameworks];
 
 function exitWithUsage(problem: string): never {
   const names = [...Object.keys(groups), "database", ...all.map(({ name }) => name)];

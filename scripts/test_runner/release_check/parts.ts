@@ -71,5 +71,6 @@ export const releaseParts: readonly ReleasePart[] = [
   script("real-apps-journeys", ["chromium", ...imageTools], ["real-apps", "journeys"]),
   script("real-apps-frameworks", [...imageTools, "go"], ["real-apps", "frameworks"]),
   script("real-apps-database", imageTools, ["real-apps", "database"]),
+  script("real-apps-clients", imageTools, ["real-apps", "clients"]),
   ...longParts.map((name) => runner(name)),
 ];
