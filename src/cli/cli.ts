@@ -15,6 +15,7 @@ import type { Random } from "../env/random.ts";
 import type { TcpServer } from "../env/tcp_server.ts";
 import type { Terminal } from "../env/terminal.ts";
 import type { KindRegistry } from "../kinds/registry.ts";
+import type { CommandEvent, ResultEvent } from "./output/event_schema.ts";
 
 /** All I/O that a command can do. main.ts passes the real implementations, and tests pass fakes. */
 export interface CliEnv {
@@ -137,12 +138,22 @@ export interface Cli {
   readonly replacedFiles?: ReadonlyMap<string, Uint8Array | undefined>;
   /** What a Compose project mounts in place of this host's files. */
   readonly mountSources?: LocalDirectories;
+  /** Set if the command prints the events of `-o json`. Its text then becomes progress events. */
+  readonly events?: EventSink | undefined;
   /** Connects to the cluster of the current kubeconfig context. */
   session(): Promise<Session>;
   /** Writes a line to standard output. */
   print(line: string): Promise<void>;
   /** Writes a line to standard error. */
   warn(line: string): Promise<void>;
+}
+
+export interface EventSink {
+  emit(event: Exclude<CommandEvent, ResultEvent>): Promise<void>;
+  /** Adds to the result, which is printed when the command has ended. */
+  setResult(facts: Partial<Omit<ResultEvent, "type" | "error">>): void;
+  /** Reports a step that has failed. It explains the `ExitError` that ends the command. */
+  fail(code: string, text: string): Promise<void>;
 }
 
 export interface Session {

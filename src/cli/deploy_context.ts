@@ -6,6 +6,7 @@ import { nodeKind } from "../kinds/core/node.ts";
 import type { Cli } from "./cli.ts";
 import { localNodeName } from "./compose/files.ts";
 import { acceptsHazards, canAskAboutHazards, type Question } from "./hazard_prompt.ts";
+import { showNotices, showOutput } from "./output/events.ts";
 
 /**
  * Builds the context for applying or removing objects. It uses the command's API connection, and prints progress to the
@@ -46,10 +47,20 @@ async function hasFiles({ env: { files } }: Cli, path: string): Promise<boolean>
   }
 }
 
+const changeActions = { created: "create", configured: "change", unchanged: "unchanged", deleted: "delete" } as const;
+
 function printEvent(cli: Cli, event: DeployEvent): Promise<void> {
-  if (event.type === "progress") return cli.warn(event.text);
-  if (event.type !== "object") return cli.warn(`${event.type}: ${event.text}`);
-  const { apiVersion, kind, name } = event.object;
+  if (event.type === "progress")
+    return event.isOutput || event.isEvidence
+      ? showOutput(cli, event.isOutput ? "release-command" : "service", event.text)
+      : cli.warn(event.text);
+  // A server of an earlier release sends no codes.
+  if (event.type === "note") return showNotices(cli, { ...event, code: event.code ?? "Note" });
+  if (event.type === "error")
+    return cli.events?.fail(event.code ?? "Failed", event.text) ?? cli.warn(`error: ${event.text}`);
+  const { apiVersion, kind, name, namespace } = event.object;
+  if (cli.events)
+    return cli.events.emit({ type: "change", action: changeActions[event.action], kind, name, namespace });
   const group = apiVersion.includes("/") ? `.${apiVersion.split("/")[0]}` : "";
   return cli.print(`${kind.toLowerCase()}${group}/${name} ${event.action}`);
 }

@@ -82,7 +82,11 @@ test.each<[DomainFlags, RegExp]>([
   [{ host: ["typo.test-"] }, /removes nothing/],
   [{ host: ["https://c.test"] }, /^$/],
 ])("%j is explained", (flags, note) => {
-  expect(domainChangeNotes(two, merge(two, flags), domainChangeOf(flags)).join()).toMatch(note);
+  expect(
+    domainChangeNotes(two, merge(two, flags), domainChangeOf(flags))
+      .map(({ text }) => text)
+      .join(),
+  ).toMatch(note);
 });
 
 test.each([
@@ -91,7 +95,11 @@ test.each([
 ])("the users %j in place of ann are explained", (users, note) => {
   const before = { ...two, passwords: { "*": `ann:${hash}` } };
   const flags = { password: users.map((user) => `${user}:${hash}`) };
-  expect(domainChangeNotes(before, merge(before, flags), domainChangeOf(flags)).join()).toMatch(note);
+  expect(
+    domainChangeNotes(before, merge(before, flags), domainChangeOf(flags))
+      .map(({ text }) => text)
+      .join(),
+  ).toMatch(note);
 });
 
 test.each<[SettingsChange, RegExp]>([
@@ -100,5 +108,9 @@ test.each<[SettingsChange, RegExp]>([
   [{ releaseCommand: null }, /--release-command has no saved value.*one-shot service/],
   [{ schedules: { "web/tidy": null } }, /^$/],
 ])("the removal %j gets a note if nothing is saved", (change, note) => {
-  expect(unsavedSettingNotes({ schedules: { "web/tidy": "@daily x" } }, change).join()).toMatch(note);
+  expect(
+    unsavedSettingNotes({ schedules: { "web/tidy": "@daily x" } }, change)
+      .map(({ text }) => text)
+      .join(),
+  ).toMatch(note);
 });

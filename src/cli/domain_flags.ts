@@ -1,10 +1,13 @@
 /** Reads the flags for an app's domains, and describes what they change. */
+
 import { backendText, domainTexts, everyDomain, parseDomainText, usersOf } from "../apps/compose/domain_text.ts";
 import { hostsOf } from "../apps/deploy/settings/domains.ts";
 import { passwordHash, passwordProblem } from "../apps/deploy/settings/password_hash.ts";
 import type { ConversionSettings, SettingsChange } from "../apps/deploy/settings/schema.ts";
+import { noteOf } from "../wherry_api/deploy/note.ts";
 import { hostnameProblem } from "../wherry_api/networking/host_ingress.ts";
 import { UsageError } from "./errors.ts";
+import { type Notice, warningOf } from "./output/events.ts";
 
 /** False stands for the flag's --no- form. */
 export interface DomainFlags {
@@ -98,12 +101,14 @@ export function domainChangeNotes(
   before: ConversionSettings,
   after: ConversionSettings,
   change: SettingsChange,
-): string[] {
+): Notice[] {
   const main = replacedDomain(before, after, change);
   const unmatched = (["domains", "redirects", "passwords", "allowFrom"] as const).flatMap((name) => {
     const known = name === "domains" ? hostsOf(before) : Object.keys(before[name] ?? {});
     return Object.entries(change[name] ?? {}).flatMap(([host, value]) =>
-      value === null && !known.includes(host) ? `note: ${host}- removes nothing, because no such setting is saved` : [],
+      value === null && !known.includes(host)
+        ? noteOf`NothingToRemove: ${host}- removes nothing, because no such setting is saved`
+        : [],
     );
   });
   const replacedUsers = Object.entries(change.passwords ?? {}).flatMap(([host, lines]) => {
@@ -112,13 +117,13 @@ export function domainChangeNotes(
     const lost = usersOf(earlier).filter((user) => !usersOf(lines).includes(user));
     if (lost.length === 0) return [];
     const where = host === everyDomain ? "" : ` for ${host}`;
-    return `warning: --password${where} replaces the login of ${lost.join(", ")}. To keep several users, repeat --password for each in one command`;
+    return warningOf`LoginReplaced: --password${where} replaces the login of ${lost.join(", ")}. To keep several users, repeat --password for each in one command`;
   });
   // A malformed domain replaces nothing, because the conversion rejects it.
   const isValid = hostnameProblem(hostsOf(after)[0]?.replace(/^\*\./, "") ?? "") === undefined;
   if (main === undefined || !isValid) return [...replacedUsers, ...unmatched];
   return [
-    `warning: ${hostsOf(after)[0]} replaces the domain ${main}. To serve both, add --host +${domainTexts(before)[0]}`,
+    warningOf`DomainReplaced: ${hostsOf(after)[0]} replaces the domain ${main}. To serve both, add --host +${domainTexts(before)[0]}`,
     ...replacedUsers,
     ...unmatched,
   ];

@@ -1,6 +1,7 @@
 import { ConnectionFailed } from "../client/rest/errors.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
+import type { ErrorCode } from "./output/event_schema.ts";
 
 /**
  * A usage error, which makes the CLI exit with code 2. The message should state the invalid value, the reason and the
@@ -22,6 +23,28 @@ export class ExitError extends Error {
     super(`exit with ${code}`);
     this.code = code;
   }
+}
+
+/** What `-o json` says about a failure, where the error's class and message do not tell. */
+export interface FailureFacts {
+  readonly code?: ErrorCode | undefined;
+  /** The message without the log lines and the flags. */
+  readonly cause?: string | undefined;
+  readonly logs?: readonly string[] | undefined;
+  readonly flags?: readonly string[] | undefined;
+}
+
+export const needsYes: FailureFacts = { code: "ConfirmationNeeded", flags: ["--yes"] };
+
+const failureFacts = new WeakMap<Error, FailureFacts>();
+
+export const failureFactsOf = (error: unknown): FailureFacts =>
+  (error instanceof Error && failureFacts.get(error)) || {};
+
+/** Adds facts to `error`, and returns it. Its text and its exit code stay the same. */
+export function withFailure<T>(error: T, facts: FailureFacts): T {
+  if (error instanceof Error) failureFacts.set(error, { ...failureFactsOf(error), ...facts });
+  return error;
 }
 
 /** Formats an error as kubectl does, without a trailing newline. `context` is put before the message. */

@@ -15,6 +15,8 @@ import { commandPage, commandsOutsideTable, parentCommandPage, rootPage } from "
 import { type HelpPage, renderHelp } from "./help/render.ts";
 import { kubectlOnlyCommandError, kubectlOnlyFlagError } from "./kubectl_exceptions.ts";
 import { UnknownKindError } from "./objects/resource_args.ts";
+import type { EventStream } from "./output/event_stream.ts";
+import { eventsOptions } from "./output/events.ts";
 import { textWidth } from "./output/word_wrap.ts";
 import { pageForClient, rejectServerOnly } from "./server_only.ts";
 import { openSession } from "./session.ts";
@@ -42,6 +44,7 @@ interface ResolvedCommand {
  */
 export async function runCommandLine(argv: readonly string[], env: CliEnv): Promise<number> {
   let commandName = "wherry";
+  const output: Output = {};
   try {
     if (argv.length === 0 || (argv.length === 1 && ["help", "--help", "-h"].includes(argv[0] ?? ""))) {
       await printHelp(env, [], rootPage());
@@ -62,21 +65,28 @@ export async function runCommandLine(argv: readonly string[], env: CliEnv): Prom
     const { define } = await resolved.entry.load();
     const kinds = new KindRegistry(allKinds);
     try {
-      await execute(commandName, define, resolved, env, kinds);
+      await execute(commandName, define, resolved, env, kinds, output);
     } catch (error) {
       // Run the command again, now that custom resources have been discovered. This is safe, because commands resolve
       // their resource types before they change anything.
       if (!(error instanceof CustomKindsDiscovered)) throw error;
-      await execute(commandName, define, resolved, env, kinds);
+      await execute(commandName, define, resolved, env, kinds, output);
     }
+    await output.events?.end();
     return 0;
   } catch (error) {
-    return await reportError(error, commandName, env);
+    await (output.events?.end({ error }) ?? printError(error, commandName, env));
+    return exitCodeOf(error);
   }
 }
 
 function printHelp({ terminal, isClient }: CliEnv, path: readonly string[], page: HelpPage): Promise<void> {
   return terminal.write(renderHelp(isClient ? pageForClient(path, page) : page, textWidth(terminal)));
+}
+
+/** `execute` sets `events` as soon as it knows that the command prints them. */
+interface Output {
+  events?: EventStream | undefined;
 }
 
 async function execute(
@@ -85,6 +95,7 @@ async function execute(
   resolved: ResolvedCommand,
   env: CliEnv,
   kinds: KindRegistry,
+  output: Output,
 ): Promise<void> {
   const { terminal } = env;
   const dashIndex = resolved.rest.indexOf("--");
@@ -92,26 +103,39 @@ async function execute(
   let flags: GlobalFlags = {};
   const pendingWarningWrites: Promise<void>[] = [];
   const cli: Cli = {
-    env,
+    get env() {
+      return output.events?.env ?? env;
+    },
+    get events() {
+      return output.events;
+    },
     get flags() {
       return flags;
     },
     afterDash: dashIndex < 0 ? undefined : resolved.rest.slice(dashIndex + 1),
     kinds,
     session: () => {
-      session ??= openSession(env, flags, (text) =>
-        pendingWarningWrites.push(terminal.writeError(`Warning: ${text}\n`)),
+      session ??= openSession(cli.env, flags, (text) =>
+        pendingWarningWrites.push(
+          cli.events?.emit({ type: "warning", code: "ServerWarning", text }) ?? cli.warn(`Warning: ${text}`),
+        ),
       );
       return session;
     },
-    print: (line) => terminal.write(`${line}\n`),
-    warn: (line) => terminal.writeError(`${line}\n`),
+    print: (line) => cli.env.terminal.write(`${line}\n`),
+    warn: (line) => cli.env.terminal.writeError(`${line}\n`),
   };
   const command = define(cli).name(commandName).exitOverride().showSuggestionAfterError();
   const commandFlags = new Set(command.options.flatMap(({ long, short }) => [long, short ?? long]));
   for (const option of globalOptions.filter(({ long }) => !commandFlags.has(long)))
     command.addOption(commandFlags.has(option.short) ? new Option(`${option.long} <value>`).hideHelp() : option);
-  // Silence Commander's own output. Help is rendered below, and errors are printed by reportError().
+  const eventsOption = command.options.map((option) => eventsOptions.get(option)).find(Boolean);
+  if (eventsOption !== undefined) {
+    const { asksForEvents, EventStream } = await import("./output/event_stream.ts");
+    if (asksForEvents(command, resolved.rest, eventsOption))
+      output.events ??= new EventStream(env, command, eventsOption);
+  }
+  // Silence Commander's own output. Help is rendered below, and errors are printed by printError().
   command.configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
   command.hook("preAction", (current) => {
     const isDryRun = ![undefined, false, "none"].some((value) => value === current.getOptionValue("dryRun"));
@@ -239,15 +263,14 @@ function unknownCommandError(
   return new UsageError(`unknown command "${arg}" for "${commandPath}"${hint}\nSee ${commandPath} --help.`);
 }
 
-async function reportError(error: unknown, commandName: string, env: CliEnv): Promise<number> {
-  if (error instanceof BrokenPipe) return 1;
+async function printError(error: unknown, commandName: string, env: CliEnv): Promise<void> {
+  if (error instanceof BrokenPipe || error instanceof ExitError || exitCodeOf(error) === 0) return;
+  const text = error instanceof CommanderError ? `${error.message}\nSee ${commandName} --help.` : formatError(error);
+  await env.terminal.writeError(`${text}\n`).catch(() => undefined);
+}
+
+function exitCodeOf(error: unknown): number {
   if (error instanceof ExitError) return error.code;
-  const printError = (text: string) => env.terminal.writeError(`${text}\n`).catch(() => undefined);
-  if (error instanceof CommanderError) {
-    if (error.exitCode === 0) return 0;
-    await printError(`${error.message}\nSee ${commandName} --help.`);
-    return 2;
-  }
-  await printError(formatError(error));
+  if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : 2;
   return error instanceof UsageError || error instanceof DeployError ? 2 : 1;
 }

@@ -1,7 +1,9 @@
 /** Tells an invited user in their own words what they may not do. The server decides, with or without this. */
+
 import { ownApps } from "../../apps/deploy/record/own_apps.ts";
 import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli, Session } from "../cli.ts";
+import { withFailure } from "../errors.ts";
 import { printable } from "../output/table.ts";
 
 /** Empty for the owner, an `admin` and the users of kubeconfigs and service accounts. */
@@ -13,8 +15,10 @@ export const invitedApps = (session: Promise<Session>) =>
 
 type AppRef = { readonly name: string; readonly namespace?: string | undefined };
 
+const refusal = (message: string) => withFailure(new Error(printable(message)), { code: "Forbidden" });
+
 const invitationEnded = (app: string) =>
-  new Error(printable(`you no longer have an invitation to ${app}. Ask an admin for a new one`));
+  refusal(`you no longer have an invitation to ${app}. Ask an admin for a new one`);
 
 /** Returns the user's roles for the app. Throws if their invitation has ended with its removal. */
 export async function checkOwnRoles(cli: Cli, app: AppRef): Promise<string[]> {
@@ -30,7 +34,7 @@ export async function checkOwnRoles(cli: Cli, app: AppRef): Promise<string[]> {
 export async function requireRoleDeploy(cli: Cli, app: AppRef) {
   const roles = await checkOwnRoles(cli, app);
   if (roles.length > 0 && !roles.includes("deploy"))
-    throw new Error(printable(`you may only view ${app.name}. Ask an admin for the role deploy`));
+    throw refusal(`you may only view ${app.name}. Ask an admin for the role deploy`);
 }
 
 /** Replaces a denial by RBAC, whose resources and namespaces mean nothing to such a user. */
@@ -50,7 +54,7 @@ export async function withOwnRole(error: unknown, session: Promise<Session> | un
       ? `To deploy this directory as ${own[0]}, add --name ${own[0]}`
       : `If this directory is one of those apps, add --name APP, where APP is ${listOf(own, "or")}`;
   const nextStep = command === "deploy" && own.length > 0 && isOtherApp ? naming : "Ask an admin to do this";
-  return new Error(printable(`you may only ${rights.join(", and ")}. ${nextStep}`));
+  return refusal(`you may only ${rights.join(", and ")}. ${nextStep}`);
 }
 
 const listOf = (names: readonly string[], conjunction: string) =>

@@ -13,6 +13,7 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { checkOwnRoles } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
+import { withFailure } from "../errors.ts";
 import { printable } from "../output/table.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { didYouMean } from "../suggestions.ts";
@@ -99,11 +100,12 @@ export async function nearestApps(cli: Cli, name: string): Promise<string | unde
 
 export async function findApp(cli: Cli, name: string): Promise<App> {
   const app = (await lookUpApp(cli, name)) ?? (await findKeptVariables(cli, name));
+  cli.events?.setResult({ app: app?.id.name, namespace: app?.id.namespace });
   if (app !== undefined) return app;
   if ((await listSourcesOrEmpty(cli)).some((source) => source.name === name))
     throw new Error(`the Git source ${name} has no app at the moment. For its state, run: wherry source show ${name}`);
   const problem = printable(`there is no app "${name}" that you may see`);
-  throw new Error(problem + ((await nearestApps(cli, name)) ?? ""));
+  throw withFailure(new Error(problem + ((await nearestApps(cli, name)) ?? "")), { code: "NotFound" });
 }
 
 /** Nothing but its saved variables remains of a removed app without volumes. */

@@ -1,14 +1,17 @@
 /** `wherry remove`. See "Removal" in DESIGN.md. */
 
+import { HazardError } from "../../apps/deploy/context.ts";
 import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
 import { skipsTrash } from "../../apps/deploy/plan/removal.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { appCommand, namespaceToName, wherryCommand } from "../../health/diagnosis/command_text.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { rememberCurrentImages } from "../compose/builds/history.ts";
 import { listOneOffContainers } from "../compose/containers.ts";
 import { composeContext } from "../compose/deployment.ts";
+import { allowFlags } from "../compose/hazards.ts";
 import {
   checkRemoval,
   deletedObjectsOf,
@@ -17,8 +20,9 @@ import {
   printKeptObjects,
   removeOneOffContainers,
 } from "../compose/take_down.ts";
-import { UsageError } from "../errors.ts";
+import { needsYes, UsageError, withFailure } from "../errors.ts";
 import { ask } from "../hazard_prompt.ts";
+import { showNotices } from "../output/events.ts";
 import { printable } from "../output/table.ts";
 import { callSourceApi } from "../sources/source_api.ts";
 import { projectOf, type Selection } from "./selection.ts";
@@ -37,14 +41,17 @@ export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFla
   const source = service ? undefined : await readSource(cli, selection);
   const allow = [...(flags.allow ?? []), ...(source ? [`owner:source:${source.name}`] : [])];
   const request = { ...requestOf(selection, flags.volumes === true), allow };
-  const preview = await checkRemoval(cli, request);
-  if (deletedObjectsOf(preview).length === 0 && !flags.volumes)
+  const preview = await checkRemoval(cli, request).catch((error: unknown) => {
+    throw withFailure(error, { flags: error instanceof HazardError ? allowFlags(error.hazards) : [] });
+  });
+  if (deletedObjectsOf(preview).length === 0 && !flags.volumes) {
+    cli.events?.setResult({ outcome: "unchanged" });
     return cli.warn(`${subject} was removed before. To delete its volumes and variables, add --volumes`);
+  }
   // The claims of manifests are found through the workloads that mount them.
   if (deletedObjectsOf(preview).length === 0 && id.type === "manifests")
     throw new Error(`nothing was removed, because ${subject} has no workloads any more. ${claimsHint(id)}`);
-  if (!flags.yes)
-    await confirm(cli, `${consequences(selection, request, preview, source?.name)}\nRemove ${subject}? [y/N] `);
+  if (!flags.yes) await confirm(cli, consequences(selection, request, preview, source?.name), subject);
   if (source !== undefined && source.pausedBy === undefined) await callSourceApi(cli, "POST", [source.name, "pause"]);
   if (id.type === "compose") await prepareProject(cli, selection);
   const result = await performRemoval(await composeContext(cli), request);
@@ -53,7 +60,10 @@ export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFla
   await printKeptObjects(cli, { ...result, kept: result.kept.filter(({ object }) => object.kind !== "Secret") });
   for (const { name } of deletedObjectsOf(result).filter(isClaim))
     if (!skipsTrash(result, name))
-      await cli.warn(`note: to get the volume back, run: ${wherryCommand(["undelete", "pvc", name], id.namespace)}`);
+      await showNotices(
+        cli,
+        noteOf`VolumeInTrash: to get the volume back, run: ${wherryCommand(["undelete", "pvc", name], id.namespace)}`,
+      );
   await cli.print(`Removed ${subject}`);
   if (service !== undefined) await cli.warn("The next deploy creates it again, unless you remove it from the files.");
   else if (flags.volumes) return;
@@ -107,10 +117,14 @@ function consequences(
   ].join("\n");
 }
 
-async function confirm({ env: { terminal } }: Cli, question: string): Promise<void> {
+async function confirm({ env: { terminal } }: Cli, effects: string, subject: string): Promise<void> {
   if (!terminal.inputIsTerminal)
-    throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
-  if (!/^y(es)?$/i.test(await ask(terminal, question))) throw new Error("nothing was removed");
+    throw withFailure(
+      new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes"),
+      { ...needsYes, cause: `nothing was removed, because the removal of ${subject} needs confirmation\n${effects}` },
+    );
+  if (!/^y(es)?$/i.test(await ask(terminal, `${effects}\nRemove ${subject}? [y/N] `)))
+    throw new Error("nothing was removed");
 }
 
 async function prepareProject(cli: Cli, selection: Selection): Promise<void> {

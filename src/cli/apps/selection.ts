@@ -15,7 +15,7 @@ import { requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { listObjects, type TargetProject, workloadKinds } from "../compose/target.ts";
 import { serviceNamesIn } from "../compose/workload_fields.ts";
-import { UsageError } from "../errors.ts";
+import { UsageError, withFailure } from "../errors.ts";
 import { rejectEmptyNamespace } from "../global_flags.ts";
 import { UnknownKindError } from "../objects/resource_args.ts";
 import { printable } from "../output/table.ts";
@@ -76,7 +76,7 @@ export function serviceNamed({ id, services }: Omit<Selection, "service">, name:
   const service = findService(services, name);
   if (service !== undefined) return service;
   const message = `${id.name} has no service "${name}". Its services are: ${namesOf(services) || "none"}`;
-  throw new UnknownServiceError(printable(message), id.namespace);
+  throw withFailure(new UnknownServiceError(printable(message), id.namespace), { code: "NotFound" });
 }
 
 interface SelectOptions {

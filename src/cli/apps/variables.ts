@@ -12,6 +12,7 @@ import { shortCommit } from "../../apps/sources/source_text.ts";
 import { readObject } from "../../client/rest/object.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { equalJson } from "../../lib/json/fields.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { withAllowFlagHints } from "../compose/hazards.ts";
 import { listObjects, workloadKinds } from "../compose/target.ts";
@@ -20,6 +21,7 @@ import { reportDeploy } from "../deploy/report.ts";
 import { deploySavedApp } from "../deploy/saved_app.ts";
 import type { DeployRequest } from "../deploy/settings.ts";
 import { ExitError } from "../errors.ts";
+import { type Notice, showNotices } from "../output/events.ts";
 import { printable } from "../output/table.ts";
 import { callSourceApi, callSourceApiAndConfirm, waitAndReportSync } from "../sources/source_api.ts";
 import { withSharedReads } from "../status/shared_reads.ts";
@@ -81,13 +83,16 @@ type Change = Readonly<Record<string, string | null>>;
 type Options = Pick<DeployRequest, "allow" | "timeoutMs" | "waitsForVerdict">;
 
 /** Names the services whose Compose file has a value of its own for a variable that was just set. */
-export async function overriddenNotes(cli: Cli, selection: Selection, variables: Change): Promise<string[]> {
+export async function overriddenNotes(cli: Cli, selection: Selection, variables: Change): Promise<Notice[]> {
   const usesVariable = (service: string, name: string) =>
     selection.record?.services.some((one) => one.workload === service && one.interpolated?.includes(name));
   return (await listVariables(cli, selection, true)).flatMap(({ name, value, services }) =>
     services
       .filter((service) => Object.hasOwn(variables, name) && variables[name] !== value && !usesVariable(service, name))
-      .map((service) => printable(`note: ${service} keeps the value of ${name} that its Compose file or env_file has`)),
+      .map(
+        (service) =>
+          noteOf`ValueOverridden: ${service} keeps the value of ${name} that its Compose file or env_file has`,
+      ),
   );
 }
 
@@ -95,7 +100,8 @@ export async function overriddenNotes(cli: Cli, selection: Selection, variables:
 export async function changeVariables(cli: Cli, app: App, variables: Change, options: Options): Promise<void> {
   const source = await readSource(cli, app);
   const workloads = await listObjects(cli, app.id, workloadKinds);
-  if (workloads.some(({ object }) => isStopped(object))) await cli.warn("note: a release starts the stopped services");
+  if (workloads.some(({ object }) => isStopped(object)))
+    await showNotices(cli, noteOf`StartsStopped: a release starts the stopped services`);
   const request = { ...options, directory: "", change: { variables }, hasEnvFile: false, isVariableChange: true };
   const deploySavedFiles = async () => {
     const deployed = await withAllowFlagHints(deploySavedApp(cli, projectOf(app), request, source?.name));
@@ -122,7 +128,7 @@ export async function changeVariables(cli: Cli, app: App, variables: Change, opt
   });
   await deploySavedFiles();
   await callSourceApi(cli, "PATCH", [source.name], { ...change, sync: false });
-  await cli.warn(`note: ${nextStep}`);
+  await showNotices(cli, noteOf`CommitHeldBack: ${nextStep}`);
 }
 
 /** Returns the earlier values, or undefined if the source has kept one to itself. */

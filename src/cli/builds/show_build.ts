@@ -1,10 +1,13 @@
 /** Writes a build's progress and log to standard error. */
+
 import type { PackedContext } from "../../apps/builds/context/pack.ts";
 import type { BuildEvent } from "../../apps/builds/protocol.ts";
-import type { BuildServicesOptions } from "../../apps/deploy/builds/build_services.ts";
+import { type BuildServicesOptions, ServiceBuildFailed } from "../../apps/deploy/builds/build_services.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
+import { withFailure } from "../errors.ts";
 import { showProgress, withProgress } from "../images/progress.ts";
+import { showOutput } from "../output/events.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { BuildSteps } from "./build_steps.ts";
 
@@ -17,8 +20,11 @@ export const archiveWithProgress = (cli: Cli, context: PackedContext) =>
 export async function showBuildEvent(cli: Cli, event: BuildEvent, context: PackedContext): Promise<void> {
   // An event can arrive during the upload, when the cursor is at the end of the progress line.
   await showProgress(cli, "");
-  if (event.type === "log") await cli.env.terminal.writeError(event.text);
-  else if (event.type === "warning") await cli.warn(`Warning: ${event.message}`);
+  if (event.type === "log")
+    await (cli.events ? showOutput(cli, "build", event.text.trimEnd()) : cli.env.terminal.writeError(event.text));
+  else if (event.type === "warning")
+    await (cli.events?.emit({ type: "warning", code: "BuildWarning", text: event.message }) ??
+      cli.warn(`Warning: ${event.message}`));
   else if (event.type === "upload")
     await cli.warn(`Uploading ${formatCount(context.fileCount, "file")} (${formatBytes(context.sizeBytes)})`);
   else if (event.type === "placed" && event.ahead > 0)
@@ -34,7 +40,10 @@ export async function showBuilds<T>(
   isVerbose: boolean | undefined,
   run: (onEvent: NonNullable<BuildServicesOptions["onEvent"]>) => Promise<T>,
 ): Promise<T> {
-  if (isVerbose) return run((event, { context }) => showBuildEvent(cli, event, context));
+  if (isVerbose)
+    return run((event, { context }) => showBuildEvent(cli, event, context)).catch((error: unknown) => {
+      throw withFailure(error, { logs: error instanceof ServiceBuildFailed ? error.log.trimEnd().split("\n") : [] });
+    });
   const { clock, terminal } = cli.env;
   let current: { readonly service: string; readonly steps: BuildSteps } | undefined;
   let [printedAtMs, isUploading] = [clock.monotonicMs(), false];
@@ -42,7 +51,7 @@ export async function showBuilds<T>(
     if (lines.length === 0) return;
     printedAtMs = clock.monotonicMs();
     await showProgress(cli, "");
-    await cli.warn(printableLines(lines.join("\n")));
+    await showOutput(cli, "build", printableLines(lines.join("\n")));
   };
   const tick = () => {
     const width = (terminal.size()?.columns || 120) - 1;
@@ -72,8 +81,9 @@ export async function showBuilds<T>(
     return result;
   } catch (error) {
     await showProgress(cli, "");
-    await print(current?.steps.failure());
-    throw error;
+    const logs = current?.steps.failure();
+    await print(logs);
+    throw withFailure(error, { logs });
   }
 }
 

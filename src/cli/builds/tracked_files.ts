@@ -1,9 +1,11 @@
 /** Asks Git which files on the user's disk it tracks. */
+
 import { posix } from "node:path";
 import type { Repository } from "../../apps/builds/context/without_ignored.ts";
 import { describeError } from "../../env/log.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { showNotices } from "../output/events.ts";
 import { readOutput } from "../ssh.ts";
 
 export const gitTimeoutMs = 60_000;
@@ -42,8 +44,8 @@ export function repositoryOnDisk(cli: Cli): Repository {
       if (problem === undefined || warned.has(cli)) return;
       warned.add(cli);
       const names = `${paths.slice(0, 20).join(", ")}${paths.length > 20 ? " and more" : ""}`;
-      const note = `note: .gitignore keeps ${names} out of the build, even if Git tracks them, because Git did not answer (${problem})`;
-      await cli.warn(printableLines(note));
+      const note = noteOf`GitDidNotAnswer: .gitignore keeps ${names} out of the build, even if Git tracks them, because Git did not answer (${problem})`;
+      await showNotices(cli, note);
     },
   };
 }

@@ -243,7 +243,7 @@ export interface DeployOptions
 export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = new Set()): Promise<DeployContext> {
   const context = await deployContext(cli);
   const report: DeployContext["report"] = (event) => {
-    if (event.type !== "object") return context.report(event);
+    if (event.type !== "object" || cli.events) return context.report(event);
     const { object, action } = event;
     const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
     if (isComposeWorkloadKind(object))

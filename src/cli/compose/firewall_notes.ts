@@ -5,7 +5,9 @@ import type { Preview } from "../../apps/deploy/preview.ts";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
+import { showNotices } from "../output/events.ts";
 import { localNodeName } from "./files.ts";
 
 /** Considers only the objects that the deploy creates and the Services that it changes, so notes are not repeated. */
@@ -25,7 +27,7 @@ export async function noteFirewallGaps(cli: Cli, manifests: readonly Manifest[],
   const nodes = await readList((await cli.session()).api, nodeKind, undefined).catch(() => []);
   const otherNodes = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== nodeName);
   for (const gap of firewallGaps(objects, otherNodes))
-    await cli.warn(`note: this host's firewall rules in DOCKER-USER do not cover ${gap}`);
+    await showNotices(cli, noteOf`FirewallGap: this host's firewall rules in DOCKER-USER do not cover ${gap}`);
 }
 
 export function firewallGaps(objects: readonly Manifest["object"][], otherNodes: readonly string[]): string[] {

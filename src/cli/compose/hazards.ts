@@ -7,9 +7,13 @@ import { Option } from "@commander-js/extra-typings";
 import { DeployError, HazardError } from "../../apps/deploy/context.ts";
 import type { Hazard } from "../../apps/deploy/plan/hazard.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
+import { RehearsalError } from "../../apps/deploy/rehearsal/rehearse.ts";
 import { noUndoHazardId } from "../../apps/deploy/rehearsal/undo.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
+import { withFailure } from "../errors.ts";
 import { collect } from "../flags.ts";
+import { showNotices, warningOf } from "../output/events.ts";
 
 export const allowOption = new Option(
   "--allow <hazard>",
@@ -21,18 +25,21 @@ type HazardRef = Pick<Hazard, "id">;
 export const unconfirmedHazards = <T extends HazardRef>(hazards: readonly T[], allow: readonly string[] = []) =>
   hazards.filter(({ id }) => !allow.includes(id));
 
+export const allowFlags = (hazards: readonly HazardRef[]) => hazards.flatMap(({ id }) => ["--allow", id]);
+
 /**
  * Returns the hint to append to an error, with the --allow flags that accept `hazards`. Empty if there are no hazards.
  */
 export const allowHint = (hazards: readonly HazardRef[]) =>
-  hazards.length === 0 ? "" : `\nTo go ahead anyway, add: ${hazards.map(({ id }) => `--allow ${id}`).join(" ")}`;
+  hazards.length === 0 ? "" : `\nTo go ahead anyway, add: ${allowFlags(hazards).join(" ")}`;
 
 /** Throws if the preview has problems, with the same error that the apply would throw. */
-export function checkPreview({ problems, hazards }: Preview, allow: readonly string[] | undefined): void {
+export function checkPreview({ problems, problemKinds, hazards }: Preview, allow: readonly string[] | undefined): void {
   if (problems.length === 0) return;
   const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
   const remaining = unconfirmedHazards(hazards, allow);
-  throw remaining.length > 0 ? new HazardError(message, remaining) : new DeployError(message);
+  if (remaining.length > 0) throw new HazardError(message, remaining);
+  throw new DeployError(message, problemKinds?.includes("forbidden") ? "Forbidden" : "Invalid");
 }
 
 /**
@@ -43,10 +50,18 @@ export async function withAllowFlagHints<T>(work: Promise<T>, hazardExitCode: 1 
   try {
     return await work;
   } catch (error) {
+    if (error instanceof RehearsalError)
+      throw withFailure(error, {
+        cause: error.failure?.message ?? error.clause,
+        logs: error.failure?.logLines,
+        flags: ["--skip-rehearsal"],
+      });
     if (!(error instanceof DeployError)) throw error;
-    if (!(error instanceof HazardError)) throw new Error(error.message);
+    const facts = { code: error.code, cause: error.message };
+    if (!(error instanceof HazardError)) throw withFailure(new Error(error.message), facts);
     // A DeployError exits with code 2, and a plain Error with code 1.
-    throw new (hazardExitCode === 2 ? DeployError : Error)(error.message + allowHint(error.hazards));
+    const hinted = new (hazardExitCode === 2 ? DeployError : Error)(error.message + allowHint(error.hazards));
+    throw withFailure(hinted, { ...facts, flags: allowFlags(error.hazards) });
   }
 }
 
@@ -62,6 +77,11 @@ export async function reportAllowedHazards(
   // A rehearsal finds its own hazard, which no preview has.
   for (const id of allow.filter((one) => one !== noUndoHazardId)) {
     const hazard = hazards.find((candidate) => candidate.id === id);
-    await cli.warn(hazard ? `warning: ${hazard.message} (allowed)` : `note: --allow ${id} matches no hazard`);
+    await showNotices(
+      cli,
+      hazard
+        ? warningOf`HazardAllowed: ${hazard.message} (allowed)`
+        : noteOf`UnusedAllow: --allow ${id} matches no hazard`,
+    );
   }
 }

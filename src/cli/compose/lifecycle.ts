@@ -1,8 +1,11 @@
 /** Helpers for the commands that stop, start and watch a project's services. */
+
 import { isFinished, isStopped } from "../../apps/deploy/execute/stopped.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
+import { showNotices } from "../output/events.ts";
 import type { Container, ServiceSelection } from "./containers.ts";
 import { listObjects, type ProjectObject, type TargetProject, workloadKinds } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
@@ -18,8 +21,9 @@ export async function warnAboutSharedPods(
 ): Promise<void> {
   for (const { name, object } of selectedWorkloads)
     for (const other of serviceNamesIn(object).filter((candidate) => !selected.has(candidate)))
-      await cli.warn(
-        `note: this also affects ${composeNameOf(other)}, because it runs in the pod of ${composeNameOf(name)}`,
+      await showNotices(
+        cli,
+        noteOf`SharedPod: this also affects ${composeNameOf(other)}, because it runs in the pod of ${composeNameOf(name)}`,
       );
 }
 

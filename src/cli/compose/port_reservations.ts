@@ -11,8 +11,10 @@ import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { hostReportAnnotations, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
+import { showNotices } from "../output/events.ts";
 import { localNodeName } from "./files.ts";
 
 const maxAttempts = 3;
@@ -38,7 +40,10 @@ export async function releasePortReservations(cli: Cli, manifests: readonly HasO
   const nodeName = await localNodeName(cli).catch(() => undefined);
   if (nodeName === undefined) return;
   await retryOnConflict(() => release(cli, nodeName, publishedPorts), maxAttempts).catch((error: unknown) =>
-    cli.warn(`note: cannot release the ports that ${nodeName} holds: ${describeError(error)}`),
+    showNotices(
+      cli,
+      noteOf`PortsNotReleased: cannot release the ports that ${nodeName} holds: ${describeError(error)}`,
+    ),
   );
 }
 

@@ -14,6 +14,7 @@ import { sleep } from "../../env/clock.ts";
 import { serviceCommand } from "../../health/diagnosis/command_text.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
+import { withFailure } from "../errors.ts";
 import { containersOf, healthOf } from "./containers.ts";
 import { listObjects, type TargetProject, workloadKinds } from "./target.ts";
 
@@ -84,7 +85,9 @@ export async function awaitWorkloads(
   const { namespace } = target;
   const [startedAtMs, deadlineMs] = [clock.now(), clock.monotonicMs() + goal.timeoutMs];
   const failureError = (problem: string, name: string) =>
-    new Error(`${problem}. For details, run: ${serviceCommand("why", target, name)}`);
+    withFailure(new Error(`${problem}. For details, run: ${serviceCommand("why", target, name)}`), {
+      code: "NotReady",
+    });
   const selected = (await listObjects(cli, target, workloadKinds)).filter(({ name }) => names.includes(name));
   const refs = selected.map((one) => refOf({ ...one, namespace }));
   const id = { type: "compose", name: target.name, namespace } as const;

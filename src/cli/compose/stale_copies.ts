@@ -10,7 +10,9 @@ import { findObject } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
+import { showNotices } from "../output/events.ts";
 import { localDirectories } from "./files.ts";
 import type { ProjectObject, TargetProject } from "./target.ts";
 
@@ -57,8 +59,9 @@ export async function noteStaleCopies(
       const current =
         local.files === "tooLarge" ? [] : local.files.map(({ bytes }) => Buffer.from(bytes).toString("base64"));
       if (current.sort().join() !== deployed)
-        await cli.warn(
-          `note: ${identity.source} has changed, but ${service.name} restarts with the deployed copy. To update it, run: wherry compose up -d`,
+        await showNotices(
+          cli,
+          noteOf`StaleCopy: ${identity.source} has changed, but ${service.name} restarts with the deployed copy. To update it, run: wherry compose up -d`,
         );
     }
 }

@@ -1,4 +1,5 @@
 /** Removes a Compose project or some of its services. Used by `down`, `wait`, `up -V`, `import` and `delete -f`. */
+
 import { objectName } from "../../apps/compose/names.ts";
 import type { Project } from "../../apps/compose/project.ts";
 import type { DeployContext } from "../../apps/deploy/context.ts";
@@ -13,9 +14,11 @@ import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
 import { applyRemoval, previewRemoval } from "../../apps/deploy/remove.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { ExitError } from "../errors.ts";
+import { showNotices } from "../output/events.ts";
 import { rememberCurrentImages } from "./builds/history.ts";
 import { type Container, findServices, listOneOffContainers } from "./containers.ts";
 import { composeContext, convertProject } from "./deployment.ts";
@@ -150,7 +153,10 @@ export async function printNotes(cli: Cli, { notes }: Preview): Promise<void> {
 
 export async function printKeptObjects(cli: Cli, { kept }: Preview): Promise<void> {
   for (const { object, reason } of kept)
-    await cli.warn(`note: the ${isClaim(object) ? "volume" : object.kind} ${object.name} is kept, because ${reason}`);
+    await showNotices(
+      cli,
+      noteOf`ObjectKept: the ${isClaim(object) ? "volume" : object.kind} ${object.name} is kept, because ${reason}`,
+    );
 }
 
 export async function removeOneOffContainers(cli: Cli, containers: readonly Container[]): Promise<void> {

@@ -23,11 +23,12 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { rejectEmptyNamespace } from "../global_flags.ts";
+import { showNotices } from "../output/events.ts";
 import { absolutePath } from "../path.ts";
-import { printableLines } from "../sources/source_details.ts";
 import {
   checkedProjectName,
   findDefinition,
@@ -140,10 +141,9 @@ export async function warnAboutOverriddenVariables(
   const { environment } = (await readForLookup(cli, { ...files, options })).fullProject;
   for (const [name, value] of Object.entries(settings.variables))
     if ((environment[name] ?? value) !== value)
-      await cli.warn(
-        printableLines(
-          `note: the saved value of ${name} is used, not the one in your shell or env file. To forget the saved value, run: wherry deploy -e ${name}-`,
-        ),
+      await showNotices(
+        cli,
+        noteOf`SavedValueUsed: the saved value of ${name} is used, not the one in your shell or env file. To forget the saved value, run: wherry deploy -e ${name}-`,
       );
 }
 
@@ -279,7 +279,7 @@ export async function resolveTarget(
     (inCurrentNamespace ?? found[0])?.name ??
     (fallbackNamespace === undefined ? localDefinition.name : localDefinition.givenName);
   if (name !== localDefinition.name && fallbackNamespace === undefined)
-    await cli.warn(`note: the project was applied as ${name}, and keeps that name`);
+    await showNotices(cli, noteOf`NameKept: the project was applied as ${name}, and keeps that name`);
   const namespace = await resolveNamespace(
     cli,
     name,

@@ -10,6 +10,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { type DockerHost, inspectImage, nodeDockerHosts } from "../images/docker_hosts.ts";
+import { showNotices, warningOf } from "../output/events.ts";
 import { type BuilderFlags, buildAndRecord } from "./builds/builder.ts";
 import { readBuildHistory, recordBuilds } from "./builds/history.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
@@ -139,7 +140,10 @@ export async function prepareImages(
   if (pulls.length > 0) {
     const hosts = await nodeDockerHosts(cli, [], { warnsOfOtherNodes: false });
     if (hosts[0]?.isLocal && (await readList((await cli.session()).api, nodeKind, undefined)).length > 1)
-      await cli.warn("warning: only this node pulls. For the other nodes, run: wherry compose pull --to USER@HOST");
+      await showNotices(
+        cli,
+        warningOf`PulledOnOneNode: only this node pulls. For the other nodes, run: wherry compose pull --to USER@HOST`,
+      );
     const onlyMissing = await isInFork(cli, deployment.target.namespace);
     const failed = await pullImages(cli, hosts, pulls, { isQuiet: flags.quietPull === true, onlyMissing });
     if (failed.length > 0) throw new Error(`nothing was changed, because ${failed.join(", ")} cannot be pulled`);

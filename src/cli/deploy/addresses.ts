@@ -1,4 +1,5 @@
 /** Prints where a deployed app can be reached. */
+
 import type { Bundle } from "../../apps/deploy/bundle.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { isKind } from "../../apps/deploy/record/workloads.ts";
@@ -12,6 +13,7 @@ import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { type HostReport, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
+import { type Notice, showNotices, warningOf } from "../output/events.ts";
 import { reportPendingCertificates } from "./pending_certificates.ts";
 
 export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
@@ -20,6 +22,7 @@ export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
   const ingresses = bundle.manifests.filter((manifest) => isKind(manifest, "Ingress"));
   for (const namespace of new Set(ingresses.flatMap((one) => one.namespace ?? [])))
     await reportPendingCertificates(cli, namespace, urls);
+  const published: string[] = [];
   let nodes: readonly Observed<Node>[] | undefined;
   for (const manifest of bundle.manifests) {
     const { name, namespace, object } = manifest;
@@ -28,16 +31,18 @@ export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
     if (service === undefined) continue;
     nodes ??= (await readList(api, nodeKind, undefined).catch(ignoreForbiddenOrNotFound)) ?? [];
     const { addresses, remarks } = publishedAddresses(service, nodes);
+    published.push(...addresses);
     for (const address of addresses) await cli.print(address);
-    for (const remark of remarks) await cli.warn(remark);
+    for (const remark of remarks) await (typeof remark === "string" ? cli.warn(remark) : showNotices(cli, remark));
   }
+  cli.events?.setResult({ urls, addresses: published });
   for (const url of urls) await cli.print(url);
 }
 
 /** Returns one address for each port that can be reached, for scripts to read, and remarks about IPv6. */
 export function publishedAddresses(service: Observed<Service>, nodes: readonly Observed<Node>[]) {
   const addresses: string[] = [];
-  const remarks: string[] = [];
+  const remarks: (string | Notice)[] = [];
   const ip = service.status.loadBalancer?.ingress?.[0]?.ip;
   const node = nodes.find(({ status }) => status.addresses?.some(({ address }) => address === ip));
   const report = node && hostReportOf(node);
@@ -53,7 +58,9 @@ export function publishedAddresses(service: Observed<Service>, nodes: readonly O
       if (ipv6Address !== undefined && ipv6 !== ip) remarks.push(`Also over IPv6: ${ipv6Address}`);
     } else if (ipv6Address !== undefined) addresses.push(ipv6Address);
     else if (reason !== undefined)
-      remarks.push(`warning: no other host can reach port ${suffix}, because the server has only IPv6, and ${reason}`);
+      remarks.push(
+        warningOf`PortUnreachable: no other host can reach port ${suffix}, because the server has only IPv6, and ${reason}`,
+      );
   }
   return { addresses, remarks };
 }

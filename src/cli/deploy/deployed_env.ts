@@ -3,15 +3,18 @@
  * that only the owner has: a colleague's are for development, and a job's checkout lacks them. What a job does have is
  * there on purpose, so it counts.
  */
+
 import { posix } from "node:path";
 import { parseEnvFile, parseRawEnvFile } from "../../apps/compose/env_file.ts";
 import { overrideFileNames } from "../../apps/compose/file_names.ts";
 import { type AppDefinition, toFileTree, unsavedBuildValue } from "../../apps/deploy/settings/definition.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import type { ProjectDefinition } from "../compose/definition.ts";
 import { projectFiles } from "../compose/files.ts";
 import type { TargetWithFiles } from "../compose/target.ts";
+import { showNotices } from "../output/events.ts";
 import { printable } from "../output/table.ts";
 import { baseName, directoryOf } from "../path.ts";
 
@@ -87,7 +90,7 @@ export async function withDeployedEnv(
   const note = isJob
     ? `this job's values replace those that ${name} runs with, for: ${names}`
     : `${name} keeps the values that it runs with, and not yours for: ${names}. To change a variable, use: wherry env ${name}`;
-  if (names !== "") await cli.warn(printable(`note: ${note}`));
+  if (names !== "") await showNotices(cli, noteOf`ValuesDiffer: ${printable(note)}`);
   return deployer;
 }
 

@@ -7,6 +7,7 @@ import type { ConversionSettings, SettingsChange } from "../../apps/deploy/setti
 import type { Fork } from "../../wherry_api/storage/fork.ts";
 import type { Cli } from "../cli.ts";
 import { domainChangeNotes } from "../domain_flags.ts";
+import { type Notice, showNotices } from "../output/events.ts";
 
 /** Returns the notes to print. Throws if the change adds a domain that the fork would not serve. */
 export function reviewDomainChange(
@@ -15,7 +16,7 @@ export function reviewDomainChange(
   before: ConversionSettings,
   after: ConversionSettings,
   change: SettingsChange,
-): string[] {
+): Notice[] {
   if (fork === undefined) return domainChangeNotes(before, after, change);
   const added = hostsOf(after).filter((host) => !hostsOf(before).includes(host));
   const unserved = added.find((host) => !isServedInFork(fork, host));
@@ -32,6 +33,6 @@ export async function withNamedHost(
   flags: SettingsChange,
 ): Promise<SettingsChange> {
   const { change, notes } = await withAutoHost((await cli.session()).api, app, before, flags);
-  for (const { text } of notes) await cli.warn(`note: ${text}`);
+  await showNotices(cli, ...notes);
   return change;
 }

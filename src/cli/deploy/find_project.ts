@@ -11,6 +11,7 @@ import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved
 import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
 import { appKindOf, checkSettings } from "../../apps/deploy/settings/schema.ts";
 import { readDefinition as readSavedDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { invitedApps } from "../access/own_role.ts";
 import { toNamespaceText } from "../apps/find_app.ts";
 import type { Cli } from "../cli.ts";
@@ -32,6 +33,7 @@ import {
   withGeneratedValues,
 } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
+import { showNotices } from "../output/events.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { readUserFile } from "../read_file.ts";
 import { printableLines } from "../sources/source_details.ts";
@@ -96,14 +98,13 @@ export async function findProject(
   const changedNow = differingFlags(saved, settings);
   const inherited = saved && deployed ? differingFlags(deployed, saved).filter((one) => !changedNow.includes(one)) : [];
   if (inherited.length > 0)
-    await cli.warn(
-      printableLines(
-        `note: this deploy repeats the failed deploy's change of ${inherited.join(", ")}. If that was the mistake, add --drop-failed-flags`,
-      ),
+    await showNotices(
+      cli,
+      noteOf`FailedFlagsRepeated: this deploy repeats the failed deploy's change of ${inherited.join(", ")}. If that was the mistake, add --drop-failed-flags`,
     );
-  for (const note of [...domainNotes, ...unsavedSettingNotes(saved, request.change)])
-    await cli.warn(printableLines(note));
-  for (const { text } of detected.notes) await cli.warn(`note: ${text}. To deploy other files, name them with -f`);
+  await showNotices(cli, ...domainNotes, ...unsavedSettingNotes(saved, request.change));
+  for (const note of detected.notes)
+    await showNotices(cli, { ...note, text: `${note.text}. To deploy other files, name them with -f` });
   if (!settings.isDockerfileApp) await warnAboutOverriddenVariables(cli, files, settings);
   const removedVariables = Object.keys({ ...deployed?.variables, ...request.change.variables }).filter(
     (variable) => !Object.hasOwn(settings.variables, variable),

@@ -10,6 +10,7 @@ import { imageAppFiles, imageOfApp, isImageReference } from "../../wherry_api/de
 import type { Cli } from "../cli.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
+import { showNotices } from "../output/events.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
 import type { DeployedApp } from "./report.ts";
@@ -29,8 +30,7 @@ export async function deployImage(cli: Cli, image: string, request: DeployReques
   const fork = await findFork(api, app.namespace);
   const domainNotes = reviewDomainChange(app.namespace, fork, before ?? {}, settings, change);
   await cli.warn(`Deploying ${app.name} from the image ${image}`);
-  for (const note of [...domainNotes, ...unsavedSettingNotes(before, request.change)])
-    await cli.warn(printableLines(note));
+  await showNotices(cli, ...domainNotes, ...unsavedSettingNotes(before, request.change));
   // These are new files: as saved ones, they would keep the image that the app's Dockerfile has built.
   const { saved, ...files } = savedRequestOf(app, { ...imageAppFiles(image), settings });
   return deployFiles(cli, files, request, { image });

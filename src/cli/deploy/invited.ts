@@ -1,10 +1,13 @@
 /** Deploys an invited user's checkout: their code, with the configuration that the app runs with. */
+
 import { posix } from "node:path";
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { isCiJob, requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { isCreatorsDirectory } from "../compose/invited.ts";
 import { resolveTarget } from "../compose/target.ts";
+import { showNotices } from "../output/events.ts";
 import { printable } from "../output/table.ts";
 import { withAppConfiguration } from "./app_configuration.ts";
 import { ignoredEnvFilesIn } from "./context_env_files.ts";
@@ -55,6 +58,6 @@ export async function deployAsInvited(
     const names = envFiles.map((path) => posix.relative(directory, path)).join(", ");
     const inBuild = `the build gets this checkout's ${names}, which Git ignores. To keep that out of the image, list it in .dockerignore`;
     for (const note of [...mountSources.notes(), ...(names === "" ? [] : [inBuild])])
-      await cli.warn(printable(`note: ${note}`));
+      await showNotices(cli, noteOf`IgnoredFiles: ${printable(note)}`);
   });
 }

@@ -6,6 +6,7 @@ import { placeholderFilePattern } from "../../apps/compose/volumes/binds.ts";
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import type { Cli } from "../cli.ts";
 import { localDirectories, readLocalFiles } from "../compose/files.ts";
+import { withFailure } from "../errors.ts";
 import { acceptsHazards, ask, canAskAboutHazards } from "../hazard_prompt.ts";
 import { checkoutOf } from "../laptop/checkout.ts";
 import { printable } from "../output/table.ts";
@@ -216,9 +217,9 @@ export class KeptMounts implements LocalDirectories {
     const text = printable(`${this.#nameOf(source)} would become a copy of the server's files, which ${loss}`);
     const flag = printable(this.#flagFor(source, copyPrefix));
     if (await acceptsHazards(this.#cli, [{ id: flag, text }])) return;
-    throw new Error(
-      `nothing was changed, because ${text}. To keep the server's files, deploy there. To go ahead anyway, add: ${flag}`,
-    );
+    const cause = `nothing was changed, because ${text}. To keep the server's files, deploy there`;
+    const flags = ["--allow", copyPrefix + this.#nameOf(source)];
+    throw withFailure(new Error(`${cause}. To go ahead anyway, add: ${flag}`), { code: "Hazard", cause, flags });
   }
 
   /** Returns a file in which the deployer's `paths` differ from `theirs`. Like Git, it ignores most of the mode. */

@@ -48,6 +48,7 @@ export async function deployManifests(
     manifests: { name, defaultNamespace: namespace },
   });
   const bundle = { ...(await loaded.bundleWith()).bundle, notes };
+  cli.events?.setResult({ app: name, namespace: bundle.namespace });
   const context = { ...(await deployContext(cli)), manager: fieldManagerForUser(await currentUser(api), "deploy") };
   const options = { allow, prunes, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying ${name} from ${paths.length === 1 ? paths[0] : `${paths.length} manifest files`}`);

@@ -13,9 +13,10 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { showNotices } from "../output/events.ts";
 
 /** Long enough for the cluster to look up the DNS records. An order may take longer, and is not waited for. */
 const maxWaitMs = 8000;
@@ -50,12 +51,12 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
       "  Behind NAT, a CDN or a floating address, the record needs that public address instead.",
     ];
     const lines = [
-      `note: the certificate of ${host} is pending: ${reason ?? "it is being ordered"}`,
+      `the certificate of ${host} is pending: ${reason ?? "it is being ordered"}`,
       // A wildcard is validated through a TXT record, so its address does not matter.
       ...(reason !== undefined && !host.startsWith("*") ? record : []),
       `  Wherry keeps trying. To follow it, run: ${command}`,
     ];
-    await cli.warn(printableLines(lines.join("\n")));
+    await showNotices(cli, noteOf`CertificatePending: ${lines.join("\n")}`);
   }
 }
 

@@ -14,7 +14,7 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { describeError } from "../../env/log.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { textsOf } from "../../wherry_api/deploy/note.ts";
+import { noteOf, textsOf } from "../../wherry_api/deploy/note.ts";
 import { showBuilds } from "../builds/show_build.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
@@ -31,6 +31,8 @@ import { dockerHostsIfAllReachable } from "../compose/node_images.ts";
 import { projectExists, type TargetWithFiles } from "../compose/target.ts";
 import { planImages, prepareImages } from "../compose/up_images.ts";
 import { deployContext } from "../deploy_context.ts";
+import { withFailure } from "../errors.ts";
+import { showNotices } from "../output/events.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
@@ -43,6 +45,7 @@ export async function deployProject(
   request: DeployRequest,
   onPlanned?: (builds: readonly ServiceBuild[]) => Promise<void>,
 ): Promise<DeployedApp | undefined> {
+  cli.events?.setResult({ app: target.name, namespace: target.namespace });
   const options = {
     allow: request.allow,
     prunes: request.prunes,
@@ -61,14 +64,18 @@ export async function deployProject(
   if (request.isDryRun) {
     const preview = await withEdits(api, preBuildPlan.bundle, await checkDeployment(cli, preBuildPlan, options));
     await review(preview);
-    const buildNotes = builds.map(({ service }) => `${service} would be built, and replaced if its image changes`);
+    const buildNotes = builds.map(
+      ({ service }) => noteOf`WouldBuild: ${service} would be built, and replaced if its image changes`,
+    );
     // This plan has the current images.
     const isBuilt = (name: string) => builds.some(({ service }) => objectName(service) === name);
     const services = preview.services?.map((one) =>
       isBuilt(one.name) && one.keepsRunning ? { ...one, text: `${one.text}, unless the build changes its image` } : one,
     );
     const { notes } = await resolvePolicy(await deployContext(cli), preBuildPlan.bundle, request.policy);
-    await printChanges(cli, { ...preview, services, notes: [...preview.notes, ...buildNotes, ...textsOf(notes)] });
+    const added = [...buildNotes, ...notes];
+    const codedNotes = [...(preview.codedNotes ?? []), ...added];
+    await printChanges(cli, { ...preview, services, codedNotes, notes: [...preview.notes, ...textsOf(added)] });
     return undefined;
   }
   let images: BuiltServices["images"] = {};
@@ -91,7 +98,7 @@ export async function deployProject(
     const { settings } = target.definition;
     if (error instanceof RehearsalError && error.failure !== undefined && settings !== undefined)
       await keepRehearsedSettings(api, target, settings).catch((cause: unknown) =>
-        cli.warn(`note: the flags are not kept for the next deploy: ${describeError(cause)}`),
+        showNotices(cli, noteOf`FlagsNotKept: the flags are not kept for the next deploy: ${describeError(cause)}`),
       );
     throw error;
   });
@@ -133,9 +140,6 @@ async function checkDomainIsKept(cli: Cli, target: TargetWithFiles, { change }: 
   if (lostIngresses.every((one) => one !== undefined && isClosedByLabels(one))) return;
   const { services = [] } = (await readRecord(api, { type: "compose", name, namespace })) ?? {};
   const domain = services.flatMap(({ routes }) => routes)[0]?.split("/")[0] ?? "DOMAIN";
-  throw new Error(
-    printableLines(
-      `nothing was changed, because ${name} would lose its domain. Keep it with --host ${domain}, or remove it with --no-host`,
-    ),
-  );
+  const message = `nothing was changed, because ${name} would lose its domain. Keep it with --host ${domain}, or remove it with --no-host`;
+  throw withFailure(new Error(printableLines(message)), { code: "ConfirmationNeeded", flags: ["--no-host"] });
 }

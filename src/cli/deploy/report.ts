@@ -2,17 +2,20 @@
 
 import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
 import { keyOf, refOf } from "../../apps/deploy/manifest.ts";
+import { deploymentIdOf } from "../../apps/deploy/plan/comparison.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
 import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
-import { savedLogsHint } from "../../apps/deploy/releases/release.ts";
+import { readReleases } from "../../apps/deploy/releases/ledger.ts";
+import { appliedReleases, savedLogsHint } from "../../apps/deploy/releases/release.ts";
 import { continuationText, failureDetails } from "../../apps/deploy/trial/conclusion.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import { legacyTextForOwner } from "../../wherry_api/deploy/legacy_text.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
-import { ExitError } from "../errors.ts";
+import { ExitError, withFailure } from "../errors.ts";
 import { trustInternalCaHint } from "../objects/expose_host.ts";
+import { showNotices, warningOf } from "../output/events.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { printAddresses } from "./addresses.ts";
 
@@ -28,8 +31,10 @@ export interface DeployedApp {
  * lines appear only on a terminal, because they can hold secrets that must stay out of a CI log.
  */
 export async function printChanges(cli: Cli, preview: Preview, { showsFields = false } = {}): Promise<void> {
-  const { notes, edits = [], services = [], changes } = preview;
-  for (const note of notes) await cli.warn(printableLines(`note: ${note}`));
+  const { notes, codedNotes, edits = [], services = [], changes } = preview;
+  cli.events?.setResult({ outcome: "dry-run" });
+  for (const text of notes)
+    await showNotices(cli, codedNotes?.find((one) => one.text === text) ?? { type: "note", code: "Note", text });
   const sections = [
     ...(cli.env.terminal.outputIsTerminal ? edits : []).map(({ path = "Settings", action, lines }) => [
       `${path}: ${action}`,
@@ -40,7 +45,9 @@ export async function printChanges(cli: Cli, preview: Preview, { showsFields = f
   for (const lines of sections) if (lines.length > 0) await cli.warn(printableLines(`${lines.join("\n")}\n`));
   for (const { object, action, fields } of changes) {
     const paths = showsFields && action === "change" ? fields.map(({ path }) => `\n  ${path}`) : [];
-    await cli.print(printableLines(`${object.kind} ${object.name}: ${action}${paths.join("")}`));
+    const { kind, name, namespace } = object;
+    await (cli.events?.emit({ type: "change", action, kind, name, namespace, dryRun: true }) ??
+      cli.print(printableLines(`${kind} ${name}: ${action}${paths.join("")}`)));
   }
 }
 
@@ -54,22 +61,26 @@ function changesInternalDomain({ bundle, preview }: DeployResult): boolean {
 /** Throws if the release has failed, whether or not it was rolled back, or if a conversion for failover has. */
 export async function reportDeploy(cli: Cli, { name, result, variables }: DeployedApp): Promise<void> {
   const { bundle, preview, release, conclusion } = result;
+  cli.events?.setResult({ release });
   for (const { object, reason } of preview.kept)
     if (bundle.project === undefined || isComposeWorkloadKind(object))
-      await cli.warn(
-        `warning: ${bundle.project === undefined ? object.kind : "the service"} ${object.name} is no longer in the files. It is kept, because ${reason}`,
+      await showNotices(
+        cli,
+        warningOf`ObjectKept: ${bundle.project === undefined ? object.kind : "the service"} ${object.name} is no longer in the files. It is kept, because ${reason}`,
       );
   const releaseLabel = release === undefined ? name : `release ${release} of ${name}`;
   if (conclusion?.outcome !== "failed") {
-    for (const warning of conclusion?.warnings ?? []) await cli.warn(printableLines(`warning: ${warning}`));
-    if (result.hasConversionFailed) throw new ExitError(1);
+    for (const warning of conclusion?.warnings ?? []) await showNotices(cli, warningOf`TrialWarning: ${warning}`);
+    if (result.hasConversionFailed) throw withFailure(new ExitError(1), { code: "ConversionFailed" });
     await cli.warn(release === undefined ? `${name} is up to date` : `Deployed ${releaseLabel}`);
+    if (release === undefined) cli.events?.setResult(await resultWithoutRelease(cli, result));
+    else cli.events?.setResult({ trialContinues: conclusion?.continues !== undefined });
     const continuation = continuationText(conclusion?.continues);
     if (continuation !== undefined && release !== undefined) await cli.warn(continuation);
     if (changesInternalDomain(result)) await cli.warn(trustInternalCaHint);
     return printAddresses(cli, bundle);
   }
-  if (conclusion.isReplaced) throw new Error(printableLines(conclusion.message));
+  if (conclusion.isReplaced) throw withFailure(new Error(printableLines(conclusion.message)), { code: "Replaced" });
   const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));
   const logLines = conclusion.logLines.map((line) => masker.mask(line));
   const isLegacy = bundle.project !== undefined && conclusion.code === undefined;
@@ -78,5 +89,15 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   if (release !== undefined) lines.push(savedLogsHint({ name, namespace: bundle.namespace }, release));
   if (conclusion.rolledBackTo === undefined && release !== 1)
     lines.push(`To list the releases, run: ${appCommand("releases", { name, namespace: bundle.namespace })}`);
-  throw new Error(printableLines(lines.join("\n")));
+  cli.events?.setResult({ rolledBackTo: conclusion.rolledBackTo });
+  const cause = [masker.mask(message), ...failureDetails({ ...conclusion, logLines: [] })].join("\n");
+  throw withFailure(new Error(printableLines(lines.join("\n"))), { code: conclusion.code, cause, logs: logLines });
+}
+
+/** A deploy may change something without a release, for example if the user may not store one. */
+async function resultWithoutRelease(cli: Cli, { bundle, preview }: DeployResult) {
+  if (preview.changes.some(({ action }) => action !== "unchanged" && action !== "orphan")) return {};
+  const id = deploymentIdOf(bundle);
+  const releases = id && (await readReleases((await cli.session()).api, id).catch(() => []));
+  return { outcome: "unchanged", release: appliedReleases(releases ?? [])[0]?.number } as const;
 }

@@ -20,14 +20,16 @@ import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts"
 import { changePolicy } from "../../apps/deploy/updates/policy.ts";
 import { findOwningSource } from "../../apps/sources/owning_source.ts";
 import { imageOfApp } from "../../wherry_api/deploy/image_app.ts";
+import { isCiJob } from "../access/own_role.ts";
 import { toNamespaceText } from "../apps/find_app.ts";
 import { showBuilds } from "../builds/show_build.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
-import { UsageError } from "../errors.ts";
+import { UsageError, withFailure } from "../errors.ts";
 import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
+import { showNotices, warningOf } from "../output/events.ts";
 import { baseName } from "../path.ts";
 import { hasPolicyFlags } from "../setting_flags.ts";
 import { callSourceApi, waitAndReportSync } from "../sources/source_api.ts";
@@ -96,8 +98,12 @@ export async function findAppToReconfigure(
   if (isCheckout && others.every((other) => other.name === app.name)) return undefined;
   const warning = `${app.name} was not deployed from this directory, whose ${file} replaces the app's files`;
   const hint = `To change only the settings of ${app.name}, add --saved-files`;
+  if (cli.events && !isCiJob(cli)) {
+    const refusal = new Error(`nothing was changed, because ${warning}. If you mean that, name the directory. ${hint}`);
+    throw withFailure(refusal, { code: "ConfirmationNeeded", flags: ["."] });
+  }
   if (!canAskAboutHazards(cli)) {
-    await cli.warn(`warning: ${warning}. ${hint}`);
+    await showNotices(cli, warningOf`OtherDirectory: ${warning}. ${hint}`);
     return undefined;
   }
   if (await acceptsHazards(cli, [{ id: "directory", text: warning }])) return undefined;
@@ -115,14 +121,16 @@ export async function deploySavedApp(
   const context = await composeContext(cli);
   const id = { type: "compose", name, namespace } as const;
   const record = await readRecord(context.api, id);
-  if (record === undefined) throw new Error(`there is no app ${name} in the namespace ${namespace}`);
+  if (record === undefined)
+    throw withFailure(new Error(`there is no app ${name} in the namespace ${namespace}`), { code: "NotFound" });
+  cli.events?.setResult({ app: name, namespace });
   const { owner } = record;
   const keepsSettings = !flags.isDryRun && !flags.prunes && Object.values(change).every((one) => one === undefined);
   const source = keepsSettings && pull ? await findOwningSource(context.api, record) : undefined;
   // A schedule needs no deploy, so it can also be changed while the app is stopped or broken.
   if (source !== undefined || (keepsSettings && hasPolicyFlags(policy) && !pull && !flags.noCache)) {
     await changePolicy(context, record.id, policy);
-    if (source === undefined) return undefined;
+    if (source === undefined) return void cli.events?.setResult({ outcome: "configured" });
     const request = { pull, rebuild: flags.noCache, skipRehearsal: policy.skipRehearsal };
     const syncing = await callSourceApi(cli, "POST", [source.name, "deploy"], request);
     const { timeoutMs: timeout = 600_000, waitsForVerdict } = flags;
@@ -145,8 +153,7 @@ export async function deploySavedApp(
   const fork = await findFork(context.api, namespace);
   const domainNotes = reviewDomainChange(namespace, fork, definition.settings, settings, named);
   await cli.warn(`Deploying the saved files of ${name}${toNamespaceText(id)}`);
-  for (const note of [...domainNotes, ...(forSource ? [] : unsavedSettingNotes(definition.settings, change))])
-    await cli.warn(printableLines(note));
+  await showNotices(cli, ...domainNotes, ...(forSource ? [] : unsavedSettingNotes(definition.settings, change)));
   const [running] = forSource === undefined ? [] : appliedReleases(await readReleases(context.api, id));
   const origin = forSource === undefined ? undefined : { owner, commit: running?.commit };
   return deployFiles(cli, savedRequestOf(id, { ...definition, settings }), flags, origin);
@@ -173,6 +180,7 @@ export async function deployFiles(
     owner: origin?.owner,
   });
   const { bundle, buildPlan } = loaded;
+  cli.events?.setResult({ app: files.name, namespace: bundle.namespace });
   const options = { ...loaded.options, howToPrune: "add --remove-orphans", settingsChange: flags.change };
   if (flags.isDryRun) {
     const result = await previewWithImages(context, bundle, options);

@@ -14,6 +14,8 @@ import { settingTable, settingTexts } from "../../apps/deploy/settings/table.ts"
 import { withNamedWeb } from "../../apps/deploy/settings/update_order.ts";
 import { quoted } from "../../health/diagnosis/command_text.ts";
 import { isRecord } from "../../lib/record.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
+import type { Notice } from "../output/events.ts";
 
 export interface DeployRequest {
   /** An absolute path. */
@@ -101,7 +103,7 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
 }
 
 /** A removal affects only the saved settings, so it does nothing to what the app's files set. */
-export function unsavedSettingNotes(saved: ConversionSettings | undefined, change: SettingsChange): string[] {
+export function unsavedSettingNotes(saved: ConversionSettings | undefined, change: SettingsChange): Notice[] {
   const unsavedKeys = (name: SettingName) => {
     const [entries, savedEntries] = [change[name], saved?.[name]];
     return Object.entries(isRecord(entries) ? entries : {}).flatMap(([key, value]) =>
@@ -111,13 +113,14 @@ export function unsavedSettingNotes(saved: ConversionSettings | undefined, chang
   return settingNames.flatMap((name) => {
     if (name === "variables")
       return unsavedKeys(name).map(
-        (key) => `note: ${key} has no saved value to remove. If .env or the Compose file sets it, remove it there`,
+        (key) =>
+          noteOf`NothingToRemove: ${key} has no saved value to remove. If .env or the Compose file sets it, remove it there`,
       );
     const { flag, composeKey } = settingTable[name];
     if (composeKey === undefined) return [];
     const subjects =
       change[name] === null && !saved?.[name] ? [flag] : unsavedKeys(name).map((key) => `${flag} ${key}`);
     const hint = saved?.isDockerfileApp ? "" : `. If the Compose file has it, as ${composeKey}, remove it there`;
-    return subjects.map((subject) => `note: ${subject} has no saved value to remove${hint}`);
+    return subjects.map((subject) => noteOf`NothingToRemove: ${subject} has no saved value to remove${hint}`);
   });
 }

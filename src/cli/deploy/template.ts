@@ -11,6 +11,7 @@ import { mergeSettings, type SettingsChange } from "../../apps/deploy/settings/s
 import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
 import { movedToTemplate } from "../../apps/templates/newer_version.ts";
 import { composePath, type Template } from "../../apps/templates/protocol.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { toNamespaceText } from "../apps/find_app.ts";
 import type { Cli } from "../cli.ts";
 import { withAllowFlagHints } from "../compose/hazards.ts";
@@ -18,8 +19,9 @@ import { findTarget, type TargetProject } from "../compose/target.ts";
 import { domainChangeNotes, replacedDomain } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { acceptsHazards, ask } from "../hazard_prompt.ts";
+import { showNotices, warningOf } from "../output/events.ts";
 import { printableLines } from "../sources/source_details.ts";
-import { loginLines } from "../templates/login.ts";
+import { showLogin } from "../templates/login.ts";
 import { readTemplate } from "../templates/template_api.ts";
 import { withNamedHost } from "./domain_change.ts";
 import { reportDeploy } from "./report.ts";
@@ -56,9 +58,8 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
   const { saved, ...files } = savedRequestOf(app, definition);
   await cli.warn(`Deploying ${app.name} from the template ${template.name}${toNamespaceText(app)}`);
   const before = earlier?.settings ?? {};
-  for (const note of [...domainChangeNotes(before, settings, change), ...unsavedSettingNotes(before, change)])
-    await cli.warn(note);
-  for (const note of moved.notes) await cli.warn(`note: ${note}`);
+  await showNotices(cli, ...domainChangeNotes(before, settings, change), ...unsavedSettingNotes(before, change));
+  for (const note of moved.notes) await showNotices(cli, noteOf`TemplateChanged: ${note}`);
   const allow = request.allow?.filter((id) => id !== replacedFilesId);
   if (earlier && moved.replacesFiles && !request.allow?.includes(replacedFilesId)) {
     await printFileEdits(cli, earlier, definition);
@@ -67,9 +68,7 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
   const deployed = await deployFiles(cli, { ...files, saved: earlier && saved }, { ...request, allow });
   if (deployed === undefined) return;
   await reportDeploy(cli, deployed);
-  const lines = loginLines(definition, deployed.result.bundle.generated ?? {});
-  for (const line of lines) await cli.print(line);
-  if (lines.length > 0)
+  if (await showLogin(cli, definition, deployed.result.bundle.generated ?? {}))
     await cli.warn(`To see the login again, run: wherry template login ${app.name}${namespaceFlagOf(app)}`);
 }
 
@@ -98,7 +97,7 @@ async function confirmReplacedFiles(cli: Cli, files: FilesRequest, request: Depl
   const message = `the files of ${files.name} would be replaced: they were edited, or the template has changed`;
   const remedy = `To keep them, run wherry deploy --name ${files.name} --saved-files`;
   const hazard = { id: replacedFilesId, kind: "data", message, remedy } as const;
-  if (request.isDryRun) return cli.warn(`warning: ${message}`);
+  if (request.isDryRun) return showNotices(cli, warningOf`FilesReplaced: ${message}`);
   const others = await deployFiles(cli, files, { ...request, isDryRun: true }).then(
     () => undefined,
     (error: unknown) => (error instanceof HazardError ? error : Promise.reject(error)),

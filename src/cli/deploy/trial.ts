@@ -8,8 +8,10 @@ import { defaultTrialTimeoutMs, runTrial } from "../../apps/deploy/trial/run.ts"
 import { readLines } from "../../client/rest/watch.ts";
 import { nameSuffix } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
+import { showNotices } from "../output/events.ts";
 import { printableLines } from "../sources/source_details.ts";
 import type { DeployRequest } from "./settings.ts";
 
@@ -25,6 +27,7 @@ export function trialOnServer(
 const followTrial =
   (cli: Cli): FollowTrial =>
   async (request, signal) => {
+    cli.events?.setResult({ release: request.release });
     // Progress lines can include text from containers.
     const context = { ...(await composeContext({ ...cli, warn: (line) => cli.warn(printableLines(line)) })), signal };
     const query = [[operationIdParameter, nameSuffix(cli.env.random, 16)]] as const;
@@ -52,7 +55,10 @@ const followTrial =
         // After a revocation, the server goes on with the trial, and this command cannot.
         if (stream.code === 401) throw stream;
         const cause = stream.code === 404 || stream.code === 400 ? "the server has an earlier release" : stream.message;
-        await cli.warn(`note: the release is watched only while this command runs, because ${cause}`);
+        await showNotices(
+          cli,
+          noteOf`TrialInCommand: the release is watched only while this command runs, because ${cause}`,
+        );
         break;
       }
       const conclusion = await follow(stream).catch(() => undefined);

@@ -78,13 +78,14 @@ export const CommandEvent = z.discriminatedUnion("type", [
   z.object({ type: z.literal(["note", "warning"]), code: z.string(), text: z.string() }),
   /** One line that the app's own code has printed. */
   z.object({ type: z.literal("output"), source: z.enum(["build", "release-command", "service"]), text: z.string() }),
-  /** What has happened to an object, or would in a dry run. */
+  /** What has happened to an object, or with `dryRun`, what would. */
   z.object({
     type: z.literal("change"),
     action: z.enum(["create", "change", "replace", "unchanged", "delete", "orphan"]),
     kind: z.string(),
     name: z.string(),
     namespace: z.string().optional(),
+    dryRun: z.boolean().optional(),
   }),
   /** A generated login, such as { User: "admin", Password: "…" }. No other event has one. */
   z.object({ type: z.literal("login"), url: z.string().optional(), values: z.record(z.string(), z.string()) }),

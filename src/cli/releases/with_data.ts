@@ -1,4 +1,5 @@
 /** Connects `wherry rollback --with-data` to the restore, and to the person who loses writes. */
+
 import type { DeployContext } from "../../apps/deploy/context.ts";
 import { planDataRollback, runDataRollback } from "../../apps/deploy/releases/data_rollback.ts";
 import type { ManualRollbackRequest, RunOptions } from "../../apps/deploy/releases/manual_rollback.ts";
@@ -6,6 +7,7 @@ import { planReleaseData } from "../../data/volumes/release_data.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { createRestoreContext } from "../backup/restore_context.ts";
 import type { Cli } from "../cli.ts";
+import { needsYes, withFailure } from "../errors.ts";
 import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
 import { printableLines } from "../sources/source_details.ts";
 
@@ -15,12 +17,16 @@ export async function planRollbackWithData(cli: Cli, context: DeployContext, req
     ? undefined
     : await planReleaseData(await createRestoreContext(cli), context.api, request.record, plan).catch((error) => {
         throw isForbidden(error)
-          ? new Error("nothing was changed, because only administrators can restore data")
+          ? withFailure(new Error("nothing was changed, because only administrators can restore data"), {
+              code: "Forbidden",
+            })
           : error;
       });
   const losses = printableLines(data?.losses ?? "The data has been restored already, so only the release is applied.");
-  const run = async (options: RunOptions) => {
-    if (data === undefined || !canAskAboutHazards(cli)) await cli.warn(losses);
+  const run = async (options: RunOptions, isConfirmed = false) => {
+    if (data !== undefined && cli.events && !isConfirmed)
+      throw withFailure(new Error(`nothing was changed. ${losses}`), needsYes);
+    if (data === undefined || isConfirmed || !canAskAboutHazards(cli)) await cli.warn(losses);
     else if (!(await acceptsHazards(cli, [{ id: "with-data", text: losses }]))) throw new Error("nothing was changed");
     return runDataRollback(context, plan, data?.restore, options);
   };

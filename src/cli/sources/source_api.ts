@@ -8,14 +8,19 @@ import { hostsOf } from "../../apps/deploy/settings/domains.ts";
 import { withoutBuild } from "../../apps/sources/builds/build_log.ts";
 import type { PreviewChange } from "../../apps/sources/previews/previews.ts";
 import { Source, SourceList, sourcesPath } from "../../apps/sources/source.ts";
+import type { FailureReason } from "../../apps/sources/source_error.ts";
 import { shortCommit } from "../../apps/sources/source_text.ts";
 import { sleep } from "../../env/clock.ts";
 import { isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
+import { allowFlags } from "../compose/hazards.ts";
 import { reportPendingCertificates } from "../deploy/pending_certificates.ts";
-import { ExitError } from "../errors.ts";
+import { ExitError, withFailure } from "../errors.ts";
 import { parseDurationMs } from "../flags.ts";
 import { acceptsHazards } from "../hazard_prompt.ts";
+import type { ErrorCode } from "../output/event_schema.ts";
+import { showNotices, showOutput, warningOf } from "../output/events.ts";
 import { BuildLogReader, mayBeCausedByFailover } from "./build_log_reader.ts";
 import { previewLines } from "./preview_flags.ts";
 import { formatRemovedObjects, overrideLines, printableLines, rolloutLines } from "./source_details.ts";
@@ -61,7 +66,8 @@ export function callSourceApiAndConfirm(
   return callSourceApi(cli, method, path, body).catch(async (error: unknown) => {
     const causes = error instanceof StatusError && error.reason === "NeedsApproval" ? error.details?.causes : undefined;
     const hazards = causes?.map(({ field = "", message = "" }) => ({ id: field, text: message }));
-    if (hazards === undefined || !(await acceptsHazards(cli, hazards))) throw error;
+    if (hazards === undefined) throw error;
+    if (!(await acceptsHazards(cli, hazards))) throw withFailure(error, { code: "Hazard", flags: allowFlags(hazards) });
     return callSourceApi(cli, method, path, { ...body, allow: hazards.map(({ id }) => id) });
   });
 }
@@ -114,7 +120,7 @@ function buildLogPrinter(cli: Cli, { name, status }: Source): (source: Source) =
   return async ({ status: { build } }) => {
     try {
       const page = isDenied ? undefined : await reader.next();
-      if (page?.text && page.build !== skipped) await cli.warn(page.text);
+      if (page?.text && page.build !== skipped) await showOutput(cli, "build", page.text);
       skipped = undefined;
     } catch (error) {
       isDenied = isForbidden(error);
@@ -165,24 +171,27 @@ export async function waitAndReportSync(
     await printBuildLog(source);
   }
   if (output === "json") await printJson(cli, source);
-  if (source.state === "Paused")
+  if (source.state === "Paused") {
+    cli.events?.setResult({ outcome: "configured" });
     return cli.warn(`source/${name} is paused. To apply it, run: wherry source resume ${name}`);
+  }
   if (isPending(source)) {
     if (timeout === 0) return;
-    throw new Error(`timed out, but the server continues the deploy. To check it, run: wherry source show ${name}`);
+    const message = `timed out, but the server continues the deploy. To check it, run: wherry source show ${name}`;
+    throw withFailure(new Error(message), { code: "TimedOut" });
   }
   const { applied, error, notes, removed } = source.status;
   // Print the notes only if the source's current revision was applied. Otherwise the notes are left over from an
   // earlier revision.
-  for (const note of applied?.revision === source.revision ? notes : [])
-    await cli.warn(printableLines(`note: ${note}`));
+  for (const note of applied?.revision === source.revision ? notes : []) await showNotices(cli, noteOf`Note: ${note}`);
   if (removed.length > 0)
-    await cli.warn(printableLines(`note: no longer in Git, but kept: ${formatRemovedObjects(source)}`));
-  for (const line of overrideLines(source)) await cli.warn(printableLines(`warning: ${line}`));
+    await showNotices(cli, noteOf`ObjectKept: no longer in Git, but kept: ${formatRemovedObjects(source)}`);
+  for (const line of overrideLines(source)) await showNotices(cli, warningOf`SourceOverridden: ${line}`);
   if (allowsPendingApproval && error?.reason === "NeedsApproval" && error.commit !== undefined)
     return cli.warn(
       `note: commit ${shortCommit(error.commit)} is waiting for approval. For its hazards, run: wherry source show ${name}`,
     );
+  if (cli.events) setSyncResult(cli, initialSource, source);
   if (error !== undefined) {
     const commit = error.commit === undefined ? "" : `commit ${shortCommit(error.commit)}: `;
     await cli.warn(printableLines(`error: ${commit}${error.message}`));
@@ -197,4 +206,29 @@ export async function waitAndReportSync(
   const wildcardUrls = hostsOf(source.spec).flatMap((host) => (host.startsWith("*.") ? `https://${host}` : []));
   await reportPendingCertificates(cli, source.namespace, [...(source.status.urls ?? []), ...wildcardUrls]);
   for (const url of source.status.urls ?? []) await cli.print(printableLines(url));
+}
+
+/** A source has its own names for some failures. */
+const syncFailureCodes: Readonly<Record<FailureReason, ErrorCode>> = {
+  ...{ GitMissing: "SourceFails", Unreachable: "SourceFails", AuthenticationFailed: "SourceFails" },
+  ...{ NotFound: "SourceFails", TooLarge: "SourceFails", RolledBack: "SourceRolledBack", Degraded: "NotReady" },
+  ...{ NeedsApproval: "SourceWaits", Invalid: "Invalid", Forbidden: "Forbidden", ApplyFailed: "ApplyFailed" },
+  ...{ BuildFailed: "BuildFailed", RehearsalFailed: "RehearsalFailed" },
+};
+
+/** Throws if the sync has failed. */
+function setSyncResult({ events }: Cli, before: Source, { status }: Source): void {
+  const { error, urls = [], trial } = status;
+  const [release, earlier] = [status, before.status].map(({ history }) => history?.[0]?.release);
+  const isNew = release !== earlier;
+  if (error === undefined)
+    return void events?.setResult({
+      outcome: isNew || release === undefined ? "deployed" : "unchanged",
+      release,
+      urls,
+      trialContinues: trial !== undefined,
+    });
+  if (isNew) events?.setResult({ release });
+  const cause = error.message + (error.notRolledBack ? `\nIt was not rolled back, because ${error.notRolledBack}` : "");
+  throw withFailure(new ExitError(1), { code: syncFailureCodes[error.reason], cause, logs: error.logLines });
 }

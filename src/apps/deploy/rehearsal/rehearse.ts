@@ -197,8 +197,12 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
     unattended: context.unattended,
     isTemporary: true,
     ...(context.manager !== undefined && { manager: context.manager }),
-    report: (event) =>
-      event.type === "progress" ? reportProgress(context, `  ${withDomains(standIns, event.text)}`) : undefined,
+    report: (event) => {
+      if (event.type !== "progress") return;
+      const text = `  ${withDomains(standIns, event.text)}`;
+      const isAppsOwn = event.isOutput ?? event.isEvidence;
+      return context.report({ type: "progress", text, isRehearsal: true, ...(isAppsOwn && { isEvidence: true }) });
+    },
   };
   await reportProgress(context, `Rehearsing on a copy of ${id.name}, in the fork ${name}`);
   const request = { id, name, isStateful, allowEgress, hosts: standIns.map(({ host }) => host) };

@@ -9,6 +9,7 @@ import { refOf } from "../manifest.ts";
 import { type Preview, type PreviewOptions, preview, withEdits } from "../preview.ts";
 import { requireNoDataRollback } from "../record/marks.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
+import type { Conclusion } from "../trial/conclusion.ts";
 import { defaultTrialTimeoutMs, runTrial } from "../trial/run.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
 import { applyRollback, prepareRollback, type Rollback, type RollbackRequest } from "./rollback.ts";
@@ -71,6 +72,18 @@ export async function previewManualRollback(
   return withEdits(context.api, bundle, await preview(context, bundle, { ...options, ...rollback.options }));
 }
 
+/** The rollback was applied as `release`, and has failed its trial. */
+export class NotServingError extends Error {
+  readonly release: number | undefined;
+  readonly conclusion: Extract<Conclusion, { outcome: "failed" }>;
+
+  constructor(release: number | undefined, conclusion: NotServingError["conclusion"]) {
+    super(`the release was applied, but it does not serve. ${conclusion.message}`);
+    this.release = release;
+    this.conclusion = conclusion;
+  }
+}
+
 /**
  * Pauses the Git source, applies the earlier release and waits for its pods. The rollback is recorded as a new release.
  * If a workload is not ready in time, marks that new release as failed and throws.
@@ -95,8 +108,7 @@ export async function runManualRollback(
   const objects = bundle.manifests.filter(rollback.options.only).map(refOf);
   const request = { id, release: result.release, objects, timeoutMs, rollsBack: false };
   const { conclusion } = await runTrial(context, request, origin);
-  if (conclusion.outcome === "failed")
-    throw new Error(`the release was applied, but it does not serve. ${conclusion.message}`);
+  if (conclusion.outcome === "failed") throw new NotServingError(result.release, conclusion);
   for (const text of conclusion.warnings) await context.report({ type: "note", code: "TrialWarning", text });
   return result;
 }

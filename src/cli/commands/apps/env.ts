@@ -6,9 +6,10 @@ import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, parseDurationMs } from "../../flags.ts";
+import { eventsOption, showNotices } from "../../output/events.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 import { printable } from "../../output/table.ts";
-import { jsonOption, printJson } from "../../sources/source_api.ts";
+import { printJson } from "../../sources/source_api.ts";
 import { readVariableFlags } from "../../variable_flags.ts";
 
 /** Each variable keeps one row, so a value with a line break or another control character is a JSON string. */
@@ -23,7 +24,7 @@ export function define(cli: Cli) {
     .argument("<app>", selectionHelp)
     .argument("[change...]", "NAME=VALUE sets a variable, and NAME- removes it")
     .option("--values", "List the values too; one with a line break is printed as a JSON string")
-    .addOption(jsonOption)
+    .addOption(eventsOption("deployed", (operands, { envFile }) => operands.length > 1 || envFile !== undefined))
     .option("--env-file <file>", "Set the variables of a file; repeatable", collect)
     .addOption(allowOption)
     .option("--wait", "Wait for the end of the release's trial, about a minute more, and exit with its verdict")
@@ -38,8 +39,7 @@ export function define(cli: Cli) {
       // The argument is not quoted, because it may be a part of a password.
       if (changes.some((one) => !/^[^=]+(=|-$)/.test(one)))
         throw new UsageError("a change must be NAME=VALUE, or NAME- to remove a variable. To see values, add --values");
-      if (isChange && (values || output))
-        throw new UsageError("--values and --output cannot be combined with a change");
+      if (isChange && values) throw new UsageError("--values cannot be combined with a change");
       if (!isChange && (allow ?? wait ?? timeout) !== undefined)
         throw new UsageError("--allow, --wait and --timeout need a change, such as NAME=VALUE");
       if (timeout === 0) throw new UsageError("--timeout must be more than 0, such as 10m");
@@ -51,8 +51,7 @@ export function define(cli: Cli) {
           throw new UsageError(`variables belong to the whole app: leave out "/${service.name}"`);
         const variables = await readVariableFlags(cli, { envFile, env: changes });
         await changeVariables(cli, selection, variables, { allow, waitsForVerdict: wait, timeoutMs: timeout });
-        for (const note of await overriddenNotes(cli, selection, variables)) await cli.warn(note);
-        return;
+        return showNotices(cli, ...(await overriddenNotes(cli, selection, variables)));
       }
       const items = await listVariables(cli, selection, values).catch((error: unknown) => {
         throw values && isForbidden(error) ? new Error("you may not see the values. Leave out --values") : error;

@@ -3,6 +3,7 @@ import { removeApp } from "../../apps/remove.ts";
 import { selectForChange, selectionHelp } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
+import { eventsOption } from "../../output/events.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -11,6 +12,7 @@ export function define(cli: Cli) {
     .option("--volumes", "Also delete the volumes, which go to the trash, and the whole app's variables and releases")
     .option("-y, --yes", "Do not ask for confirmation")
     .addOption(allowOption)
+    .addOption(eventsOption("removed"))
     .addHelpText(
       "after",
       "\nIf a Git source deploys the app, it is paused. With --volumes, it is removed.\n\nExamples:\n  wherry remove shop\n  wherry remove shop --volumes",

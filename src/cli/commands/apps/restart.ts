@@ -3,6 +3,7 @@ import { composeServicesOf, selectForChange, selectionHelp } from "../../apps/se
 import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { stopTimeoutOption } from "../../compose/project_flags.ts";
+import { eventsOption } from "../../output/events.ts";
 import { restartServices } from "../compose/restart.ts";
 
 export function define(cli: Cli) {
@@ -11,6 +12,7 @@ export function define(cli: Cli) {
     .argument("<app>", selectionHelp)
     .addOption(stopTimeoutOption)
     .addOption(allowOption)
+    .addOption(eventsOption("restarted"))
     .addHelpText("after", "\nExamples:\n  wherry restart shop\n  wherry restart shop/worker")
     .action(async (argument, flags) => {
       const { target, names } = composeServicesOf(await selectForChange(cli, argument), (one) => [

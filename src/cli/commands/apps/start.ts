@@ -3,6 +3,7 @@ import { composeServicesOf, selectForChange, selectionHelp } from "../../apps/se
 import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { startTimeoutMs } from "../../compose/readiness.ts";
+import { eventsOption } from "../../output/events.ts";
 import { startServices } from "../compose/start.ts";
 
 export function define(cli: Cli) {
@@ -11,6 +12,7 @@ export function define(cli: Cli) {
     .argument("<app>", selectionHelp)
     .option("--wait", "Wait until the services are running or healthy, for up to 5 minutes")
     .addOption(allowOption)
+    .addOption(eventsOption("started"))
     .addHelpText("after", "\nExamples:\n  wherry start shop\n  wherry start shop/worker")
     .action(async (argument, flags) => {
       const { target, names } = composeServicesOf(await selectForChange(cli, argument), (one) => [

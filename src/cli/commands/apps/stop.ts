@@ -2,6 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { composeServicesOf, selectForChange, selectionHelp } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { stopTimeoutOption } from "../../compose/project_flags.ts";
+import { eventsOption } from "../../output/events.ts";
 import { stopServices } from "../compose/stop.ts";
 
 export function define(cli: Cli) {
@@ -9,6 +10,7 @@ export function define(cli: Cli) {
     .description("Stop an app or one service until its next start or deploy. Volumes and variables stay")
     .argument("<app>", selectionHelp)
     .addOption(stopTimeoutOption)
+    .addOption(eventsOption("stopped"))
     .addHelpText("after", "\nExamples:\n  wherry stop shop\n  wherry stop shop/worker")
     .action(async (argument, { timeout }) => {
       const { target, names } = composeServicesOf(await selectForChange(cli, argument), (one) => [

@@ -10,23 +10,30 @@ import { drillTable } from "../../backup/drill_report.ts";
 import { runningBackupsAmong } from "../../backup/running_backups.ts";
 import { findBackupState, findSchedule } from "../../backup/schedule.ts";
 import { keptBackupsText } from "../../backup/schedule_report.ts";
-import { backupAgeTable } from "../../backup/volume_ages.ts";
+import { backupAgeTable, readVolumeAges } from "../../backup/volume_ages.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
+import { eventsOption } from "../../output/events.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
+
+const kindOf = (name: string): "fork" | "extra" | "full" =>
+  parseBackupName(name)?.fork ? "fork" : isExtraBackup(name) ? "extra" : "full";
 
 export function define(cli: Cli) {
   return new Command()
     .description("List the backups in a directory or S3 bucket, newest first")
     .argument("[destination]", "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination)")
     .option("--volumes", "List only the cluster's volumes, with the age of each one's last good backup")
+    .addOption(eventsOption("listed"))
     .addHelpText("after", "\nExample:\n  wherry backup list /mnt/backups")
     .action(async (destinationArgument, { volumes }) => {
-      const readVolumeAges = async () => backupAgeTable((await connectVolumeCluster(cli)).client, cli.env.clock.now());
+      const readVolumes = async () => readVolumeAges((await connectVolumeCluster(cli)).client);
+      const volumeTable = async () => backupAgeTable(await readVolumes(), cli.env.clock.now());
       if (volumes && destinationArgument !== undefined)
         throw new UsageError("--volumes lists the cluster's volumes, in any destination: omit the destination");
-      if (volumes) return cli.print((await readVolumeAges()) ?? "The cluster has no volumes.");
+      if (volumes && cli.events) return cli.events.setResult({ volumes: await readVolumes() });
+      if (volumes) return cli.print((await volumeTable()) ?? "The cluster has no volumes.");
       const schedule = destinationArgument === undefined ? await findSchedule((await cli.session()).api) : undefined;
       const location = destinationArgument ?? schedule?.to;
       if (location === undefined)
@@ -35,10 +42,24 @@ export function define(cli: Cli) {
         );
       const destination = await openDestination(cli, location, schedule?.s3);
       const backups = await listBackups(destination);
-      if (backups.length === 0) return cli.print(`There are no backups in ${destination.name}.`);
+      if (backups.length === 0 && !cli.events) return cli.print(`There are no backups in ${destination.name}.`);
       const now = cli.env.clock.now();
       const files = (await destination.list()).map(({ name }) => name);
       const running = await runningBackupsAmong(cli, files);
+      if (cli.events) {
+        const items = backups.map(({ name, created, bytes }) => ({
+          name,
+          created,
+          bytes,
+          kind: kindOf(name),
+          running: running.includes(name),
+        }));
+        return cli.events.setResult({
+          destination: destination.name,
+          items,
+          ...(schedule && { volumes: await readVolumes() }),
+        });
+      }
       const remarkOn = (name: string) => {
         const fork = parseBackupName(name)?.fork?.fork;
         if (fork !== undefined) return ` (not a full backup: taken for the fork ${fork})`;
@@ -54,7 +75,7 @@ export function define(cli: Cli) {
       // Print the age of each volume's last backup to stderr, because scripts parse stdout. Skip this if the user named
       // a destination, because the ages come from the cluster, and that form of the command must work without a
       // cluster.
-      const table = destinationArgument === undefined ? await readVolumeAges() : undefined;
+      const table = destinationArgument === undefined ? await volumeTable() : undefined;
       if (table !== undefined) await cli.warn(`\n${table}`);
       if (destinationArgument === undefined) {
         const drills = drillTable(await readList((await cli.session()).api, namespaceKind, undefined), now);

@@ -10,13 +10,15 @@ import {
   loadDump,
   readRun,
 } from "../../../wherry_api/deploy/database_import.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { selectionHelp } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { databaseOption, rethrowPlainly, selectDatabase } from "../../databases/select.ts";
-import { ExitError, UsageError } from "../../errors.ts";
+import { ExitError, needsYes, UsageError, withFailure } from "../../errors.ts";
 import { ask } from "../../hazard_prompt.ts";
 import { decompress } from "../../images/decompress.ts";
 import { showProgress, withProgress } from "../../images/progress.ts";
+import { eventsOption, showNotices } from "../../output/events.ts";
 import { absolutePath, directoryOf } from "../../path.ts";
 import { printableLines } from "../../sources/source_details.ts";
 
@@ -29,6 +31,7 @@ export function define(cli: Cli) {
     .argument("<file>", "Dump in plain, custom or tar format, which may be compressed; - for standard input")
     .option("-y, --yes", "Replace existing tables without asking")
     .addOption(databaseOption)
+    .addOption(eventsOption("imported"))
     .addHelpText(
       "after",
       "\nExamples:\n  wherry db import shop latest.dump\n  ssh old-host pg_dump shop | wherry db import shop - --yes",
@@ -42,7 +45,10 @@ export function define(cli: Cli) {
       const warning = importWarning(app.name, facts);
       if (warning !== undefined && !yes) {
         if (file === "-" || !terminal.inputIsTerminal)
-          throw new Error(printableLines(`nothing was changed: ${warning}. To confirm, add --yes`));
+          throw withFailure(
+            new Error(printableLines(`nothing was changed: ${warning}. To confirm, add --yes`)),
+            needsYes,
+          );
         if (!/^y(es)?$/i.test(await ask(terminal, `warning: ${warning}\nGo ahead? [y/N] `)))
           throw new Error("nothing was changed");
       }
@@ -53,6 +59,8 @@ export function define(cli: Cli) {
       };
       const show = async (type: string, text: string) => {
         await showProgress(cli, "");
+        if (cli.events && type === "error") return cli.events.fail("ImportFailed", text);
+        if (type === "note") return showNotices(cli, noteOf`ImportNote: ${text}`);
         await (type === "progress" ? cli.print : cli.warn)(
           printableLines(type === "progress" ? text : `${type}: ${text}`),
         );
@@ -79,9 +87,9 @@ export function define(cli: Cli) {
       }
       const { releaseCommand } = (await readSettings(api, app).catch(() => undefined)) ?? {};
       if (releaseCommand)
-        await show(
-          "note",
-          `the release command has not run on the dump. If it must, use "${appCommand("run", app)}": ${releaseCommand}`,
+        await showNotices(
+          cli,
+          noteOf`ReleaseCommandNotRun: the release command has not run on the dump. If it must, use "${appCommand("run", app)}": ${releaseCommand}`,
         );
     });
 }

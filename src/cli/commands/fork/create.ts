@@ -10,14 +10,16 @@ import { readAnyList } from "../../../client/rest/object.ts";
 import { findOriginal } from "../../../data/forks/original.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { type CreatedFork, type ForkEvent, type ForkRequest, forkUser } from "../../../wherry_api/storage/fork_api.ts";
 import { egressAdvice } from "../../../wherry_api/storage/fork_egress.ts";
 import { parsePointInTime } from "../../backup/restore_source.ts";
 import type { Cli } from "../../cli.ts";
-import { ExitError, UsageError } from "../../errors.ts";
+import { ExitError, UsageError, withFailure } from "../../errors.ts";
 import { collect, commaSeparated, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
+import { eventsOption, showNotices, warningOf } from "../../output/events.ts";
 import { printable } from "../../output/table.ts";
 
 /** How often to print a progress line if the output is not a terminal. */
@@ -67,6 +69,7 @@ export function define(cli: Cli) {
       "Wait this long for the fork's services to start; 0 does not wait (default: 2m)",
       parseDurationMs,
     )
+    .addOption(eventsOption("forked"))
     .addHelpText(
       "after",
       "\nExamples:\n  wherry fork shop shop-test --host test.example.com --ttl 2d\n  wherry fork shop last-week --at 7d\n  wherry deploy -n shop-test",
@@ -94,10 +97,16 @@ export function define(cli: Cli) {
         },
         data: at === undefined ? (flags.kept ? "kept" : data ? "new-backup" : "none") : { at: rfc3339(at) },
       });
-      for (const warning of fork.warnings) await cli.warn(`note: ${printable(warning)}`);
+      for (const warning of fork.warnings) await showNotices(cli, noteOf`ForkNote: ${printable(warning)}`);
+      cli.events?.setResult({ app, namespace: name, urls: [...fork.urls] });
       await cli.print(`Forked ${app} as ${name}. To work in it, add -n ${name} to a command`);
       for (const url of fork.urls) await cli.print(url);
-      if (fork.password !== undefined) await cli.print(`User: ${forkUser}\nPassword: ${fork.password}`);
+      if (fork.password !== undefined)
+        await (cli.events?.emit({
+          type: "login",
+          url: fork.urls[0],
+          values: { User: forkUser, Password: fork.password },
+        }) ?? cli.print(`User: ${forkUser}\nPassword: ${fork.password}`));
       if (timeout > 0) await waitUntilStarted(cli, name, timeout, data);
     });
 }
@@ -133,10 +142,9 @@ async function create(cli: Cli, request: ForkRequest): Promise<CreatedFork> {
       () => false,
     );
     if (!interrupted.signal.aborted) throw error;
-    await cli.warn(
-      `Interrupted. The unfinished fork ${isGone ? "was" : "is being"} deleted, and the original is unchanged.`,
-    );
-    throw new ExitError(130);
+    const cause = `Interrupted. The unfinished fork ${isGone ? "was" : "is being"} deleted, and the original is unchanged.`;
+    await cli.warn(cause);
+    throw withFailure(new ExitError(130), { code: "Interrupted", cause });
   }
 }
 
@@ -149,12 +157,13 @@ async function waitUntilStarted(cli: Cli, namespace: string, timeoutMs: number, 
     { objects, baseline: hasData ? baseline : noBaseline, timeoutMs, servesForMs: 0 },
   );
   for (const text of [...warnings, ...own.map((one) => failureText(one))])
-    await cli.warn(`warning: ${printable(text)}`);
+    await showNotices(cli, warningOf`TrialWarning: ${printable(text)}`);
   await warnOfRedirectsToOriginal(cli, namespace);
   const waiting = [...new Set(own.map(({ object }) => object.name))];
   if (waiting.length > 0)
-    await cli.warn(
-      `warning: not ready in the fork: ${waiting.join(", ")}. A service that needs the outside world needs ${egressAdvice}. To see why: wherry why ${waiting[0]} -n ${namespace}`,
+    await showNotices(
+      cli,
+      warningOf`ForkNotReady: not ready in the fork: ${waiting.join(", ")}. A service that needs the outside world needs ${egressAdvice}. To see why: wherry why ${waiting[0]} -n ${namespace}`,
     );
 }
 
@@ -166,7 +175,8 @@ async function warnOfRedirectsToOriginal(cli: Cli, namespace: string): Promise<v
   const originals = items.flatMap((ingress) => domainsOf({ ...ingress, kind: "Ingress" }));
   for (const { host, redirectsTo = "" } of await readDomainChecks(api, namespace, { isFresh: true }))
     if (originals.includes(redirectsTo))
-      await cli.warn(
-        `warning: ${host} sends its visitors to production, at ${redirectsTo}. Before you use the fork, change the app's own address in its variables or data`,
+      await showNotices(
+        cli,
+        warningOf`RedirectsToOriginal: ${host} sends its visitors to production, at ${redirectsTo}. Before you use the fork, change the app's own address in its variables or data`,
       );
 }

@@ -1,5 +1,6 @@
 import { posix } from "node:path";
 import { Command } from "@commander-js/extra-typings";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { requireRoleDeploy } from "../../access/own_role.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption, withAllowFlagHints } from "../../compose/hazards.ts";
@@ -18,6 +19,7 @@ import { deployTemplate } from "../../deploy/template.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
+import { eventsOption, showNotices } from "../../output/events.ts";
 import { absolutePath } from "../../path.ts";
 import { policyChangeOf, settingsChangeOf, withSettingFlags } from "../../setting_flags.ts";
 
@@ -49,6 +51,7 @@ export function define(cli: Cli) {
       parseDurationMs,
     )
     .option("--dry-run", "Print what would change, and build and change nothing")
+    .addOption(eventsOption("deployed"))
     .option("--print-compose", "Print the Compose file that a deployed Dockerfile app stands for, and change nothing")
     .option("--print-dockerfile", "Print the Dockerfile that is generated for the source code, and change nothing")
     .addHelpText(
@@ -70,6 +73,8 @@ export function define(cli: Cli) {
       if ((template ?? image) === undefined && (path === "" || (await cli.env.files.kindOf(directory)) !== "directory"))
         throw new UsageError(`"${path}" is not a directory. To deploy a single file, use -f`);
       if (flags.file?.includes("")) throw new UsageError("--file is empty: specify a file or a directory");
+      if (flags.output && (flags.printCompose ?? flags.printDockerfile))
+        throw new UsageError("--output cannot be combined with --print-compose or --print-dockerfile");
       if (flags.timeout === 0) throw new UsageError("--timeout must be more than 0, such as 10m");
       // A job's checkout is named after its repository, which need not be the app's name.
       const { name = cli.env.environment.WHERRY_ACCESS ? (await cli.session()).onlyApp : undefined, allow } = flags;
@@ -90,7 +95,8 @@ export function define(cli: Cli) {
         isVerbose: flags.verbose,
       };
       if (name !== undefined) await requireRoleDeploy(cli, { name });
-      if (flags.pull && flags.dryRun) await cli.warn("note: a dry run asks no registry, so it shows no newer images");
+      if (flags.pull && flags.dryRun)
+        await showNotices(cli, noteOf`NoPullInDryRun: a dry run asks no registry, so it shows no newer images`);
       if (flags.printDockerfile && (template ?? image ?? flags.savedFiles ?? flags.printCompose) !== undefined)
         throw new UsageError(
           "--print-dockerfile cannot be combined with --template, --image, --saved-files or --print-compose",

@@ -3,10 +3,12 @@ import type { DeployContext } from "../../../apps/deploy/context.ts";
 import type { Preview } from "../../../apps/deploy/preview.ts";
 import type { DeploymentId } from "../../../apps/deploy/record/record.ts";
 import {
+  NotServingError,
   planManualRollback,
   previewManualRollback,
   runManualRollback,
 } from "../../../apps/deploy/releases/manual_rollback.ts";
+import { urlsOf } from "../../../apps/deploy/urls.ts";
 import { findOwningSource } from "../../../apps/sources/owning_source.ts";
 import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { requireRoleDeploy } from "../../access/own_role.ts";
@@ -18,9 +20,10 @@ import { allowOption, checkPreview, reportAllowedHazards, withAllowFlagHints } f
 import { releasePortReservations } from "../../compose/port_reservations.ts";
 import { printChanges } from "../../deploy/report.ts";
 import { deployContext } from "../../deploy_context.ts";
-import { ExitError } from "../../errors.ts";
+import { ExitError, UsageError, withFailure } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
+import { eventsOption } from "../../output/events.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
 import { planRollbackWithData } from "../../releases/with_data.ts";
 import { printableLines } from "../../sources/source_details.ts";
@@ -35,6 +38,8 @@ export function define(cli: Cli) {
     .option("--run-jobs", "Also restore the release's Jobs, such as a migration, which runs them if they differ")
     .option("--by-tag", "Use the images that the tags name now, instead of those that the release ran")
     .addOption(allowOption)
+    .option("-y, --yes", "With --with-data: do not ask for confirmation")
+    .addOption(eventsOption("rolled-back"))
     .option("--dry-run", "Print what would change, and change nothing")
     .option("--timeout <duration>", "How long to wait for the services; 0 does not wait (default: 5m)", parseDurationMs)
     .addHelpText(
@@ -43,6 +48,7 @@ export function define(cli: Cli) {
     )
     .action(async (app, number, flags) => {
       rejectEmptyNamespace(cli.flags);
+      if (flags.yes && !flags.withData) throw new UsageError("--yes requires --with-data");
       const { record } = await findApp(cli, app);
       if (record === undefined) throw new Error(`${app} has no releases that you may see`);
       await requireRoleDeploy(cli, record.id);
@@ -77,8 +83,19 @@ export function define(cli: Cli) {
         await releasePortReservations(cli, rollback.bundle.manifests.filter(rollback.options.only));
       };
       const options = { origin: { via: "cli" }, timeoutMs: flags.timeout, onPreviewed } as const;
-      const result = await withAllowFlagHints(withData?.run(options) ?? runManualRollback(context, plan, options));
+      const result = await withAllowFlagHints(
+        withData?.run(options, flags.yes) ?? runManualRollback(context, plan, options),
+      ).catch((error: unknown) => {
+        if (!(error instanceof NotServingError)) throw error;
+        cli.events?.setResult({ release: error.release });
+        throw withFailure(error, { code: error.conclusion.code, logs: error.conclusion.logLines });
+      });
+      cli.events?.setResult({ release: result.release });
       if (!result.isOk) throw new ExitError(1);
+      cli.events?.setResult({
+        rolledBackTo: rollback.release.number,
+        urls: urlsOf(rollback.bundle, { withWildcards: true }) ?? [],
+      });
       const newReleaseSuffix = result.release === undefined ? "" : `, as release ${result.release}`;
       await cli.print(`${app} was rolled back to release ${rollback.release.number}${newReleaseSuffix}`);
       await cli.print(

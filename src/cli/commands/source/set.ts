@@ -5,6 +5,7 @@ import type { Cli } from "../../cli.ts";
 import { unsavedSettingNotes } from "../../deploy/settings.ts";
 import { domainChangeNotes } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
+import { showNotices } from "../../output/events.ts";
 import { hasPolicyFlags, policyChangeOf } from "../../setting_flags.ts";
 import { changePolicyOfSource } from "../../sources/app_policy.ts";
 import { previewChangeOf, withPreviewFlags } from "../../sources/preview_flags.ts";
@@ -15,7 +16,6 @@ import {
   setPreviews,
   waitAndReportSync,
 } from "../../sources/source_api.ts";
-import { printableLines } from "../../sources/source_details.ts";
 import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";
 
 /** These changes take effect even if a commit is waiting for the user's approval. */
@@ -57,7 +57,7 @@ export function define(cli: Cli) {
       const notes = before
         ? [...domainChangeNotes(before.spec, source.spec, change), ...unsavedSettingNotes(before.spec, visibleChange)]
         : [];
-      for (const note of notes) await cli.warn(printableLines(note));
+      await showNotices(cli, ...notes);
       if (flags.output === undefined) await cli.print(`source/${name} configured`);
       if (previews !== undefined) await setPreviews(cli, name, previews, flags);
       // A commit that is waiting for approval normally makes this command fail. Tolerate it if the changed settings do

@@ -3,7 +3,7 @@ import { readStoredValues } from "../../../apps/deploy/generated_values.ts";
 import { readDefinition } from "../../../apps/deploy/settings/stored_definition.ts";
 import type { Cli } from "../../cli.ts";
 import { findTarget } from "../../compose/target.ts";
-import { loginLines } from "../../templates/login.ts";
+import { showLogin } from "../../templates/login.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -16,8 +16,7 @@ export function define(cli: Cli) {
       const definition = await readDefinition(api, { type: "compose", name, namespace });
       if (definition === undefined)
         throw new Error(`there is no app ${name} in the namespace ${namespace}, or you may not read its Secrets`);
-      const lines = loginLines(definition, await readStoredValues(api, { name, namespace }));
-      if (lines.length === 0) throw new Error(`${name} has no generated login`);
-      for (const line of lines) await cli.print(line);
+      if (!(await showLogin(cli, definition, await readStoredValues(api, { name, namespace }))))
+        throw new Error(`${name} has no generated login`);
     });
 }

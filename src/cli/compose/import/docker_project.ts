@@ -1,9 +1,11 @@
 /** Inspects and controls a project that runs under Docker Compose on this host. */
+
 import { z } from "zod";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import type { Cli } from "../../cli.ts";
 import { type DockerHost, localDockerFlags, localDockerHost, shellDockerHost } from "../../images/docker_hosts.ts";
+import { showNotices, warningOf } from "../../output/events.ts";
 import { readOutput } from "../../ssh.ts";
 import { dockerOutput } from "../node_images.ts";
 import { DockerConfig, HostConfig } from "./settings.ts";
@@ -168,8 +170,9 @@ export async function warnOfDockerProject(cli: Cli, project: string): Promise<vo
   const volumes = await projectVolumeNames(cli, project).catch(() => []);
   const containers = await projectContainers(cli, project).catch(() => []);
   if (volumes.length + containers.length === 0) return;
-  await cli.warn(
-    `warning: Docker Compose also has a project ${project} on this host, and up does not use its volumes. To take it over, run "wherry compose down -v" and then "wherry compose import"`,
+  await showNotices(
+    cli,
+    warningOf`DockerProjectExists: Docker Compose also has a project ${project} on this host, and up does not use its volumes. To take it over, run "wherry compose down -v" and then "wherry compose import"`,
   );
 }
 
