@@ -97,7 +97,6 @@ async function execute(
   kinds: KindRegistry,
   output: Output,
 ): Promise<void> {
-  const { terminal } = env;
   const dashIndex = resolved.rest.indexOf("--");
   let session: Promise<Session> | undefined;
   let flags: GlobalFlags = {};

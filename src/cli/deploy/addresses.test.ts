@@ -37,7 +37,7 @@ test.each<[string, object, object, string[]]>([
 ])("shows no IPv6 address of a closed port, and warns if it has no other: %s", (reason, annotations, spec, closed) => {
   expect(published("192.0.0.8", annotations, spec, closed)).toEqual({
     addresses: [],
-    remarks: [expect.stringContaining(reason)],
+    remarks: [expect.objectContaining({ type: "warning", text: expect.stringContaining(reason) })],
   });
   expect(published("192.0.2.7", annotations, spec, closed)).toEqual({ addresses: ["192.0.2.7:80"], remarks: [] });
 });
