@@ -21,7 +21,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   rpc: ["kinds", "env"],
   access: ["client", "kinds", "env"],
   store: ["raft", "env"],
-  api: ["upgrade", "store", "cel", "kinds", "env"],
+  api: ["inventory", "upgrade", "store", "cel", "kinds", "env"],
   backup: ["api", "inventory", "store", "kinds", "env"],
   client: ["kinds", "env"],
   control: ["client", "ingress", "inventory", "kinds", "env"],

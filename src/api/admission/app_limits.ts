@@ -7,11 +7,14 @@ import { accountsGroup, isAccessObject, limitsPolicyName } from "../../wherry_ap
 import { domainsOf, foreignVolumeOf, publishedPortsOf, reachOf } from "../../wherry_api/access/reach.ts";
 import { recordedHostRoles } from "../../wherry_api/networking/host_record.ts";
 import type { Authorizer } from "../authorization.ts";
+import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
+import { rememberBackups, requireSameBackups } from "./backup_limits.ts";
 import { specOfNewPod } from "./new_pod.ts";
 
 export interface AppLimitsOptions {
+  readonly storage: ObjectStorage;
   readonly authorizer: Authorizer;
   readonly namespaces: WatchedObjects;
   readonly policies: WatchedObjects;
@@ -45,11 +48,14 @@ export class AppLimits implements AdmissionPlugin {
     if (subresource === "status" || kind.plural === "leases" || kind.plural === "events") return;
     if (kind.plural === "networkpolicies" && name === limitsPolicyName && !this.#isAdministrator(request))
       throw admissionForbidden(request, "only an administrator can change an app's limits");
-    if (object === undefined || request.objectKind !== undefined) return;
+    if (request.objectKind !== undefined) return;
     return this.#ifLimited(request, async (limits) => {
+      const isInvited = this.#isInvited(request);
+      if (isInvited && object !== undefined) await requireSameBackups(this.#options.storage, request);
+      await rememberBackups(this.#options.storage, request);
+      if (object === undefined) return;
       const findNew = (list: (object: unknown) => readonly string[]) =>
         list(object).filter((one) => !isAllowedBy(limits, one) && (old === undefined || !list(old).includes(one)));
-      const isInvited = this.#isInvited(request);
       const refused = findNew((one) => [
         ...reachOf(one, limits),
         ...(isInvited ? publishedPortsOf(one) : []),

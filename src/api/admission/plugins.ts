@@ -85,7 +85,7 @@ export function standardPlugins(
     new CustomResourceLifecycle(storage),
     new CustomResourceRules(),
     new LimitRanger(watchObjects(limitRangeKind)),
-    new AppLimits({ authorizer, namespaces, policies: watchObjects(networkPolicyKind) }),
+    new AppLimits({ storage, authorizer, namespaces, policies: watchObjects(networkPolicyKind) }),
     runStarter,
     new ServiceAccountAdmission(storage, options.random),
     new PodSecurity(storage, namespaces),

@@ -1,11 +1,24 @@
 import type { RestClient } from "../../client/rest/api_connection.ts";
-import { fieldOf } from "../../lib/record.ts";
+import { fieldOf, listAt } from "../../lib/record.ts";
+import { accountsGroup } from "../../wherry_api/access/names.ts";
 import { ignoreForbiddenOrNotFound } from "./record/store.ts";
 
-export async function currentUser(api: RestClient): Promise<string> {
+async function userInfo(api: RestClient): Promise<unknown> {
   const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
   const review = await api
     .json({ method: "POST", path: "/apis/authentication.k8s.io/v1/selfsubjectreviews", body })
     .catch(ignoreForbiddenOrNotFound);
-  return String(fieldOf(review, "status", "userInfo", "username") ?? "unknown");
+  return fieldOf(review, "status", "userInfo");
+}
+
+export const currentUser = async (api: RestClient): Promise<string> =>
+  String(fieldOf(await userInfo(api), "username") ?? "unknown");
+
+/** As admission decides it, so it also holds for the rights that a revoked user's trial has kept. */
+export async function isInvitedUser(api: RestClient): Promise<boolean> {
+  if (!listAt(await userInfo(api), "groups").includes(accountsGroup)) return false;
+  const spec = { resourceAttributes: { verb: "create", group: "wherry", resource: "accounts" } };
+  const body = { apiVersion: "authorization.k8s.io/v1", kind: "SelfSubjectAccessReview", spec };
+  const path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
+  return fieldOf(await api.json({ method: "POST", path, body }), "status", "allowed") !== true;
 }

@@ -1,4 +1,8 @@
 /** Limits a change with `keepUser`, which anybody who may deploy the app can make. See "Guarantees" in DESIGN.md. */
+import { backupRefusals } from "../deploy/backup_limit.ts";
+import type { Bundle } from "../deploy/bundle.ts";
+import type { DeployContext } from "../deploy/context.ts";
+import { isInvitedUser } from "../deploy/current_user.ts";
 import type { ReadResult } from "../deploy/read/input.ts";
 import { settingNames } from "../deploy/settings/schema.ts";
 import { maySelectFiles } from "./saved_variables.ts";
@@ -31,4 +35,10 @@ export function requireSameFiles(change: SourceChange, read: ReadResult): void {
       "Forbidden",
       `nothing was changed, because ${refused} selects what is built or read from the repository. Ask an administrator to change it`,
     );
+}
+
+/** The source applies the change as its own user, so the caller's limit on backups is checked here. */
+export async function requireSameBackups(asCaller: DeployContext, bundle: Bundle): Promise<void> {
+  const [refusal] = (await isInvitedUser(asCaller.api)) ? await backupRefusals(asCaller, bundle) : [];
+  if (refusal !== undefined) throw new SourceError("Forbidden", `nothing was changed, because ${refusal.message}`);
 }

@@ -42,7 +42,7 @@ import {
   withCommit,
 } from "./load_commit.ts";
 import { type NewSourceFiles, savedVariables } from "./saved_variables.ts";
-import { requireOnlyAppSettings, requireSameFiles } from "./settings_edit.ts";
+import { requireOnlyAppSettings, requireSameBackups, requireSameFiles } from "./settings_edit.ts";
 import type { SyncRequest } from "./source.ts";
 import { type Approval, defaultSettings, type NewSource, type SourceChange, type SourceInspection } from "./source.ts";
 import { SourceError } from "./source_error.ts";
@@ -391,6 +391,8 @@ export class SourceService {
       if (!change.keepUser) this.#authorize("create", namespace);
       else if (project !== source?.definition.project)
         throw invalid(`the newest commit renames the app to ${project}. Ask an administrator to approve that first`);
+      if (change.keepUser)
+        await requireSameBackups(createAttemptContext(this.#context, { user: this.#caller }, signal), bundle);
       const { items } = await this.#context.client.list(namespaceKind, { fieldSelector: `metadata.name=${namespace}` });
       if (items.some(isFork))
         throw invalid(`the namespace ${namespace} is a fork, which has no sources. To deploy branches, use --previews`);

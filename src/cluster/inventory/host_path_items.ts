@@ -174,7 +174,7 @@ export function mountAnnotationProblems(workload: Workload): string[] {
   ];
 }
 
-const isMountNamedIn = (annotation: string, { workload, names }: Mount): boolean =>
+export const isMountNamedIn = (annotation: string, { workload, names }: Mount): boolean =>
   parseAnnotationList(workload.annotations[annotation]).some((entry) =>
     names.includes(entry.startsWith("/") ? normalizePath(entry) : entry),
   );

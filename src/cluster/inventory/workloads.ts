@@ -130,7 +130,7 @@ function stableName({ metadata }: Observed<Pod>): string {
   return cronJob === undefined ? `${owner.kind.toLowerCase()}/${owner.name}` : `cronjob/${cronJob}`;
 }
 
-function workloadsOfTemplate(
+export function workloadsOfTemplate(
   namespace = "",
   name: string,
   template: DeepReadonly<PodTemplateSpec> | undefined,

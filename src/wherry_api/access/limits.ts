@@ -5,6 +5,25 @@ import { tryParseJson } from "../../lib/json/try_parse.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { accessLabel, limitsAnnotation, limitsPolicyName } from "./names.ts";
 
+/** What a workload's own settings keep in backups (`cluster/inventory/backup_settings.ts`). */
+const WorkloadBackups = z.object({
+  kind: z.string(),
+  name: z.string(),
+  project: z.optional(z.string()),
+  isContinuous: z.boolean(),
+  /** Digests, by annotation. */
+  commands: z.record(z.string(), z.string()),
+  /** What it writes to. `id` is a claim's UID or a host path. */
+  data: z.array(z.object({ id: z.string(), subPath: z.string(), mayHoldDatabase: z.boolean() })),
+  paths: z.array(
+    z.object({ path: z.string(), isWritten: z.boolean(), saved: z.string(), excludes: z.array(z.string()) }),
+  ),
+});
+export type WorkloadBackups = z.infer<typeof WorkloadBackups>;
+
+/** The cause in the refusal of a change of what is backed up. */
+export const backupLimitCause = "BackupSettingsProtected";
+
 const StoredLimits = z.object({
   /** The namespace's apps, the invited one first. */
   apps: z.array(z.string()),
@@ -15,6 +34,8 @@ const StoredLimits = z.object({
   clusterCidr: z.string(),
   /** Set until the first `deploy` invitation. The policy then limits nothing, and only keeps `allowed`. */
   isPending: z.optional(z.boolean()),
+  /** The workloads that were deleted or have lost a host path, the latest first. */
+  past: z.optional(z.array(WorkloadBackups)),
 });
 export type Limits = z.infer<typeof StoredLimits> & { readonly namespace: string };
 
@@ -57,7 +78,8 @@ export const isAllowedBy = ({ allowed }: Limits, access: string): boolean =>
  * The app's pods reach each other, DNS, the hosts outside the cluster, and the pods that `allowed` names. The nodes add
  * the rules for published ports (`policy/limits_rules.ts`).
  */
-export function limitsPolicy({ namespace, apps, allowed, ownFiles, clusterCidr, isPending }: Limits): NetworkPolicy {
+export function limitsPolicy(limits: Limits): NetworkPolicy {
+  const { namespace, apps, allowed, ownFiles, clusterCidr, isPending, past } = limits;
   const named = (prefix: string) => allowed.flatMap((one) => (one.startsWith(prefix) ? one.slice(prefix.length) : []));
   const inNamespace = (name: string) => ({
     namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": name } },
@@ -74,7 +96,7 @@ export function limitsPolicy({ namespace, apps, allowed, ownFiles, clusterCidr, 
       })),
     ),
   ];
-  const stored = { apps, allowed: [...new Set(allowed)].sort(), ownFiles, clusterCidr, isPending };
+  const stored = { apps, allowed: [...new Set(allowed)].sort(), ownFiles, clusterCidr, isPending, past };
   // No pod has this label.
   const podSelector = isPending ? { matchLabels: { [accessLabel]: "pending" } } : {};
   return {

@@ -12,7 +12,7 @@ type Owner = Pick<Limits, "namespace" | "apps">;
 const typeOf = (object: unknown) =>
   `${String(fieldOf(object, "apiVersion")).replace(/\/?[^/]*$/, "")}/${fieldOf(object, "kind")}`;
 
-function podTemplateOf(object: unknown): unknown {
+export function podTemplateOf(object: unknown): unknown {
   const path = podTemplatePaths[typeOf(object)];
   return path && fieldOf(object, ...path);
 }

@@ -10,7 +10,7 @@ import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../apply
 import { type Bundle, resolveBundle } from "../bundle.ts";
 import { fieldManagerForUser } from "../change_author.ts";
 import { type DeployContext, DeployError } from "../context.ts";
-import { currentUser } from "../current_user.ts";
+import { currentUser, isInvitedUser } from "../current_user.ts";
 import { type InspectImage, inspectThroughApi } from "../execute/pinned_images.ts";
 import { resolveImages } from "../images/resolve.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
@@ -24,6 +24,7 @@ import { definitionIn } from "../settings/stored_definition.ts";
 import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
+import { withKeptBackups } from "./kept_backups.ts";
 import { withKeptSettings } from "./kept_settings.ts";
 import { readReleases } from "./ledger.ts";
 import { isOneShotWorkload, listWorkloads, withPodStates } from "./pods.ts";
@@ -130,15 +131,6 @@ export async function prepareRollback(
     manifests.push(pinned?.manifest ?? withCurrentClaimSize(manifest, live.objects));
     notes.push(...(pinned?.notes ?? []));
   }
-  const jobs = skippedJobs.map(({ object }) => object);
-  const workloadManifests = storedBundle.manifests.filter(
-    (one) => isTopLevelWorkload(one) && !skippedJobs.includes(one),
-  );
-  const restoredWorkloads = workloadManifests.map(({ object }) => object);
-  const shouldRestore = ({ object }: Manifest) =>
-    podTemplateOf(object) !== undefined
-      ? !jobs.some(({ kind, metadata }) => kind === object.kind && metadata?.name === object.metadata?.name)
-      : belongsToAny(object, restoredWorkloads) || !belongsToAny(object, jobs);
   const restored: Bundle = {
     ...storedBundle,
     definition: definitionIn(content),
@@ -149,7 +141,11 @@ export async function prepareRollback(
     owner,
     name: project === undefined ? name : undefined,
   };
-  const bundle = await withKeptSettings(api, id, restored, live.objects);
+  const kept = await withKeptSettings(api, id, restored, live.objects);
+  const { bundle, unrestored } = (await isInvitedUser(api))
+    ? await withKeptBackups(context, kept, live.objects, allExcept(skippedJobs, storedBundle))
+    : { bundle: kept, unrestored: [] };
+  const shouldRestore = allExcept([...skippedJobs, ...unrestored], storedBundle);
   return {
     id,
     release,
@@ -160,6 +156,17 @@ export async function prepareRollback(
       appliedReleases(releases)[0]?.failure !== undefined && release === defaultRollbackTarget(releases),
     options: { only: shouldRestore, mustRecreate, scope: (target) => isAllowedInRelease(namespace, refOf(target)) },
   };
+}
+
+/** Selects the release's objects without the `skipped` workloads, and without what belongs only to those. */
+function allExcept(skipped: readonly Manifest[], { manifests }: Bundle): (manifest: Manifest) => boolean {
+  const isSkipped = (manifest: Manifest) => skipped.some((one) => keyOf(refOf(one)) === keyOf(refOf(manifest)));
+  const restored = manifests.filter((one) => isTopLevelWorkload(one) && !isSkipped(one)).map(({ object }) => object);
+  const others = skipped.map(({ object }) => object);
+  return (manifest) =>
+    podTemplateOf(manifest.object) !== undefined
+      ? !isSkipped(manifest)
+      : belongsToAny(manifest.object, restored) || !belongsToAny(manifest.object, others);
 }
 
 /** Applies a prepared rollback as a new release. Throws as `applyBundle` does. */

@@ -2,6 +2,7 @@
 import type { ClusterMembers } from "../../../api/cluster_service.ts";
 import { type ApiRequest, type ApiResponse, bearer, isSuccess } from "../../api_requests.ts";
 import { simulate } from "../../simulation.ts";
+import { backupProbes } from "./backup_probes.ts";
 import { type AccessCluster, otherLocation, ownLocation, startCluster, witnessName } from "./cluster.ts";
 import { type ResourceProbe, resourceProbes } from "./resource_probes.ts";
 import { type RouteProbe, routeProbes, unsupportedMethodRequests } from "./route_probes.ts";
@@ -19,6 +20,7 @@ export interface AccessMatrix {
   readonly identities: readonly string[];
   readonly routes: readonly (RouteProbe & { readonly outcomes: Outcomes })[];
   readonly resources: readonly (ResourceProbe & { readonly outcomes: Outcomes })[];
+  readonly backupChanges: readonly (readonly [change: string, outcomes: Outcomes])[];
   /**
    * The changes that a witness (a member that only votes) tried to make to its own member details, such as its name.
    * Each entry says whether the servers accepted the change.
@@ -74,7 +76,11 @@ async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
     for (const credential of [bearer(server.token), identities.get("agent") ?? {}])
       if (isSuccess(await cluster.send(credential, request)))
         servedUnlistedRequests.push(`${request.method} ${request.path}`);
+  const backupChanges: [string, Outcomes][] = [];
+  for (const [title, request] of await backupProbes(cluster))
+    backupChanges.push([title, await outcomesOf({ request })]);
   return {
+    backupChanges,
     identities: [...identities.keys()],
     routes,
     resources,

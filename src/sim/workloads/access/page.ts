@@ -147,6 +147,16 @@ Writes are dry runs that add an annotation, so they also pass admission. "Read" 
 
 ${resourceSection(matrix)}
 
+## What is backed up
+
+${table(
+  ["In the own namespace", "Accepted from"],
+  matrix.backupChanges.map(([change, outcomes]) => [
+    change,
+    [...outcomes].flatMap(([identity, { status }]) => (status < 400 ? identity : [])).join(", "),
+  ]),
+)}
+
 ## A witness on the peer port
 
 ${table(
