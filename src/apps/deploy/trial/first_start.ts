@@ -1,18 +1,33 @@
+/** Advises the owner of a generated app that has never run. */
 import type { DeployContext } from "../context.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { readSettings } from "../settings/saved.ts";
+import type { ConversionSettings } from "../settings/schema.ts";
 import type { RolloutIssue, Trial } from "./rules.ts";
 
-/** Returns one more line for the failure of a generated app that has never run, if Wherry has chosen its version. */
+/** Returns one more line for the failure: the flag that the log asks for, or else the version that Wherry chose. */
 export async function firstStartAdvice(
   { api }: Pick<DeployContext, "api">,
   id: DeploymentId | undefined,
   { fallback }: Pick<Trial, "fallback">,
   { code, object }: RolloutIssue,
+  logLines: readonly string[] = [],
 ): Promise<string> {
-  const hasExited = (code === "Crash" || code === "JobFailed") && /^(web$|release)/.test(object.name);
-  if (id === undefined || fallback !== undefined || !hasExited) return "";
+  if (id === undefined || fallback !== undefined || !/^(web$|release)/.test(object.name)) return "";
   // An error here must not take the place of the deploy's own.
-  const advice = (await readSettings(api, id).catch(() => undefined))?.detected?.versionAdvice;
-  return advice === undefined ? "" : `\n${advice}`;
+  const settings = await readSettings(api, id).catch(() => undefined);
+  if (settings?.detected === undefined) return "";
+  const hasExited = code === "Crash" || code === "JobFailed";
+  const advice = databaseAdvice(logLines.join("\n"), settings) ?? (hasExited && settings.detected.versionAdvice);
+  return advice ? `\n${advice}` : "";
+}
+
+export function databaseAdvice(log: string, { variables = {}, databases = {} }: ConversionSettings) {
+  const hasServer = Object.keys(databases).some((name) => name !== "redis");
+  if (/\bDATABASE_URL\b/.test(log) && !hasServer && !variables.DATABASE_URL)
+    return "DATABASE_URL is not set. Add a database with --with postgres or --with mariadb, or set it with -e";
+  const create = "The database lacks a table. Give the command that creates the tables with --release-command";
+  if (log.includes("no such table"))
+    return `${create}. That reaches an SQLite file only in a volume: add --volume /data, and have the app keep the file there`;
+  return /relation "[^"]+" does not exist|Table '[^']+' doesn't exist/.test(log) ? create : undefined;
 }

@@ -68,6 +68,8 @@ export interface Judgement {
   /** The issues that are only a closed port of a ready pod. */
   readonly closedPorts: readonly RolloutIssue[];
   readonly warnings: readonly string[];
+  /** The one of `warnings` that is a server error on a new domain. */
+  readonly serverError?: RolloutIssue | undefined;
   /** Set if a node that does not respond may be the cause of `own`. The release can then neither pass nor fail. */
   readonly lostNode?: RolloutIssue | undefined;
   /** One of `others`, if no domain answered before the deploy or does now. Such a release fails, without a rollback. */
@@ -155,7 +157,7 @@ export function judgeTrial(trial: Trial | undefined, observation: Observation, t
   const state = own[0]?.isFailing ? "failed" : own.length > 0 ? "starting" : hasPassed ? "passed" : "serving";
   const others = worstFirst([...workloads.others, ...domains.others]).map(withCode);
   const warnings = [...new Set([...domains.warnings, ...workloads.warnings])];
-  return { state, own, others, closedPorts, warnings, lostNode, stillDown, stableMs };
+  return { state, own, others, closedPorts, warnings, serverError: domains.serverError, lostNode, stillDown, stableMs };
 }
 
 function codeOf({ object, isOfRequests }: RolloutIssue, { workloads }: Observation, { nowMs }: Timing): FailureCode {
@@ -284,9 +286,10 @@ function judgeDomains(
   rules: Rules,
   observation: Observation,
   workloads: WorkloadFindings,
-): Findings & Pick<Judgement, "stillDown"> {
+): Findings & Pick<Judgement, "stillDown" | "serverError"> {
   const { isWatched, failIfLate } = rules;
   let stillDown: RolloutIssue | undefined;
+  let serverError: RolloutIssue | undefined;
   const found: Findings = { own: [], others: [], warnings: [] };
   const hasUserStop = observation.workloads.some(
     ({ ref, object }) => ref.kind !== "CronJob" && isStopped(object) && !isStopped(lastApplied(object) ?? object),
@@ -326,11 +329,14 @@ function judgeDomains(
     );
     // A deploy can break a domain through any service, such as the database.
     const isOwn = verdict === "worse" || (verdict === "new" && (isWatched(route) || isWatched(workload)));
-    if (isError && (hasUserStop || (verdict === "new" && issue.isFailing))) found.warnings.push(check.reason);
+    const isNewError = isError && verdict === "new" && issue.isFailing;
+    if (isNewError) serverError ??= { ...issue, message: check.reason };
+    if (isNewError || (isError && hasUserStop)) found.warnings.push(check.reason);
     else (isOwn ? found.own : found.others).push(issue);
     if (verdict === "stillDown" && found.others.includes(issue)) stillDown ??= issue;
   }
-  return { ...found, stillDown: checks.some(({ result }) => result === "answered") ? undefined : stillDown };
+  const hasAnswer = checks.some(({ result }) => result === "answered");
+  return { ...found, serverError, stillDown: hasAnswer ? undefined : stillDown };
 }
 
 const worstFirst = (issues: readonly RolloutIssue[]) =>

@@ -28,7 +28,15 @@ import { firstStartAdvice } from "./first_start.ts";
 import { lastLogLines } from "./last_log_lines.ts";
 import { TrialLoop, withRetries } from "./loop.ts";
 import { noFallback, readAppliedReleases, rollBackTrial } from "./rollback.ts";
-import { failureText, includesRef, minTrialMs, type RolloutIssue, type Trial, trialOfRelease } from "./rules.ts";
+import {
+  failureText,
+  includesRef,
+  type Judgement,
+  minTrialMs,
+  type RolloutIssue,
+  type Trial,
+  trialOfRelease,
+} from "./rules.ts";
 
 export interface TrialOptions extends Pick<ReleaseOrigin, "via" | "user"> {
   /** Values to mask in log lines, besides those of the pod's Secrets. */
@@ -140,8 +148,8 @@ class TrialRun {
     const judgement = await this.#loop.advance(step);
     const { state, own, others, stableMs, workloads, lostNode } = judgement;
     const harm = this.#request.release === undefined ? undefined : current?.harmToOldVersion;
-    const warnings = [
-      ...judgement.warnings,
+    const readWarnings = async () => [
+      ...(await this.#explainWarnings(trial, judgement)),
       ...(harm ? [`visitors got errors during this deploy, because ${harm}`] : []),
     ];
     const { elapsedMs } = this.#loop;
@@ -173,7 +181,7 @@ class TrialRun {
     if (goal === "passed") {
       // Pods that keep becoming unready never pass. The leader goes on watching them.
       const hasExpired = elapsedMs > timeoutMs + 5 * minTrialMs;
-      if (isOver) return { conclusion: { outcome: "deployed", warnings } };
+      if (isOver) return { conclusion: { outcome: "deployed", warnings: await readWarnings() } };
       return hasExpired
         ? failed("NotReady", "it has not served for a minute without a break. It stays in place")
         : undefined;
@@ -202,7 +210,16 @@ class TrialRun {
       return finish();
     }
     const continues = finish && (await this.#continuation(trial, releases));
-    return { conclusion: { outcome: "deployed", warnings, continues }, finish };
+    return { conclusion: { outcome: "deployed", warnings: await readWarnings(), continues }, finish };
+  }
+
+  /** A server error on a new domain fails nothing, but the owner needs its cause as much as that of a crash. */
+  async #explainWarnings(trial: Trial, { warnings, serverError }: Judgement): Promise<readonly string[]> {
+    if (serverError === undefined) return warnings;
+    const lines = await lastLogLines(this.#context, serverError.object, this.#options.variables ?? {});
+    const log = lines.length === 0 ? "" : [". Last log lines:", ...lines].join("\n  ");
+    const advice = await firstStartAdvice(this.#context, this.#request.id, trial, serverError, lines);
+    return warnings.map((text) => (text === serverError.message ? text + log + advice : text));
   }
 
   async #continuation(trial: Trial, releases: readonly Release[]): Promise<Continuation> {
@@ -234,7 +251,7 @@ class TrialRun {
     }
     const logLines = await lastLogLines(this.#context, issue.object, this.#options.variables ?? {});
     const { id } = this.#request;
-    const message = failureText(issue, id) + (await firstStartAdvice(this.#context, id, trial, issue));
+    const message = failureText(issue, id) + (await firstStartAdvice(this.#context, id, trial, issue, logLines));
     return { outcome: "failed", code: issue.code, message, logLines } as const;
   }
 

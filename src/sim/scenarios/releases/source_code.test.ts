@@ -141,3 +141,19 @@ scenario("only a first start that fails names the version that Wherry chose", as
   await cluster.writeProjectFiles(projectDir, crashing);
   expect((await shop.run("deploy")).stderr).toMatch(/^(?!.*Wherry chose).*has failed/s);
 });
+
+scenario("a first start gets the flag that its log asks for, in place of the version", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, { ...files, Procfile: "web: sim print DATABASE_URL exit 1\n" });
+  const { stderr } = await shop.run("deploy");
+  expect(stderr).toContain("DATABASE_URL is not set. Add a database with --with postgres");
+  expect(stderr).not.toContain("Wherry chose");
+  expect((await shop.run("deploy -e DATABASE_URL=elsewhere")).stderr).not.toContain("is not set");
+});
+
+scenario("a first deploy that answers 500 shows its log and the advice", async (shop, cluster) => {
+  const Procfile = "web: sim print DATABASE_URL listen 0.0.0.0:3000 500\n";
+  await cluster.writeProjectFiles(projectDir, { ...files, Procfile });
+  const { stderr } = await shop.run("deploy --host shop.example.com --port 3000");
+  expect(stderr).toMatch(/warning: .*status 500\. Last log lines:\n +DATABASE_URL\n.*--with postgres/);
+  expect(stderr).toContain("Deployed release 1");
+});
