@@ -122,3 +122,13 @@ test("a start command that migrates ends the note on migrations", () => {
   expect(generate(django("")).codes).toContain("DjangoMigrations");
   expect(generate(django(""), { startCommand }).codes).not.toContain("DjangoMigrations");
 });
+
+test("the note on migrations asks for a volume until they can reach the SQLite file", () => {
+  const sqlite = 'DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3"}}\n';
+  const noteFor = (text: string, settings = {}) => generate(django(text), settings).textOf("DjangoMigrations");
+  const releaseCommand = "python manage.py migrate";
+  expect(noteFor(sqlite)).toContain("--volume /data --release-command");
+  expect(noteFor(sqlite, { releaseCommand })).toContain("--volume /data");
+  expect(noteFor(sqlite, { releaseCommand, volumes: { "/data": "data" } })).toBeUndefined();
+  expect(noteFor(`${sqlite}DATABASES["default"] = dj_database_url.config()`)).not.toContain("--volume");
+});

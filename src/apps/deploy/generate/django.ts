@@ -19,10 +19,14 @@ export function djangoOf(project: Project): Django | undefined {
   if (manage === undefined) return undefined;
   const root = manage.slice(0, -"manage.py".length);
   const wsgi = project.paths.find((path) => /^(\w+\/)*wsgi\.py$/.test(path) && path.startsWith(root));
-  const { variables = {}, releaseCommand } = project.settings;
-  const module = [project.read(wsgi ?? ""), project.read(manage)]
-    .map((text) => /DJANGO_SETTINGS_MODULE["'],\s*["']([\w.]+)["']/.exec(text ?? "")?.[1])
-    .find(Boolean);
+  const { variables = {}, releaseCommand, volumes, databases } = project.settings;
+  const launchers = `${project.read(wsgi ?? "")}\n${project.read(manage)}`.replace(/^[ \t]*#.*/gm, "");
+  const quoted = (launchers.match(/(?<=["'])\w+(\.\w+)+(?=["'])/g) ?? []).filter((name) =>
+    [".py", "/__init__.py"].some((end) => project.has(root + name.replaceAll(".", "/") + end)),
+  );
+  // If the code chooses among modules, the last is its default, as in: "a.azure" if ON_AZURE else "a.settings".
+  const module =
+    /DJANGO_SETTINGS_MODULE["'](?:,|\] *=)\s*["']([\w.]+)["'](?! +if\b)/.exec(launchers)?.[1] ?? quoted.at(-1);
   if (module === undefined || wsgi === undefined) return undefined;
   const path = root + (variables.DJANGO_SETTINGS_MODULE ?? module).replaceAll(".", "/");
   const own = project.has(`${path}.py`) ? `${path}.py` : `${path}/__init__.py`;
@@ -62,6 +66,12 @@ export function djangoOf(project: Project): Django | undefined {
         ]
       : []),
   ];
+  const migrate = `--release-command 'python ${manage} migrate'`;
+  // A release command has a container of its own.
+  const hasUnsharedSqlite =
+    text.includes("backends.sqlite3") &&
+    !/DATABASE_URL|database_url|\benv\.db|backends\.(postg|mysql)/.test(text) &&
+    Object.keys({ ...volumes, ...databases }).every((name) => name === "redis");
   const environment = `ENV DJANGO_SETTINGS_MODULE=wherry_settings PYTHONPATH=/opt/venv/django:/app${root && `/${root}`}`;
   return {
     start: { basis: wsgi, command: `gunicorn ${application} --bind 0.0.0.0:$PORT --threads 4` },
@@ -88,10 +98,12 @@ export function djangoOf(project: Project): Django | undefined {
         noteOf`DjangoUploads: without DEBUG, Django serves no uploads from MEDIA_ROOT. Add a route with django.views.static.serve, or use object storage`,
       "DJANGO_SETTINGS_MODULE" in variables &&
         noteOf`DjangoSettings: DJANGO_SETTINGS_MODULE is set, so those settings must set ALLOWED_HOSTS and STATIC_ROOT, and serve static files`,
-      !releaseCommand &&
-        !project.procfile.has("release") &&
-        !/\bmigrate\b/.test(project.givenCommand ?? "") &&
-        noteOf`DjangoMigrations: migrations do not run by themselves. To run them before each release, add --release-command 'python ${manage} migrate'`,
+      !/\bmigrate\b/.test(project.givenCommand ?? "") &&
+        (hasUnsharedSqlite
+          ? noteOf`DjangoMigrations: migrations reach an SQLite file only in a volume. Set NAME in DATABASES to "/data/db.sqlite3", and deploy with --volume /data ${migrate}`
+          : !releaseCommand &&
+            !project.procfile.has("release") &&
+            noteOf`DjangoMigrations: migrations do not run by themselves. To run them before each release, add ${migrate}`),
     ],
   };
 }

@@ -88,6 +88,24 @@ describe("what runs", () => {
     expect(generate(files, { startCommand: "node c.js" }).dockerfile).toEndWith('CMD ["node", "c.js"]\n');
   });
 
+  test.each(["-c conf/web.py", "--config conf/web.py", "--config=./conf/web.py"])(
+    "the port of gunicorn %s is exposed",
+    (flag) => {
+      const files = { ...flask, Procfile: `web: gunicorn ${flag} app:app`, "conf/web.py": 'bind = "0.0.0.0:8080"' };
+      expect(generate(files).dockerfile).toContain("EXPOSE 8080");
+    },
+  );
+
+  test.each([
+    'name = "shop.cloud" if CLOUD else "shop.settings"\nos.environ.setdefault("DJANGO_SETTINGS_MODULE", name)',
+    'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.cloud" if CLOUD else "shop.settings")',
+    'os.environ.setdefault("DJANGO_SETTINGS_MODULE", os.getenv("SETTINGS", "shop.settings"))',
+    '# os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.cloud")\nos.environ["DJANGO_SETTINGS_MODULE"] = "shop.settings"',
+  ])("Django's settings are found in %j", (manage) => {
+    const { dockerfile } = generate({ ...django(""), "shop/cloud.py": "", "manage.py": manage });
+    expect(dockerfile).toContain("from shop.settings import *");
+  });
+
   test("a port that the code insists on is exposed", () => {
     expect(generate(server({}, { "a.js": "app.listen(5000)" })).dockerfile).toContain("EXPOSE 5000");
     const compiled = node({ scripts: { start: "node ./dist/a.js" } }, { "src/a.ts": "const port = 4000" });

@@ -88,6 +88,7 @@ export function pythonRecipe(project: Project): Recipe {
   ];
   const framework = django ? "Django" : applications.find(({ basis }) => basis === start.basis)?.framework;
   const script = /^python3? (\S+\.py)$/.exec(start.command)?.[1];
+  const config = /\bgunicorn\b.* (?:-c *|--config[ =])(?:file:)?(?:\.\/|\/app\/)?(\S+)/.exec(start.command)?.[1];
   const notes = [
     ...(django?.notes ?? []),
     /^3\.(9|10)$/.test(version) &&
@@ -96,7 +97,7 @@ export function pythonRecipe(project: Project): Recipe {
   ];
   return {
     title: `Python ${version} with ${manager}${framework ? ` and ${framework}` : ""}`,
-    port: fixedPortIn([start.command, project.read(script ?? "gunicorn.conf.py")]) ?? 8000,
+    port: fixedPortIn([start.command, project.read(script ?? config ?? "gunicorn.conf.py")]) ?? 8000,
     ...{ version, versionAdvice, start, lines, user: "app", notes },
   };
 }

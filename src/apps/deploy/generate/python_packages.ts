@@ -52,7 +52,8 @@ export function packagesOf(project: Project): Packages {
     const names = new Set(text.match(/^[\w.-]+/gm));
     const pins = pinsOf(`${listed.join("\n")}\n${lockedIn(project, manager)}`);
     // Some old release may have no wheel, and the slim image has no compiler.
-    const retry = newestPythonFor(pins) ? ` || (! command -v gcc && ${aptCommand(["g++", "make"])} && ${command})` : "";
+    const compiler = `(${aptCommand(["g++", "make"])}) >/dev/null`;
+    const retry = newestPythonFor(pins) ? ` || (! command -v gcc && ${compiler} && ${command})` : "";
     return {
       ...{ manager, text, pins },
       setup: [manager !== "pip" && `RUN pip install --no-cache-dir ${manager.toLowerCase()}`],
