@@ -4,7 +4,7 @@ import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 /** Each matches one command without its flags, wrappers and variables. */
 const servers = [
   /^[\w-]+( run)? (dev|develop)( |$)/,
-  /^(vite(?! (build|optimize))|parcel(?! build)|nodemon|ts-node-dev|live-server|webpack-dev-server)( |$)|^(next|nuxt)( \d+)?$/,
+  /^(vite(?! (build|optimize))|parcel(?! build)|nodemon|ts-node-dev|li[vt]e-server|browser-sync|webpack-dev-server)( |$)|^(next|nuxt)( \d+)?$/,
   /^(astro preview|(ng|nx|webpack|vue-cli-service) serve|(expo|react-scripts|react-app-rewired|craco|docusaurus) start)\b/,
   /^(manage\.py|django-admin|django) runserver|^flask (\S+ )?run\b/,
   /^(php artisan|symfony) (serve|server:start)\b/,

@@ -132,3 +132,14 @@ test("the note on migrations asks for a volume until they can reach the SQLite f
   expect(noteFor(sqlite, { releaseCommand, volumes: { "/data": "data" } })).toBeUndefined();
   expect(noteFor(`${sqlite}DATABASES["default"] = dj_database_url.config()`)).not.toContain("--volume");
 });
+
+test.each([
+  ["browser-sync start --server dist", "", true],
+  ["node scripts/start.js", "const Server = require('webpack-dev-server');", true],
+  ["npm run build && node ./scripts/start.js", 'const path = resolve("node_modules/.bin/browser-sync");', true],
+  ["node scripts/start.js", 'if (isLocal) {\n  require("browser-sync");\n}', false],
+  ["node scripts/start.js", '// require("browser-sync")', false],
+])("the start script %j with the code %j is a development server: %p", (start, code, expected) => {
+  const { codes } = generate({ ...node("express", start), "scripts/start.js": code });
+  expect(codes.includes("DevelopmentServer")).toBe(expected);
+});

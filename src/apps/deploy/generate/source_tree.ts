@@ -79,7 +79,7 @@ const readPatterns = [
   /^\.(dockerignore|nvmrc|node-version|python-version|tool-versions|npmrc|yarnrc\.yml|netrc)$/,
   /^(package-lock\.json|npm-shrinkwrap\.json|pnpm-(lock|workspace)\.yaml|(yarn|bun|uv|poetry)\.lock)$/,
   /^([\w.-]*requirements[\w.-]*|requirements\/[\w.-]+)\.(txt|in)$/,
-  /^((src|bin|server)\/)?[\w.-]+\.[cm]?[jt]s$|^bin\/www$/,
+  /^((src|bin|server|scripts)\/)?[\w.-]+\.[cm]?[jt]s$|^bin\/www$/,
   /^(?!(.*\/)?(tests?|migrations|docs|examples?|scripts|site-packages)\/)(\w+\/){0,3}\w+\.py$/,
   /^(cmd\/([\w.-]+\/)?)?[\w.-]+\.go$/,
   ...phpFiles,
