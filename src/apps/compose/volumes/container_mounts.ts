@@ -89,7 +89,8 @@ function volumesOf(
       context.reject(
         `${fieldPath}: ${other} lists no volumes, and those of its image cannot be shared. List them in ${other}`,
       );
-    else
+    // The owner of a Dockerfile app has not written this field.
+    else if (context.project.dockerfile === undefined)
       context.note`ImageVolumesNotShared: ${fieldPath} shares the volumes that ${other} lists, but not other VOLUMEs of its image`;
     return shared.map(({ from, volume }) => ({
       from,

@@ -157,3 +157,10 @@ scenario("a first deploy that answers 500 shows its log and the advice", async (
   expect(stderr).toMatch(/warning: .*status 500\. Last log lines:\n +DATABASE_URL\n.*--with postgres/);
   expect(stderr).toContain("Deployed release 1");
 });
+
+scenario("a volume without a name brings no note about a Compose file", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, files);
+  const { stderr } = await shop.run("deploy --dry-run --volume /data");
+  expect(stderr).toContain("only the volume at /data is kept");
+  expect(stderr).not.toContain("volumes_from");
+});
