@@ -30,7 +30,7 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
 
   async function use(word: string): Promise<string> {
     const write = () =>
-      inside(`mkdir -p /app /site/uploads/2027; cd /site/uploads/2027
+      inside(`mkdir -p /app /orders /site/uploads/2027; cd /site/uploads/2027; echo 1,2 >/orders/all.csv
       printf '%%PDF-1.7 ${word}' >${word}.pdf; chown 1234:56 ${word}.pdf; chmod 4640 ${word}.pdf
       { printf 'SQLite format 3\\0'; yes ${word} | head -c 4080; } >/app/shop.db; echo ${word} >/app/shop.db-wal`);
     // What the container writes before Wherry has seen its open port counts as made by its start.
@@ -70,7 +70,9 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
           .join(),
       ).toBe("first.pdf,second.pdf,shop.db,shop.db");
 
-      expect(await deploy({ volumes: ["./uploads:/site/uploads", "data:/data"] })).toMatch(/wherry files .*--restore/);
+      expect(await wherry("status", "shop")).not.toContain("/orders");
+      const volumes = ["./uploads:/site/uploads", "./orders:/orders", "data:/data"];
+      expect(await deploy({ volumes })).toMatch(/\/orders \(2 files.*wherry files .*--restore/);
       await inside("echo empty >/data/shop.db; echo stale >/data/shop.db-journal");
       const restore = ["files", "shop", "--restore", "--move", "/app/shop.db=/data/shop.db"];
       expect(await attempt(...restore, "--yes")).toMatchObject({ code: 1, stderr: expect.stringContaining("--from") });
@@ -84,6 +86,8 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
       ).toBe(
         "2027 1234:56 755\n2027/first.pdf 1234:56 640\n2027/second.pdf 1234:56 640\nshop.db\nshop.db-wal\nfirst\n%PDF-1.7 second",
       );
+
+      expect(await inside("cat /orders/all.csv")).toBe("1,2");
 
       await inside("echo newer >>/data/shop.db-wal");
       expect(await wherry(...restore)).toContain("nothing is left");

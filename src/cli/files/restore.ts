@@ -73,7 +73,7 @@ async function decideAll(
     const typed = await answer(group, problem, "Restore from which container?", "Choose one with --from CONTAINER");
     const [id, other] = group.slice(0, 1).flatMap((one) => matching(one, typed));
     if (id === undefined || other !== undefined)
-      throw new Error("nothing was changed: that is not one of the containers");
+      throw new Error(`nothing was changed${typed === "" ? "" : ": that is not one of the containers"}`);
     for (const one of group) chosen.set(one, id);
   }
   const decided = paths.flatMap((one) => {
@@ -83,12 +83,16 @@ async function decideAll(
       : [];
   });
   const replaced = decided.filter(({ replaces }) => replaces);
+  let wanted = decided;
   if (replaced.length > 0 && !yes) {
     const problem = "This replaces what is in the volume now. The replaced files are kept with the saved ones";
-    if (!/^y(es)?$/i.test(await answer(replaced, problem, "Go ahead? [y/N]", "To confirm, add --yes")))
-      throw new Error("nothing was changed");
+    const rest = decided.filter(({ replaces }) => !replaces);
+    const question = rest.length > 0 ? "Go ahead, or keep these and copy only the rest? [y/k/N]" : "Go ahead? [y/N]";
+    const typed = await answer(replaced, problem, question, "To confirm, add --yes");
+    if (rest.length > 0 && /^k(eep)?$/i.test(typed)) wanted = rest;
+    else if (!/^y(es)?$/i.test(typed)) throw new Error("nothing was changed");
   }
-  return decided.flatMap(({ service, path, container, replaces, needsChoice }): Decision[] =>
+  return wanted.flatMap(({ service, path, container, replaces, needsChoice }): Decision[] =>
     replaces || needsChoice ? [{ service, path, container, replaces }] : [],
   );
 }

@@ -47,11 +47,28 @@ function gapNotices({ record: { id } }: CurrentApp, sets: readonly FileSet[], co
     const text = `${id.name} has more data outside its volumes than there is room for: ${gapText(gap)}`;
     return [{ code, paths: [], text, ...copyAdvice(id, "Copy it first, because a deploy or a restart destroys it. ") }];
   }
+  if (code === "DataAtRisk" && gap.reason === "time") {
+    const text = `${id.name} may have data outside its volumes: ${gapText(gap)}`;
+    return [
+      {
+        code,
+        paths: [],
+        text,
+        advice: "To see how to keep it, wait a moment, and run:",
+        command: appCommand("status", id),
+      },
+    ];
+  }
   const text = `${id.name} may have data outside its volumes that is not saved: ${gapText(gap)}`;
   return [{ code, paths: [], text, advice: "For details, run:", command: appCommand("files", id) }];
 }
 
-async function describeApp(client: Client, current: CurrentApp, all: readonly FileSet[]): Promise<AppData[]> {
+async function describeApp(
+  client: Client,
+  current: CurrentApp,
+  all: readonly FileSet[],
+  isFresh: boolean,
+): Promise<AppData[]> {
   const { scope, record, configMap } = current;
   const { name, namespace } = record.id;
   const services = record.services.filter(({ isRemoved }) => !isRemoved);
@@ -65,14 +82,16 @@ async function describeApp(client: Client, current: CurrentApp, all: readonly Fi
     set.places.length === 0 || dataOf([set], dismissed).some((one) => !one.isDismissed);
   const risks = gapNotices(current, running.filter(isWanted), "DataAtRisk");
   const gaps = gapNotices(current, saved, "DataNotSaved");
-  if (data.length + risks.length + gaps.length === 0) return [];
+  const others = isFresh ? sets.map((set) => ({ ...set, places: set.otherPlaces ?? [] })) : [];
+  const otherFiles = dataOf(others, ["/"]).filter((one) => !isInVolume({ services }, one));
+  if (data.length + otherFiles.length + risks.length + gaps.length === 0) return [];
   const { items } = await client.list(secretKind, { ...cachedRead, namespace, labelSelector: settingsLabel });
   const secret = items.find(({ metadata }) => metadata.name === savedSettingsSecretName(objectName(name)));
   const { isDockerfileApp = false, directories } = parseSettingsSecret(secret) ?? {};
   const app = { name, namespace, isDockerfileApp, hasOnlySavedFiles: directories?.length === 0 };
   const isRemoved = !record.objects.some(({ kind }) => /^(Deployment|DaemonSet|Job)$/.test(kind));
   const notices = adviseOn({ ...app, owner: record.owner, services, isRemoved }, data);
-  return [{ ...app, data, notices: [...risks, ...notices, ...gaps] }];
+  return [{ ...app, data, ...(otherFiles.length > 0 && { otherFiles }), notices: [...risks, ...notices, ...gaps] }];
 }
 
 /** Answers soon after `waitMs`, whatever the nodes do. */
@@ -90,7 +109,7 @@ export async function summarize(
     gaps.flatMap(({ reason, message }) => (reason === "unsupported" ? { node, message } : [])),
   );
   return {
-    apps: (await Promise.all(apps.map((app) => describeApp(client, app, sets)))).flat(),
+    apps: (await Promise.all(apps.map((app) => describeApp(client, app, sets, maxAgeMs === 0)))).flat(),
     unsupported: [...new Map(unsupported.map((one) => [one.node, one])).values()],
     ...{ silentNodes, retentionMs },
   };

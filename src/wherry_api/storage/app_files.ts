@@ -71,6 +71,8 @@ export const FileSet = z.object({
   /** The paths that `--restore` has copied into a volume. They are no longer part of `places`. */
   restoredCount: z.optional(z.number()),
   places: z.array(DataPlace),
+  /** The directories with the newest files that are not data, and were written after the start. */
+  otherPlaces: z.optional(z.array(DataPlace)),
   gaps: z.array(FilesGap),
   /** Sorted by path. Absent in a summary. */
   files: z.optional(z.array(WrittenFile)),

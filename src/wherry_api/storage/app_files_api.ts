@@ -72,11 +72,13 @@ export const AppData = z.object({
   hasOnlySavedFiles: z.boolean(),
   /** Without what is restored, or is dismissed and has a volume. */
   data: z.array(OutsideData),
+  /** After a new look: other files, which matter if a deploy gives them a volume. They count as dismissed. */
+  otherFiles: z.optional(z.array(OutsideData)),
   notices: z.array(DataNotice),
 });
 export type AppData = z.infer<typeof AppData>;
 
-/** The answer to `summary`. It has only the apps with data or a notice. */
+/** The answer to `summary`. It has only the apps with such files or a notice. */
 export const FilesSummary = z.object({
   apps: z.array(AppData),
   /** The nodes whose storage driver lets Wherry keep nothing. */

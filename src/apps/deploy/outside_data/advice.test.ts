@@ -84,6 +84,13 @@ test("a database beside the code comes first, and is moved only into a volume fo
   });
 });
 
+test("a database that only stopped containers have is not said to be in use", () => {
+  const data = [place("/app/shop.db", { isBesideCode: true, isRunning: false })];
+  expect(adviseOn(app({}, volume("data", "/data")), data)).toMatchObject([
+    { text: expect.stringContaining("had data"), advice: expect.stringContaining("If the app now uses /data/shop.db") },
+  ]);
+});
+
 test("dismissed data is named only by the deploy that gives it a volume", () => {
   const data = [place("/app/uploads", { isDismissed: true })];
   expect(commands(app(), data)).toEqual([]);

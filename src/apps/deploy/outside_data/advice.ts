@@ -96,8 +96,11 @@ function moveAdvice(app: AdvisedApp, data: readonly OutsideData[]): NextStep {
   });
   if (moves.length === 0)
     return copyAdvice(app, `A volume there could hide the code, so move it into a volume such as /data: ${guide}. `);
+  const targets = moves.map(({ to }) => to).join(" and ");
   return {
-    advice: `Make the app use ${moves.map(({ to }) => to).join(" and ")} instead: ${guide}. Once that is deployed, run:`,
+    advice: data.some(({ isRunning }) => isRunning)
+      ? `Make the app use ${targets} instead: ${guide}. Once that is deployed, run:`
+      : `If the app now uses ${targets} instead, copy it there with:`,
     command: appCommand("files", app, "--restore", ...moves.flatMap(({ path, to }) => ["--move", `${path}=${to}`])),
   };
 }
@@ -142,7 +145,12 @@ export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNot
   const loses = `${app.name} has data outside its volumes, which it loses at each restart`;
   return [
     // This comes first, because the command for the others restarts the app with an empty database.
-    ...notice("DataBesideCode", besideCode, loses, moveAdvice(app, besideCode)),
+    ...notice(
+      "DataBesideCode",
+      besideCode,
+      besideCode.some((one) => one.isRunning) ? loses : `${app.name} had data outside its volumes`,
+      moveAdvice(app, besideCode),
+    ),
     ...notice("DataOutsideVolumes", mountable, loses, keepAdvice(app, mountable)),
     ...notice("DataToRestore", inVolumes, `${app.name} has data from before its volume, which is not in it yet`, {
       advice: "To copy it into the volume, run:",

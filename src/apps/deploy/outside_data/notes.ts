@@ -93,7 +93,7 @@ export function withDataNotes(
   if (summary === undefined || app === undefined) return preview;
   const { services = [], codedNotes = [] } = preview;
   const replaced = services.flatMap(({ name, keepsRunning }) => (keepsRunning && !mayBuild ? [] : name.split(", ")));
-  const data = app.data.filter(({ service }) => replaced.includes(service));
+  const data = [...app.data, ...(app.otherFiles ?? [])].filter(({ service }) => replaced.includes(service));
   const planned = {
     ...app,
     owner: bundle.owner,

@@ -49,7 +49,8 @@ export class ImageContents {
     };
     const placeOf = async ({ path, kind, journalOf }: FoundFile) => {
       if (kind === "database") return { path: journalOf ?? path, isBesideCode: await hasCode(parentOf(path)) };
-      for (const directory of ancestorsOf(path))
+      // A later version may add a stylesheet to a directory such as public.
+      for (const directory of ancestorsOf(path).filter((one) => one === parentOf(path) || !assetDirectory.test(one)))
         if (!(await hasCode(directory))) return { path: directory, isBesideCode: false };
       return { path: parentOf(path) || "/", isBesideCode: true };
     };

@@ -1,4 +1,5 @@
 /** What a node stores about containers and their saved files, and how it describes them to others. */
+import { posix } from "node:path";
 import * as z from "zod/mini";
 import { type Disk, DiskError } from "../../../env/disk.ts";
 import { describeError, type Log } from "../../../env/log.ts";
@@ -120,5 +121,15 @@ export function placesOf(files: readonly FoundFile[]): DataPlace[] {
     kinds: [...new Set(group.flatMap(({ kind }) => kind ?? []))],
     count: group.filter(({ journalOf }) => journalOf === undefined).length,
     bytes: totalBytesOf(group),
+  }));
+}
+
+export function otherPlacesOf(files: readonly FoundFile[]): DataPlace[] {
+  const others = files
+    .filter(({ place, isFromStart, isRestored, isDeclined }) => !(place || isFromStart || isRestored || isDeclined))
+    .sort((a, b) => b.modifiedMs - a.modifiedMs);
+  return [...Map.groupBy(others, ({ path }) => posix.dirname(path))].slice(0, maxParts).map(([path, group]) => ({
+    ...{ path, isDatabase: false, isBesideCode: false, kinds: [] },
+    ...{ count: group.length, bytes: totalBytesOf(group) },
   }));
 }

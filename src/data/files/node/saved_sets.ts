@@ -12,7 +12,15 @@ import { ExpiryTracker } from "../../volumes/trash/expiry.ts";
 import { Allowance, pressureRefusal, type Refusal, spaceOf } from "./allowance.ts";
 import { chunksOf, type LayerFile } from "./layers.ts";
 import { digestOf, Objects } from "./objects.ts";
-import { type FoundFile, type Origin, placesOf, RecordDirectory, SetRecord, totalBytesOf } from "./records.ts";
+import {
+  type FoundFile,
+  type Origin,
+  otherPlacesOf,
+  placesOf,
+  RecordDirectory,
+  SetRecord,
+  totalBytesOf,
+} from "./records.ts";
 
 export interface SavedSetsOptions {
   readonly clock: Clock;
@@ -30,6 +38,7 @@ export interface SavedSetsOptions {
 /** A set without its files, which stay on the disk. */
 export interface SetSummary extends Omit<SetRecord, "files"> {
   readonly places: DataPlace[];
+  readonly otherPlaces: DataPlace[];
   readonly count: number;
   readonly bytes: number;
   readonly restoredCount: number;
@@ -343,7 +352,8 @@ export class SavedSets {
 
   #summarize({ files, ...set }: SetRecord): void {
     const restoredCount = files.filter(({ isRestored }) => isRestored).length;
-    const summary = { ...set, places: placesOf(files), count: files.length, bytes: totalBytesOf(files), restoredCount };
+    const places = { places: placesOf(files), otherPlaces: otherPlacesOf(files) };
+    const summary = { ...set, ...places, count: files.length, bytes: totalBytesOf(files), restoredCount };
     this.#summaries.set(set.origin.id, summary);
   }
 }

@@ -121,6 +121,8 @@ test.each<[string, Files, string]>([
   ["/app/media/2027/01/a", {}, "/app/media"],
   ["/app/uploads/1/a", { "/app/uploads/.gitkeep": "x", "/app/uploads/samples/b.png": png }, "/app/uploads"],
   ["/app/public/uploads/a", { "/app/public/logo.png": png }, "/app/public/uploads"],
+  ["/app/public/uploads/a", {}, "/app/public/uploads"],
+  ["/app/public/a", {}, "/app/public"],
   ["/app/lib/a", { "/app/lib/deep/er/util.rb": "code" }, "/app/lib beside code"],
   ["/app/storage/app/public/a", { "/app/storage/framework/views/.gitignore": "*" }, "/app/storage/app"],
   ["/var/lib/shop/files/a", {}, "/var/lib/shop"],

@@ -17,7 +17,7 @@ import {
 import { appLimit } from "./allowance.ts";
 import type { AppContainer, AppContainers } from "./containers.ts";
 import { chunksOf, type LayerFile, type Layers } from "./layers.ts";
-import { type FoundFile, type Origin, placesOf } from "./records.ts";
+import { type FoundFile, type Origin, otherPlacesOf, placesOf } from "./records.ts";
 import type { SavedSets } from "./saved_sets.ts";
 
 export interface NodeFiles {
@@ -63,10 +63,19 @@ export async function listSets(
   const saved = sets.list().filter(({ origin }) => isAsked(origin));
   const live = unsaved();
   const result: FileSet[] = [];
-  for (const { origin, stoppedMs, savedMs, restoredCount, places, gaps } of saved) {
+  for (const { origin, stoppedMs, savedMs, restoredCount, places, otherPlaces, gaps } of saved) {
     const files = withFiles ? (await sets.filesOf(origin.id)).map(describeFile) : undefined;
     const times = { stoppedMs, expiresMs: savedMs + retentionMs };
-    result.push({ ...headOf(origin), state: "saved", ...times, restoredCount, places, gaps: [...gaps], files });
+    result.push({
+      ...headOf(origin),
+      state: "saved",
+      ...times,
+      restoredCount,
+      places,
+      otherPlaces,
+      gaps: [...gaps],
+      files,
+    });
   }
   for (const [index, container] of live.entries()) {
     const { record, stoppedMs, lastScan: { files: found = [] } = {} } = container;
@@ -79,7 +88,8 @@ export async function listSets(
     if (stoppedMs === undefined && found.length + gaps.length === 0) continue;
     const files = withFiles ? found.filter(isWithinLimit).map(describeFile) : undefined;
     const state = stoppedMs === undefined ? "running" : "saving";
-    result.push({ ...headOf(record.origin), state, stoppedMs, places: placesOf(found), gaps, files });
+    const places = { places: placesOf(found), otherPlaces: otherPlacesOf(found) };
+    result.push({ ...headOf(record.origin), state, stoppedMs, ...places, gaps, files });
   }
   return result;
 }

@@ -49,7 +49,7 @@ const changedSince = "that copy was restored before, and has changed since. To g
 
 const describeOmissions = (omissions: readonly Omission[]): RestorePlan["omissions"] =>
   [...Map.groupBy(omissions, ({ reason }) => reason)].map(([reason, group]) => ({
-    text: `not restored: ${filesText([...new Set(group.map(({ path }) => path))])}, because ${reason ?? "no volume has that path. Add a volume there, or name a path in one with --move FROM=TO"}`,
+    text: `not restored: ${filesText([...new Set(group.map(({ path }) => path))])}, because ${reason ?? 'no volume has that path. "wherry status" says which volume to add, or how to use --move FROM=TO'}`,
     isFailure: reason !== undefined && reason !== changedSince,
   }));
 
