@@ -5,13 +5,13 @@ import { runCommandLine } from "../cli/run.ts";
 import { sleep } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
 import type { HttpClient } from "../env/http.ts";
+import { ProcessLifetime } from "../env/process_lifetime.ts";
 import type { Terminal } from "../env/terminal.ts";
 import { version } from "../server/version.ts";
 import type { SimPodFiles } from "./devices/host.ts";
 import { simLocalFiles, withUserFiles } from "./devices/local_files.ts";
 import { SimulatedPki } from "./devices/pki.ts";
 import type { SimulatedNode } from "./node.ts";
-import { ProcessLifetime } from "./process_lifetime.ts";
 import type { Simulation } from "./simulation.ts";
 
 export interface CommandResult {

@@ -16,6 +16,7 @@ import type { Disk } from "../env/disk.ts";
 import type { HostRoute } from "../env/host_inspector.ts";
 import type { HttpClient, HttpRelay, RawConnection, RelayedRequest, RelayedResponse } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
+import { ProcessLifetime } from "../env/process_lifetime.ts";
 import type { NodeLogs } from "../health/logs/node_logs.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
@@ -49,7 +50,6 @@ import { connectionPair } from "./devices/raw_connection.ts";
 import { SimRestic } from "./devices/restic.ts";
 import { SimRestoreFiles } from "./devices/restore_files.ts";
 import { SimStorageDirectories } from "./devices/storage_directories.ts";
-import { ProcessLifetime } from "./process_lifetime.ts";
 import { SeededRandom } from "./random.ts";
 import type { Simulation } from "./simulation.ts";
 

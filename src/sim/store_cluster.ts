@@ -12,6 +12,7 @@ import type { Disk } from "../env/disk.ts";
 import type { Log } from "../env/log.ts";
 import type { PeerLink } from "../env/peer_link.ts";
 import type { PeerIdentity } from "../env/pki.ts";
+import { ProcessLifetime } from "../env/process_lifetime.ts";
 import type { AssignedMembership, ClusterStore } from "../store/cluster.ts";
 import { type EmbeddedStoreOptions, startEmbeddedStore } from "../store/embedded_store.ts";
 import type { ClusterOptions } from "../store/membership/peer_discovery.ts";
@@ -21,7 +22,6 @@ import type { VirtualClock } from "./clock.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
 import { type SimulatedHost, SimulatedNetwork } from "./devices/network.ts";
 import { SimulatedPki } from "./devices/pki.ts";
-import { ProcessLifetime } from "./process_lifetime.ts";
 import type { SeededRandom } from "./random.ts";
 
 export type RunningStore = ClusterStore & { readonly ready: Promise<void> };

@@ -9,6 +9,7 @@ import { Client } from "../../../client/client.ts";
 import { Informer } from "../../../client/informer.ts";
 import type { ApiCall, Transport } from "../../../client/transport.ts";
 import { sleep } from "../../../env/clock.ts";
+import { ProcessLifetime } from "../../../env/process_lifetime.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
@@ -21,7 +22,6 @@ import {
 import { SimDocker } from "../../../sim/devices/docker.ts";
 import { SimGuard } from "../../../sim/devices/guard.ts";
 import { FakeApi } from "../../../sim/fake_api.ts";
-import { ProcessLifetime } from "../../../sim/process_lifetime.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
 import { Fence } from "./fence.ts";
 import { FencedPods } from "./fenced_pods.ts";

@@ -1,8 +1,8 @@
-import type { Clock, Timer } from "../env/clock.ts";
-import type { Log } from "../env/log.ts";
+import type { Clock, Timer } from "./clock.ts";
+import type { Log } from "./log.ts";
 
 /**
- * The lifetime of one simulated process. This class wraps every I/O interface that the process uses, so that its code
+ * The lifetime of one simulated process or tool call. This class wraps every I/O interface that it uses, so that its code
  * never resumes once it is killed. After `end()`, calls never settle (even those already pending), timers do not fire,
  * streams yield nothing and nothing is logged. Operations that a disk or the container runtime had already accepted
  * still complete.
