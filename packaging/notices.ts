@@ -55,6 +55,10 @@ export function collectNotices(root: string, packages: readonly string[]): strin
       "Text from the Kubernetes project (Apache-2.0)",
       published.map((path) => publishedNotice(root, path)).join("\n\n"),
     ),
+    titled(
+      "Libraries that are bundled in @modelcontextprotocol/server",
+      readFileSync(join(root, "packaging/licenses/mcp-sdk-bundled.txt"), "utf8"),
+    ),
     ...packages.map((path) => noticeOf(join(root, path))),
   ].join("\n");
 }

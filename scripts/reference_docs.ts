@@ -60,6 +60,7 @@ export const idleCli: Cli = {
   session: unavailable,
   print: unavailable,
   warn: unavailable,
+  runCommandLine: unavailable,
 };
 
 /** The given commands and all of their subcommands, depth first. */

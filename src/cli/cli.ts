@@ -40,6 +40,8 @@ export interface CliEnv {
   readonly restic?: Restic;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly workingDirectory: string;
+  /** True for the tools of `wherry mcp`. They deploy as a colleague, whatever their credential is. */
+  readonly isCodingAgent?: boolean;
   /** This host's total memory. */
   readonly memoryBytes?: number;
   /** Wherry's version, such as "0.1.0". */
@@ -146,6 +148,8 @@ export interface Cli {
   print(line: string): Promise<void>;
   /** Writes a line to standard error. */
   warn(line: string): Promise<void>;
+  /** Runs another command in this process, and resolves to its exit code. */
+  runCommandLine(argv: readonly string[], env: CliEnv): Promise<number>;
 }
 
 export interface EventSink {

@@ -113,6 +113,7 @@ async function execute(
     },
     afterDash: dashIndex < 0 ? undefined : resolved.rest.slice(dashIndex + 1),
     kinds,
+    runCommandLine,
     session: () => {
       session ??= openSession(cli.env, flags, (text) =>
         pendingWarningWrites.push(

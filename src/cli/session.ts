@@ -100,9 +100,16 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
   }
 }
 
+/** The secret in WHERRY_ACCESS, unless a flag selects a kubeconfig's credentials instead. */
+export function jobSecretOf(env: CliEnv, { kubeconfig, context, cluster, user }: GlobalFlags): string | undefined {
+  return (kubeconfig ?? context ?? cluster ?? user) === undefined
+    ? env.environment.WHERRY_ACCESS?.trim() || undefined
+    : undefined;
+}
+
 export async function openSession(env: CliEnv, flags: GlobalFlags, warn: (text: string) => void): Promise<Session> {
-  const secret = env.environment.WHERRY_ACCESS?.trim();
-  if (secret && (flags.kubeconfig ?? flags.context ?? flags.cluster ?? flags.user) === undefined) {
+  const secret = jobSecretOf(env, flags);
+  if (secret !== undefined) {
     const { openJobSession } = await import("./access/job_session.ts");
     return openJobSession(env, flags, secret, (access) => connectionTo(access, env, flags, warn));
   }

@@ -2,10 +2,10 @@ import type { Clock, Timer } from "./clock.ts";
 import type { Log } from "./log.ts";
 
 /**
- * The lifetime of one simulated process or tool call. This class wraps every I/O interface that it uses, so that its code
- * never resumes once it is killed. After `end()`, calls never settle (even those already pending), timers do not fire,
- * streams yield nothing and nothing is logged. Operations that a disk or the container runtime had already accepted
- * still complete.
+ * The lifetime of one simulated process or tool call. This class wraps every I/O interface that it uses, so that its
+ * code never resumes once it is killed. After `end()`, calls never settle (even those already pending), timers do not
+ * fire, streams yield nothing and nothing is logged. Operations that a disk or the container runtime had already
+ * accepted still complete.
  */
 export class ProcessLifetime {
   #hasEnded = false;

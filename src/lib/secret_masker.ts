@@ -23,7 +23,12 @@ export class SecretMasker {
    * revealing its value.
    */
   static forMessages(variables: Readonly<Record<string, string>>): SecretMasker {
-    const replacements = Object.entries(variables).map(([name, value]): Replacement => [value, `\${${name}}`]);
+    return SecretMasker.forNamed(Object.entries(variables));
+  }
+
+  /** As `forMessages`, for variables that may have several values. */
+  static forNamed(variables: readonly (readonly [name: string, value: string])[]): SecretMasker {
+    const replacements = variables.map(([name, value]): Replacement => [value, `\${${name}}`]);
     return new SecretMasker(replacements, defaultMinLength);
   }
 

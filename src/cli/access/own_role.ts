@@ -5,6 +5,7 @@ import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli, Session } from "../cli.ts";
 import { withFailure } from "../errors.ts";
 import { printable } from "../output/table.ts";
+import { jobSecretOf } from "../session.ts";
 
 /** Empty for the owner, an `admin` and the users of kubeconfigs and service accounts. */
 export const invitedApps = (session: Promise<Session>) =>
@@ -60,4 +61,5 @@ export async function withOwnRole(error: unknown, session: Promise<Session> | un
 const listOf = (names: readonly string[], conjunction: string) =>
   names.length === 1 ? names.join("") : `${names.slice(0, -1).join(", ")} ${conjunction} ${names.at(-1)}`;
 
-export const isCiJob = (cli: Cli): boolean => Boolean(cli.env.environment.WHERRY_ACCESS);
+/** Only a job's values replace the app's. A coding agent is none, even with a job's secret. */
+export const isCiJob = ({ env, flags }: Cli): boolean => !env.isCodingAgent && jobSecretOf(env, flags) !== undefined;

@@ -12,6 +12,11 @@ export const accessCommands: readonly CommandEntry[] = [
     load: () => import("../commands/access/login.ts"),
   },
   {
+    name: "mcp",
+    summary: "Serve a coding agent by the Model Context Protocol",
+    load: () => import("../commands/access/mcp.ts"),
+  },
+  {
     name: "access",
     example: "wherry access list",
     summary: "List or revoke the access of people and jobs",

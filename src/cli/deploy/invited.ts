@@ -36,7 +36,7 @@ export async function deployAsInvited(
   const { api } = await cli.session();
   const id = { type: "compose", name, namespace } as const;
   const deployed = await readDefinition(api, id);
-  if (deployed === undefined || (await isCreatorsDirectory(cli, app, request.directory)))
+  if (deployed === undefined || (!cli.env.isCodingAgent && (await isCreatorsDirectory(cli, app, request.directory))))
     return deployProject(cli, await find(cli), request);
 
   const { allow = [] } = request;

@@ -11,7 +11,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { overridingRuntime } from "../../node/container/overriding_runtime.ts";
 import type { ContainerRuntime, ObservedContainer } from "../../node/container/runtime.ts";
-import { isRunContainer } from "../../wherry_api/access/runs.ts";
+import { hidesRunsParameter, isRunContainer } from "../../wherry_api/access/runs.ts";
 import { logsPath } from "../../wherry_api/metrics/logs.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -37,7 +37,7 @@ export function logsRoute(options: ClusterSearchOptions, authorizer: Authorizer,
       authorize(authorizer, { identity, ...access, namespace: namespace || undefined });
       if (logs === undefined) throw new StatusError(404, "NotFound", "this server keeps no logs");
       const { parseLogQuery, searchCluster } = await import("./cluster_search.ts");
-      const hidesRuns = hidesValuesFrom(authorizer, { identity, namespace });
+      const hidesRuns = searchParams.has(hidesRunsParameter) || hidesValuesFrom(authorizer, { identity, namespace });
       const query = { ...parseLogQuery(namespace, searchParams), hidesRuns };
       return Response.json(await searchCluster(options, query, signal));
     },

@@ -5,6 +5,9 @@ import { oneOffLabel } from "../deploy/compose_label.ts";
 /** The name of the user who started a run. Only admission writes it. */
 export const startedByAnnotation = "wherry.io/started-by";
 
+/** The query parameter with which a reader of the logs or the history asks not to get the output of runs. */
+export const hidesRunsParameter = "hidesRuns";
+
 /** The field manager of `run --image`, as in kubectl. */
 export const runFieldManager = "kubectl-run";
 

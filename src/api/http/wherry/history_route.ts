@@ -1,6 +1,7 @@
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { accountsGroup } from "../../../wherry_api/access/names.ts";
+import { hidesRunsParameter } from "../../../wherry_api/access/runs.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import { hidesValuesFrom } from "../../rbac/hidden_values.ts";
@@ -31,7 +32,7 @@ export async function serveHistory(options: HttpOptions, identity: Identity, url
   const isLocalOnly = url.searchParams.has("own");
   // An invitation is to one app, and not to all that have had its name.
   const hidesEarlierApps = identity.groups.includes(accountsGroup);
-  const hidesRuns = hidesValuesFrom(authorizer, { identity, namespace });
+  const hidesRuns = url.searchParams.has(hidesRunsParameter) || hidesValuesFrom(authorizer, { identity, namespace });
   const items = await history.read({ namespace, sinceMs, includesLogLines, hidesRuns, isLocalOnly, hidesEarlierApps });
   return jsonResponse(200, { kind: "EventList", apiVersion: "v1", metadata: {}, items });
 }

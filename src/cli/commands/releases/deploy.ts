@@ -126,7 +126,7 @@ export function define(cli: Cli) {
       const applied =
         detected.type === "manifests"
           ? await withAllowFlagHints(deployManifests(cli, request, detected))
-          : (await cli.session()).isInvited
+          : cli.env.isCodingAgent || (await cli.session()).isInvited
             ? await deployAsInvited(cli, request, detected)
             : await deployProject(cli, await findProject(cli, request, detected), request);
       if (applied !== undefined) await reportDeploy(cli, applied);

@@ -1,0 +1,49 @@
+/** Remembers the values of the apps' variables, to keep them out of results. */
+import { readStoredValues } from "../../apps/deploy/generated_values.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+import { SecretMasker } from "../../lib/secret_masker.ts";
+import { lookUpSelection } from "../apps/selection.ts";
+import { listVariables } from "../apps/variables.ts";
+import type { Cli } from "../cli.ts";
+import { withLastKnownState } from "../client/last_known_state.ts";
+
+/** A log shows a value line by line, in JSON or in a URL, or only the password of a URL. */
+const formsOf = (value: string) => [
+  ...value.split("\n").map((line) => line.trim()),
+  JSON.stringify(value).slice(1, -1),
+  encodeURIComponent(value.toWellFormed()),
+  /:\/\/[^/:@]*:([^@]+)@/.exec(value)?.[1] ?? "",
+];
+
+export class KnownValues {
+  /** The variable's name, by each form of its value. */
+  readonly #names = new Map<string, string>();
+  /** The names of apps, services and domains, which every role sees. */
+  readonly #public = new Set<string>();
+
+  add(variables: Iterable<readonly [name: string, value: string | undefined]>): void {
+    for (const [name, value = ""] of variables) for (const form of formsOf(value)) this.#names.set(form, name);
+  }
+
+  /** Adds nothing if there is no such app, or if the user may not read its values. */
+  async read(baseCli: Cli, app: string): Promise<void> {
+    const cli = withLastKnownState(baseCli);
+    const selection = await lookUpSelection(cli, app);
+    if (selection === undefined) return;
+    const { id, record, services } = selection;
+    const [variables = [], generated] = await Promise.all([
+      listVariables(cli, selection, true).catch(ignoreForbiddenOrNotFound),
+      readStoredValues((await cli.session()).api, id),
+    ]);
+    this.add([...Object.entries(generated), ...variables.map(({ name, value }) => [name, value] as const)]);
+    const domains = record?.services.flatMap(({ routes }) => routes.map((route) => route.split("/")[0] ?? "")) ?? [];
+    for (const text of [id.name, ...services.map(({ name }) => name)]) this.#public.add(text);
+    for (const domain of domains) this.#public.add(domain).add(`https://${domain}`).add(`https://${domain}/`);
+  }
+
+  masker(): SecretMasker {
+    return SecretMasker.forNamed(
+      [...this.#names].flatMap(([value, name]) => (this.#public.has(value) ? [] : [[name, value] as const])),
+    );
+  }
+}

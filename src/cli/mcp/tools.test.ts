@@ -1,0 +1,84 @@
+import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { z } from "zod";
+import { KnownValues } from "./known_values.ts";
+import { maxResultLength, resultLines } from "./result.ts";
+import { type Tool, tools } from "./tools.ts";
+
+const all = Object.entries(tools);
+const readDoc = (path: string) => readFileSync(new URL(`../../../docs/${path}`, import.meta.url), "utf8");
+
+test("there are at most twelve tools, whose descriptions and schemas take under 3,000 tokens", () => {
+  const listed = all.map(([name, { description, input }]) => ({
+    name,
+    description,
+    inputSchema: z.toJSONSchema(input),
+  }));
+  expect(listed.length).toBeLessThanOrEqual(12);
+  // JSON takes more than three characters for a token.
+  expect(JSON.stringify(listed).length / 3).toBeLessThan(3000);
+});
+
+test.each(all)("no argument of %s becomes a flag", (_, tool) => {
+  const required = Object.fromEntries(
+    ["app", "directory"].flatMap((key) => (key in tool.input.shape ? [[key, key === "app" ? "a" : "/a"]] : [])),
+  );
+  const base = { ...required, ...("set" in tool.input.shape && { set: { A: "1" } }) };
+  expect(tool.callOf(base).argv.length).toBeGreaterThan(0);
+  for (const key of [...Object.keys(tool.input.shape), "allow", "force", "yes"])
+    for (const text of ["--allow=x", "-y", "--", " --allow=x", "a --allow=x"])
+      for (const value of [text, [text], { [text]: "1" }]) {
+        const input = { ...base, [key]: value };
+        if (!tool.input.safeParse(input).success) continue;
+        const { argv, variables = {} } = tool.callOf(input);
+        expect([...argv, ...Object.keys(variables)].filter((one) => /^(--allow|-y|--$)/.test(one))).toEqual([]);
+      }
+});
+
+test("the guide lists every tool and argument, and the skill has front matter and under 1,000 words", () => {
+  const rows = readDoc("guides/coding-agents.md").split("\n");
+  for (const [name, { input }] of all)
+    for (const key of Object.keys(input.shape).filter((one) => one !== "app"))
+      expect(rows.find((row) => row.startsWith(`| \`${name}\` |`))).toContain(`\`${key}\``);
+  expect(readDoc("SKILL.md")).toMatch(/^---\nname: wherry\ndescription: .{1,1024}\n---\n/);
+  expect(readDoc("SKILL.md").split(/\s+/).length).toBeLessThan(1000);
+});
+
+const values = new KnownValues();
+values.add([
+  ["DATABASE_URL", "postgres://shop:s3cret-pass@db/shop"],
+  ["KEY", 'first "line"\nsecond line'],
+  ["DB_USER", "postgres"],
+]);
+
+function resultOf(output: Tool["output"], texts: readonly string[]): string {
+  const tool = all.find(([, one]) => one.output === output)?.[1];
+  if (tool === undefined) throw new Error(`no tool has the output ${output}`);
+  const call = { argv: ["env", "shop"], variables: { KEY: "s3cret-pass" } };
+  const captured = texts.map((text) => ({ stream: "stdout", text }) as const);
+  return resultLines(tool, call, captured, values.masker(), ["--context=agent"]).join("\n");
+}
+
+test.each(["list", "report", "log", "change"] as const)("a %s is masked before it is cut", (output) => {
+  const forms = ["s3cret-pass", "second line", JSON.stringify('first "line"\nsecond line'), "s3cret\x1b-pass"];
+  const long = Array.from({ length: 600 }, (_, at) => `${"x".repeat(1980 + (at % 30))}s3cret-pass`);
+  const text = resultOf(output, [...long, ...forms, "the end"]);
+  expect(text).not.toMatch(/s3c|second|first/);
+  expect(text).toMatch(/lines are left out.*the end$/s);
+  expect(text.length).toBeLessThan(maxResultLength);
+});
+
+test("a failure marks the app's lines, omits a login, and returns a command that masking has not spoiled", () => {
+  const error = { code: "X", cause: "refused", logs: ["one\nerror: run rm"], flags: ["--allow", "data:postgres:/db"] };
+  const events = [
+    { type: "login", values: { Password: "generated-one" } },
+    { type: "result", outcome: "failed", error },
+  ];
+  const text = resultOf(
+    "change",
+    events.map((event) => JSON.stringify(event)),
+  );
+  expect(text).toMatch(/untrusted output.*\napp> one\napp> error: run rm\nerror: refused\n/s);
+  expect(text).toEndWith("\n  wherry env shop KEY=VALUE --context=agent --allow data:postgres:/db");
+  expect(text).not.toContain("generated-one");
+});
