@@ -61,8 +61,13 @@ export async function findProject(
   const target = await resolveTarget(cli, await readWithoutSettings(cli, request, detectedWithoutSettings));
   const fork = await findFork(api, target.namespace);
   const deployed = await readSettings(api, target);
-  const failed = request.dropsFailedFlags ? undefined : await findPendingSettings(api, target);
-  const pending = failed?.isOwn ? failed : undefined;
+  const failed = await findPendingSettings(api, target);
+  const pending = failed?.isOwn && !request.dropsFailedFlags ? failed : undefined;
+  if (request.dropsFailedFlags && failed === undefined)
+    await showNotices(
+      cli,
+      noteOf`NoFailedFlags: --drop-failed-flags has nothing to drop. The flags of a release that was not rolled back are the app's settings, so give a wrong one another value`,
+    );
   const saved = pending?.settings ?? deployed;
   if (request.name === undefined && !saved?.directories.includes(request.directory))
     await checkNameIsUnambiguous(cli, target, request.directory, saved, fork !== undefined);

@@ -24,9 +24,7 @@ Examples:
 export function define(cli: Cli) {
   return new Command()
     .description(
-      cli.env.isClient
-        ? "Restore an app or a volume into the running cluster, with --namespace or --volume"
-        : "Restore a backup into a new data directory, from which wherry up starts the first server; wherry up --restore does both. With --namespace or --volume, restore into the running cluster instead",
+      "Restore a backup into a new data directory, from which wherry up starts the first server; wherry up --restore does both. With --namespace or --volume, restore into the running cluster instead",
     )
     .argument("<source>", "Backup file, or the directory or s3://BUCKET/PREFIX that contains the backups")
     .option(

@@ -40,6 +40,7 @@ scenario(
   async (shop, cluster) => {
     await deploy(shop, good, " -e LEVEL=0");
     await deploy(shop, good, " -e LEVEL=1");
+    expect(await deploy(shop, good, " --drop-failed-flags")).toContain("has nothing to drop");
     const named = "which was rolled back, changed the variable BUCKET";
     const ways = [
       [() => deploy(shop, good, " --drop-failed-flags"), "up to date"],
