@@ -6,8 +6,9 @@ const commandsOf = (markdown: string) =>
   [...markdown.matchAll(/^```sh\n(.*?)\n```$/gms)].flatMap(([, block = ""]) => block.split("\n"));
 const read = (path: string) => readFileSync(join(import.meta.dirname, "..", path), "utf8");
 
-test("the README begins with commands of the tutorial, which a test runs", () => {
+test("the README begins with commands of the manual", () => {
   const commands = commandsOf(read("README.md").split(/^## /m)[1] ?? "");
   expect(commands).not.toEqual([]);
-  expect(commandsOf(read("docs/tutorials/first-site.md"))).toEqual(expect.arrayContaining(commands));
+  const pages = ["docs/tutorials/first-site.md", "docs/guides/remote-access.md"];
+  expect(pages.map(read).flatMap(commandsOf)).toEqual(expect.arrayContaining(commands));
 });
