@@ -93,7 +93,9 @@ export class Laptop {
     let output = "";
     child.stdout.on("data", (chunk) => {
       // Wine's console draws spaces as movements of the cursor.
-      output += `${chunk}`.replaceAll("\u001b", "^[").replace(/\^\[\[\d*C/g, " ");
+      output += `${chunk}`
+        .replaceAll("\u001b", "^[")
+        .replace(/\^\[\[([?\d;]*)(\w)/g, (_, _count, verb) => (verb === "C" ? " " : ""));
     });
     try {
       for (const [prompt, typed] of dialogue) {
