@@ -127,6 +127,12 @@ describe("a build section", () => {
     expect(modes?.at(-1)).toBe(mode);
   });
 
+  test("is rejected if its Dockerfile is UTF-16", async () => {
+    const tree = new Map([["Dockerfile", { bytes: Buffer.from(`\uFEFF${Dockerfile}`, "utf16le") }]]);
+    const builds = requestedBuilds(projectFiles({ web: { build: "." } }), {}, { files: treeBuildFiles(tree) });
+    await expect(builds).rejects.toThrow("Dockerfile is UTF-16");
+  });
+
   test("is built only once if several services have identical sections", async () => {
     expect(await requestedBuilds(projectFiles({ web: { build: "." }, worker: { build: "." } }))).toHaveLength(1);
   });

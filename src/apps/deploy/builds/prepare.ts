@@ -58,6 +58,7 @@ export async function prepareBuild(
   const dockerfileIgnoreFiles = build.dockerfile_inline === undefined ? [`${dockerfile}.dockerignore`] : [];
   const main = await contextFiles(files, build.context, dockerfileIgnoreFiles);
   const text = build.dockerfile_inline ?? (await readRequired(files, dockerfile)).toString();
+  if (/^\uFFFD{2}.?\0/s.test(text)) throw invalidContextError(`${dockerfile} is UTF-16: save it as UTF-8`);
   const isGenerated = hasGeneratedHeading(text);
   const directories = [isGenerated ? withGitIgnore(files, build.context, main) : main];
   const allSecrets = [...(isGenerated ? await projectSecrets(files, build.context, text) : []), ...secrets];
