@@ -45,4 +45,5 @@ export async function serveTools(cli: Cli, flags: GivenFlags): Promise<void> {
   stopListening?.();
   await calls.end();
   await connection.close();
+  if (input.errored) throw new Error(`cannot read standard input: ${input.errored.message}`);
 }
