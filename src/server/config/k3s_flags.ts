@@ -1,4 +1,4 @@
-/** Translates the flags of `k3s server` and `k3s agent`. docs/guides/migration.md has the same table. */
+/** Translates the flags of `k3s server` and `k3s agent`. The manual's k3s.md has the same table. */
 import { evictionFlags } from "./eviction_flags.ts";
 import { nodeFlags } from "./node_flags.ts";
 import type { Alias } from "./settings.ts";
