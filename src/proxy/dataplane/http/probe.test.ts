@@ -137,6 +137,11 @@ test.each<[string, object]>([
   [`http://${host}:81/login`, { status: 301 }],
   [`ftp://${host}/login`, { status: 301 }],
   ["http://[", { status: 301 }],
+  ["/setup.php", { status: 301 }],
+  ["/wp-admin/install.php?step=1", { status: 301 }],
+  ["/installation/index.php", { status: 301 }],
+  ["/installing-a-sink", { status: 500 }],
+  ["/login?next=/setup", { status: 500 }],
 ])("a redirect to %s is followed only within the app: %j", async (location, expected) => {
   const url = [`http://${host}`, { variable: "request_uri" }] as const;
   await fixture.apply({

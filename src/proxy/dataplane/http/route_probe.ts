@@ -28,6 +28,8 @@ const maxEndpointsTried = 3;
 const maxRedirects = 20;
 const maxCookies = 50;
 const loginTimeoutMs = 2000;
+/** An installer may admit only its first visitor, as that of FlatPress does, and that must be the owner. */
+const installerPath = /\/(setup|install(er|ation)?)(\.php)?(\/|$)/i;
 
 /** The filters that shape the request. All others would answer in the app's place, or involve another backend. */
 const shapingFilters: ReadonlySet<HttpFilter["type"]> = new Set([
@@ -157,6 +159,7 @@ class Visit {
 
   #hopTo(url: URL, first: Hop): Hop | undefined {
     if (!/^https?:$/.test(url.protocol)) return undefined;
+    if (installerPath.test(url.pathname) && !installerPath.test(this.#probe.path)) return undefined;
     const [host, isSecure] = [url.hostname, url.protocol === "https:"];
     const head = requestHead(url.host, url.pathname + url.search);
     const cookies = [...this.#cookies.values()].flatMap(({ domain, pair }) => (isWithin(host, domain) ? pair : []));
