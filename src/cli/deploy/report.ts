@@ -85,7 +85,10 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   const logLines = conclusion.logLines.map((line) => masker.mask(line));
   const isLegacy = bundle.project !== undefined && conclusion.code === undefined;
   const message = isLegacy ? legacyTextForOwner(conclusion.message) : conclusion.message;
-  const lines = [`${releaseLabel} has failed: ${message}`, ...failureDetails({ ...conclusion, logLines })];
+  const isLogAbove = conclusion.isLogShown && cli.events === undefined;
+  const details = failureDetails({ ...conclusion, logLines: isLogAbove ? [] : logLines });
+  const lines = [`${releaseLabel} has failed: ${message}`, ...details];
+  if (isLogAbove) lines.splice(1, 0, "Its last log lines are above.");
   if (release !== undefined) lines.push(savedLogsHint({ name, namespace: bundle.namespace }, release));
   if (conclusion.rolledBackTo === undefined && release !== 1)
     lines.push(`To list the releases, run: ${appCommand("releases", { name, namespace: bundle.namespace })}`);

@@ -50,7 +50,9 @@ scenario("deploy leaves the old version running after a failed build or a crash"
   await cluster.writeProjectFiles(projectDir, { ...project(2), ...dockerfile("RUN exit 1") });
   expect(await runExpectingFailure(shop, "deploy")).toContain("cannot build web");
   await cluster.writeProjectFiles(projectDir, { ...project(3), ...dockerfile("CMD sim print oops exit 1") });
-  expect(await runExpectingFailure(shop, "deploy")).toMatch(/Last log lines:\n.*oops\nRolled back .* release 1/);
+  expect(await runExpectingFailure(shop, "deploy")).toMatch(
+    /Last log lines:\n +oops\n.*are above.\nRolled back .* release 1/s,
+  );
   expect(await shop.releaseOutcomes()).toEqual(["4 deployed", "3 failed", "2 failed", "1 deployed"]);
   const containers = await shop.containerIds();
   await shop.mustRun("compose up -d");

@@ -41,6 +41,8 @@ export type Conclusion =
       /** Set if no fault was found in the app: the client has stalled, or has the errors of an incomplete apply. */
       readonly cause?: "stalled" | "incomplete" | undefined;
       readonly logLines: readonly string[];
+      /** True if a progress event has had the same lines, apart from their numbers. */
+      readonly isLogShown?: boolean | undefined;
       /** The number of the restored release. Set only if it serves. */
       readonly rolledBackTo?: number | undefined;
       /** A clause that follows "because". */

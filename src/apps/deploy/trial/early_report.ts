@@ -14,7 +14,7 @@ import { type LiveWorkload, readWorkloads } from "../readiness/workloads.ts";
 import type { Baseline } from "../releases/release.ts";
 import { readSettings } from "../settings/saved.ts";
 import { lastLogLines } from "./last_log_lines.ts";
-import { includesRef, limitText, waitText } from "./rules.ts";
+import { includesRef, limitText, type RolloutIssue, waitText } from "./rules.ts";
 
 export interface EarlyReportOptions {
   /** The workloads that the deploy changes. Their pods from before it have the version that it replaces. */
@@ -30,10 +30,14 @@ const intervalMs = 1000;
 /** A pod's time is in seconds, and may be from another clock. */
 const clockToleranceMs = 2000;
 
+/** The logs of two crashes with one cause differ in their times and process IDs. */
+const withoutNumbers = (lines: readonly string[]) => lines.join("\n").replace(/\d+/g, "");
+
 /** Reports each service's first crash and first wrong port. It decides nothing. */
 export class EarlyReport {
   /** The waits that have been explained, as `waitText` gives them. */
   readonly shown = new Set<string>();
+  readonly #shownLogs = new Set<string>();
   readonly #crashed = new Set<string>();
   /** The UIDs of the pods that listen, or whose wrong port has been reported. */
   readonly #settledPods = new Set<string>();
@@ -83,6 +87,10 @@ export class EarlyReport {
     await this.#reportPorts(context, changed.filter(isNew).filter(isUnsettled));
   }
 
+  hasShownLog(lines: readonly string[]): boolean {
+    return lines.length > 0 && this.#shownLogs.has(withoutNumbers(lines));
+  }
+
   async #reportCrash(context: DeployContext, workload: LiveWorkload): Promise<void> {
     const { ref } = workload;
     const { failure } = readinessOf(workload, context.clock.now());
@@ -90,30 +98,45 @@ export class EarlyReport {
     this.#crashed.add(keyOf(ref));
     await this.#show(context, ref, failure.message, async () => {
       const lines = await lastLogLines(context, ref, this.#options.variables ?? {});
+      this.#shownLogs.add(withoutNumbers(lines));
       return lines.length === 0 ? "" : [". Last log lines:", ...lines].join("\n  ");
     });
   }
 
   async #reportPorts(context: DeployContext, workloads: readonly LiveWorkload[]): Promise<void> {
-    const { domains, ports } = await readSite(context.api, [], workloads, { skipsApps: true });
-    for (const { ref, object, currentPods = [] } of workloads) {
-      const pods = ports.filter(({ workload }) => workload === ref);
-      const checks = pods
-        .flatMap((pod) => pod.checks)
-        .filter((one) => !isStillOpening(this.#options.baseline ?? noBaseline, ref, one));
-      const hasDomain = domains.some(({ workload }) => workload === ref);
+    for (const { workload, isOpen, wrong } of await readPorts(context, workloads, this.#options.baseline)) {
+      if (isOpen || wrong) for (const { metadata } of workload.currentPods ?? []) this.#settledPods.add(metadata.uid);
+      if (wrong)
+        await this.#show(context, workload.ref, wrong.message, () => wrong.advice + limitText(this.#options.timeoutMs));
+    }
+  }
+
+  async #show(context: DeployContext, object: ObjectRef, message: string, details: () => string | Promise<string>) {
+    const text = waitText({ object, message });
+    this.shown.add(text);
+    await context.report({ type: "progress", text: text + (await details()), isEvidence: true });
+  }
+}
+
+/** Returns for each workload whether a port is open, and what to do if it listens on another than the expected one. */
+async function readPorts(context: DeployContext, workloads: readonly LiveWorkload[], baseline = noBaseline) {
+  const { domains, ports } = await readSite(context.api, [], workloads, { skipsApps: true });
+  return Promise.all(
+    workloads.map(async (workload) => {
+      const { ref, object } = workload;
+      const pods = ports.filter((one) => one.workload === ref);
+      const checks = pods.flatMap((pod) => pod.checks).filter((one) => !isStillOpening(baseline, ref, one));
+      const hasDomain = domains.some((one) => one.workload === ref);
       // A port that nothing waits for may be only a guess from the image's name.
       const isAwaited = hasDomain || pods.some(({ isReady, expected }) => !isReady || expected.length > 0);
       // A site may open its SSH port first, as Gitea does.
       const otherPorts = ({ listening }: PortCheck) =>
         reachablePorts(listening).filter((port) => !(hasDomain && nonHttpPorts.includes(port)));
       const isOpen = checks.some(({ result }) => result === "open");
-      const isLost = (check: PortCheck) =>
-        comparePorts(this.#options.baseline ?? noBaseline, { workload: ref, checks: [check] })?.isNew === false;
+      const isLost = (check: PortCheck) => comparePorts(baseline, { workload: ref, checks: [check] })?.isNew === false;
       const closed = isOpen || !isAwaited ? checks.filter(isLost) : checks;
       const wrong = closed.find((check) => otherPorts(check).length > 0);
-      if (isOpen || wrong) for (const { metadata } of currentPods) this.#settledPods.add(metadata.uid);
-      if (wrong === undefined) continue;
+      if (wrong === undefined) return { workload, isOpen };
       const [port, other] = new Set(otherPorts(wrong));
       const name = object.metadata?.labels?.[composeProjectLabel];
       const settings = name
@@ -124,18 +147,17 @@ export class EarlyReport {
         ...(settings?.isDockerfileApp ? [] : ["correct the port in the Compose file"]),
       ];
       const advice = name && fixes.length > 0 ? `. If that is right, ${fixes.join(", or ")}` : "";
-      await this.#show(
-        context,
-        ref,
-        portProblemText(wrong, "it") ?? "",
-        () => advice + limitText(this.#options.timeoutMs),
-      );
-    }
-  }
+      return { workload, isOpen, wrong: { message: portProblemText(wrong, "it") ?? "", advice } };
+    }),
+  );
+}
 
-  async #show(context: DeployContext, object: ObjectRef, message: string, details: () => string | Promise<string>) {
-    const text = waitText({ object, message });
-    this.shown.add(text);
-    await context.report({ type: "progress", text: text + (await details()), isEvidence: true });
-  }
+/** Returns the end of a failure's message. It looks again, because more ports may have opened by now. */
+export async function wrongPortAdvice(context: DeployContext, { code, object }: RolloutIssue, baseline?: Baseline) {
+  if (code !== "WrongPort") return "";
+  // An error here must not take the place of the deploy's own.
+  const ports = await readWorkloads(context.api, [object], context.clock.now())
+    .then((workloads) => readPorts(context, workloads, baseline))
+    .catch(() => undefined);
+  return ports?.[0]?.wrong?.advice ?? "";
 }

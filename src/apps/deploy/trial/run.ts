@@ -22,7 +22,7 @@ import {
   type TrialRequest,
 } from "./conclusion.ts";
 import { findInactive } from "./driver.ts";
-import { EarlyReport } from "./early_report.ts";
+import { EarlyReport, wrongPortAdvice } from "./early_report.ts";
 import { describePossibleMigration } from "./evidence.ts";
 import { firstStartAdvice } from "./first_start.ts";
 import { lastLogLines } from "./last_log_lines.ts";
@@ -76,13 +76,13 @@ export async function runTrial(
   const early = new EarlyReport(startedAtMs, { changed, timeoutMs, variables, baseline: trial?.baseline });
   const crashes = new CrashCount();
   // This runs during the apply too, which may wait for a dependency.
-  const work = followRelease(context, request, { ...options, crashes, shown: early.shown });
+  const work = followRelease(context, request, { ...options, crashes, early });
   return early.during(context, objects, work, (workloads) => crashes.observe(context, workloads, changed, trial));
 }
 
 interface RunOptions extends TrialOptions {
   readonly crashes: CrashCount;
-  readonly shown: Set<string>;
+  readonly early: EarlyReport;
 }
 
 async function followRelease(context: DeployContext, request: TrialRequest, options: RunOptions): Promise<TrialResult> {
@@ -119,7 +119,7 @@ class TrialRun {
     this.#context = context;
     this.#request = request;
     this.#options = options;
-    this.#loop = new TrialLoop(context, options.shown);
+    this.#loop = new TrialLoop(context, options.early.shown);
     this.#number = request.release;
   }
 
@@ -251,8 +251,12 @@ class TrialRun {
     }
     const logLines = await lastLogLines(this.#context, issue.object, this.#options.variables ?? {});
     const { id } = this.#request;
-    const message = failureText(issue, id) + (await firstStartAdvice(this.#context, id, trial, issue, logLines));
-    return { outcome: "failed", code: issue.code, message, logLines } as const;
+    const message =
+      failureText(issue, id) +
+      (await wrongPortAdvice(this.#context, issue, trial.baseline)) +
+      (await firstStartAdvice(this.#context, id, trial, issue, logLines));
+    const isLogShown = this.#options.early.hasShownLog(logLines) || undefined;
+    return { outcome: "failed", code: issue.code, message, logLines, isLogShown } as const;
   }
 
   /** An incomplete apply is rolled back even if its pods run, because it may have left a port or a domain closed. */

@@ -25,7 +25,7 @@ scenario("crashes fail a release early, unless a database is starting or briefly
 
   const { stderr, seconds } = await deploy(shop, [web(crash), slow]);
   expect(stderr).toMatch(/waiting for web: .*Last log lines:\n {2}no-such-setting\n.*Rolled back/s);
-  expect(stderr.split("error: ")[0]?.match(/no-such-setting/g)).toHaveLength(1);
+  expect(stderr.match(/no-such-setting/g)).toHaveLength(1);
   expect(seconds).toBeLessThan(35);
 });
 
@@ -57,6 +57,15 @@ scenario("a wrong port and a refused error are shown with their time limits", as
   expect((await deploy(shop, [web("sim listen 0.0.0.0:80 500")], flags)).stderr).toMatch(/500.*waits for up to 45s/);
 });
 
+scenario("the error advises the port that is open at the time limit, and a late port is no fault", async (shop) => {
+  const flags = " --host web=shop.example.com --timeout 60s";
+  const version = (port: number) => web(`sim listen 0.0.0.0:9229 200 sleep 45000 listen 0.0.0.0:${port} 200`);
+  expect((await deploy(shop, [version(8080)], flags)).stderr).toMatch(/error: .*8080, 9229.*--port PORT/s);
+  expect(await deploy(shop, [version(80)], flags)).toMatchObject({ code: 0 });
+  const { stderr } = await deploy(shop, [web("sim listen 0.0.0.0:9090 200")], flags);
+  expect(stderr).toMatch(/error: .*--port 9090.*Rolled back/s);
+});
+
 scenario("a wrong port is named if only the image exposes it, and unused ports are no fault", async (shop, cluster) => {
   cluster.node.docker.addRegistryImage("api:1");
   cluster.node.docker.exposedPorts.set("api:1", [8000, 9000]);
@@ -66,7 +75,9 @@ scenario("a wrong port is named if only the image exposes it, and unused ports a
     return deploy(shop, [site, worker], ` --host web=shop.example.com ${flags}`, limitMs);
   };
   const first = await version(5000, "--timeout 20s");
-  expect(first.stderr).toMatch(/port 8000, but on port 5000.*--port 5000.*up to 20s.*error: .*on port 5000/s);
+  expect(first.stderr).toMatch(
+    /port 8000, but on port 5000.*--port 5000.*up to 20s.*error: .*on port 5000.*--port 5000/s,
+  );
   expect(first.stderr).not.toMatch(/waiting for worker: it does not listen/);
   expect((await shop.run("why shop")).stdout).toMatch(/port 8000, but on port 5000/);
   expect(await version(8000, "--wait")).toMatchObject({ code: 0, stderr: expect.not.stringContaining("warning") });
