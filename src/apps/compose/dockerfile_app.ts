@@ -302,6 +302,7 @@ function notesOn(app: DockerfileApp): Note[] {
     !app.host &&
       noteOf`NoDomain: the app has no domain, so visitors cannot reach it. Add one with --host, in "wherry deploy" or "wherry source set"`,
     app.hasEnvFile === true &&
+      !app.notes?.some(({ code, values }) => code === "UnsetBuildVariables" && values?.[0] === ".env") &&
       recipesOf(app.dockerfile.text).join() !== "static" &&
       frameworkOf(app.dockerfile.text).name !== "symfony" &&
       Object.keys(variables).every(isGeneratedVariable) &&

@@ -55,8 +55,22 @@ test("a build that fails has the whole output of the failed step once, and none 
 0.457 first
 ------
 Dockerfile:2
+--------------------
+   1 |     FROM base
+   2 | >>> RUN make
+--------------------
 ERROR: failed to solve: process "make" did not complete successfully: exit code: 2`;
-  expect(read(start + end).steps.failure()).toEqual(["Dockerfile:2", ...output]);
+  expect(read(start + end).steps.failure()).toEqual(output);
+});
+
+test("the Dockerfile's lines around an error are shown if no step has failed", () => {
+  const excerpt = ["Dockerfile:2", "--------------------", "   2 | >>> RNU make", "--------------------"];
+  expect(read(excerpt.join("\n")).steps.failure()).toEqual(excerpt);
+});
+
+test("a failed step's long command is left to the error", () => {
+  const { steps } = read(`#1 [1/1] RUN ${"make && ".repeat(20)}last\n#1 ERROR: failed`);
+  expect(steps.failure()).toEqual([expect.stringMatching(/RUN make.*\.\.\.$/)]);
 });
 
 test("a step that still runs shows its time and last line, and its output if the build is stopped", () => {

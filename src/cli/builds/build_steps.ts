@@ -69,16 +69,22 @@ export class BuildSteps {
   /** If no step has failed by itself, as at the time limit, those that still ran are to blame. */
   failure(): string[] {
     const inState = (wanted: Step["state"]) => [...this.#steps.values()].filter(({ state }) => state === wanted);
-    const steps = inState("failed").length > 0 ? inState("failed") : inState("running");
+    const hasFailedStep = inState("failed").length > 0;
+    const steps = inState(hasFailedStep ? "failed" : "running");
     // buildx repeats the step's last lines between two rules, and the command's error repeats that of buildx.
     const others = this.#otherLines
       .join("\n")
       .replace(/^------$.*?^------$/gms, "")
+      // The error has a failed step's line and whole command.
+      .replace(/^Dockerfile:\d+\n-{20}$.*?^-{20}$/gms, (excerpt) => (hasFailedStep ? "" : excerpt))
       .split("\n");
     return [
       // The error names the builder's limit if that is the cause.
       ...others.filter((line) => line !== "" && !/^(ERROR: |Building on )/.test(line)),
-      ...steps.flatMap(({ title, output }) => [`  ${title}`, ...output.map((line) => `    ${line}`)]),
+      ...steps.flatMap((step) => [
+        `  ${hasFailedStep ? shortTitle(step) : step.title}`,
+        ...step.output.map((line) => `    ${line}`),
+      ]),
     ];
   }
 }

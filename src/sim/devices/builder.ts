@@ -4,7 +4,8 @@
  *
  * - `FROM` fails if the image's name contains "missing".
  * - `RUN` supports `echo TEXT`, `cat /run/secrets/ID`, `sleep SECONDS`, `exit CODE`, `hang`, `allocate` (runs out of
- *   memory) and `crash` (the builder dies). Any other command succeeds, unless the context has `PROGRAM.fails`.
+ *   memory) and `crash` (the builder dies). Any other command succeeds, unless the context has `PROGRAM.fails`,
+ *   whose text it then prints.
  * - `CMD` is a script for the simulated Docker daemon, such as `sim print oops exit 1`.
  * - `ARG`, `ENV`, `COPY`, `EXPOSE` and `VOLUME` work as in Docker, without quoting or patterns.
  */
@@ -181,8 +182,10 @@ class SimBuilder implements Builder {
     else if (program === "sleep") await this.#simulateWork(1000 * Number(argument));
     else if (program === "hang") await this.#simulateWork(hangMs);
     else if (program === "exit" && argument !== "0") throw exitError(argument);
-    else if (this.#files.has(`context/${program}.fails`)) throw exitError("1");
-    else if (program === "crash") throw new Error("the builder's daemon has exited");
+    else if (this.#files.has(`context/${program}.fails`)) {
+      print(`0.1 ${this.#files.get(`context/${program}.fails`)}`);
+      throw exitError("1");
+    } else if (program === "crash") throw new Error("the builder's daemon has exited");
     else if (program === "allocate") {
       this.#wasOomKilled = true;
       throw exitError("137");

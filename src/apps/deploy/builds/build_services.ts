@@ -125,24 +125,44 @@ export async function buildServices(context: DeployContext, options: BuildServic
     const buildSectionKey = JSON.stringify([build.build, bases]);
     const image =
       imagesBySection.get(buildSectionKey) ??
-      (await run(build).catch(explainGenerated(bundle, build)).catch(rethrowFor(service)));
+      (await run(build)
+        .catch(explainGenerated(bundle, build, () => log))
+        .catch(rethrowFor(service)));
     imagesBySection.set(buildSectionKey, image);
     images.set(service, image);
   }
   return { images: Object.fromEntries(images), log };
 }
 
-/** The owner has never seen a generated Dockerfile, so the error shows its line, and any version that Wherry chose. */
-function explainGenerated({ manifests, projectName: name = "", namespace }: Bundle, { build }: ServiceBuild) {
+/**
+ * Errors that have another cause than the language's version, such as a malformed file or a stale lock file. The list
+ * is of these, because a wrong version can fail in any way.
+ */
+const unrelatedToVersion = new RegExp(
+  [
+    "ERROR: (Invalid requirement|Could not open requirements file)",
+    "npm (error|ERR!) (code (EJSONPARSE|EUSAGE|ETARGET|E40[134]|ENOTFOUND|EAI_AGAIN)|Missing script)",
+    "ERR_PNPM_OUTDATED_LOCKFILE|lockfile needs to be updated|pyproject.toml changed significantly",
+    "missing go.sum entry|Non-parseable POM|does not contain valid JSON|[Nn]o space left on device",
+  ].join("|"),
+);
+
+/** The owner has never seen a generated Dockerfile, so the error shows its step, and any version that Wherry chose. */
+function explainGenerated(
+  { manifests, projectName: name = "", namespace }: Bundle,
+  { build }: ServiceBuild,
+  log: () => string,
+) {
   return (error: unknown): never => {
     const text = build.dockerfile_inline ?? "";
     if (!(error instanceof BuildFailed) || !hasGeneratedHeading(text)) throw error;
     const { reason, line, message } = error.failure;
     const objects = manifests.map(({ object }) => object);
-    const isOfVersion = reason === "StepFailed" || reason === "BaseImageUnavailable";
+    const isOfVersion = reason === "StepFailed" ? !unrelatedToVersion.test(log()) : reason === "BaseImageUnavailable";
+    const isQuoted = /^(Dockerfile line \d+: )?process "/.test(message);
     const lines = [
       message.replace(`Dockerfile line ${line}: `, ""),
-      line && `The step is in the Dockerfile that Wherry generated: ${text.split("\n")[line - 1]}`,
+      line && `The step is in the Dockerfile that Wherry generated${isQuoted ? "" : `: ${text.split("\n")[line - 1]}`}`,
       isOfVersion && settingsAmong(objects, { name, namespace })?.detected?.versionAdvice,
     ];
     throw new BuildFailed({ ...error.failure, message: lines.filter(Boolean).join("\n") });

@@ -118,8 +118,7 @@ function missingBuildVariables({ paths, read, settings: { variables = {}, buildA
   const packages = paths.filter((path) => posix.basename(path) === "package.json");
   const files = packages.flatMap((path) => localEnvFiles.map((name) => posix.join(path, "..", name)));
   return files.flatMap((file) => {
-    // An app without any variable gets a general note about .env.
-    if (paths.includes(file) || (file === ".env" && Object.keys(variables).length === 0)) return [];
+    if (paths.includes(file)) return [];
     const names = read(file)?.match(/(?<=^(export )?)\w+(?= *=)/gm) ?? [];
     const unset = names.filter((name) => isPublicVariable(name) && !(name in given));
     return unset.length > 0

@@ -1,5 +1,5 @@
 import { posix } from "node:path";
-import { noteOf } from "../../../wherry_api/deploy/note.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { ComposeError, MissingFileError } from "../../compose/compose_error.ts";
 import { usesProcfile } from "../../compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
@@ -76,9 +76,13 @@ export async function readDockerfileApp(input: DeployInput, path: string, code?:
   try {
     const generated = code && generateFor(input, code);
     text = generated?.dockerfile ?? text;
-    const project = await readAppProject(appFilesOf(input, new Map([[path, text]]), files, true), name, input);
+    const project = await readAppProject(
+      appFilesOf(input, new Map([[path, text]]), files, true, generated?.notes),
+      name,
+      input,
+    );
     const result = await convert(input, project, path, files);
-    const notes = [...(generated ? [...generated.summary, ...generated.notes] : []), ...result.notes];
+    const notes = [...(generated?.summary ?? []), ...result.notes];
     const procfile = usesProcfile(path, input) ? [posix.join(path, "../Procfile")] : [];
     return { ...result, ...known(), generated, notes, requestedPaths: [...files.requestedPaths, ...procfile] };
   } catch (error) {
@@ -94,6 +98,7 @@ export function appFilesOf(
   texts: ReadonlyMap<string, string>,
   files: TreeFiles,
   isDockerfileApp = false,
+  notes?: readonly Note[],
 ): AppFiles {
   const isBeside = (name: string) => [...texts.keys()].some((path) => input.files.has(path.replace(/[^/]*$/, name)));
   const [hasEnvFile, hasArtisan] = [".env", "artisan"].map(isBeside);
@@ -101,7 +106,7 @@ export function appFilesOf(
   const procfileText = procfile && decodeText(procfile.bytes);
   return {
     sources: [...texts].map(([path, text]) => ({ path: posix.join(files.root, path), text })),
-    dockerfileApp: isDockerfileApp ? { root: files.root, hasEnvFile, hasArtisan, procfileText } : undefined,
+    dockerfileApp: isDockerfileApp ? { root: files.root, hasEnvFile, hasArtisan, procfileText, notes } : undefined,
     environment: { PWD: ".", ...input.environment },
     directory: input.origin?.directory,
     files,

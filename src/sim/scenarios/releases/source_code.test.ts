@@ -38,6 +38,15 @@ scenario("a front end's env file is named, but does not reach the build", async 
   expect([...(cluster.node.builder.builds[0]?.files.keys() ?? [])].join()).not.toContain(".env");
 });
 
+scenario("one note names the front end's variables in .env, without their values", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, { ...files, ".env": "VITE_API=private\r\nKEY=private\r\n" });
+  const { stderr } = await shop.run("deploy");
+  expect(stderr.match(/\.env is not read.*/g)).toEqual([
+    expect.stringContaining("lacks VITE_API. Add --env-file .env"),
+  ]);
+  expect(stderr).not.toContain("private");
+});
+
 scenario("the console and Git keep the version that was detected", async (shop, cluster) => {
   await shop.deploy({ ...files, ".nvmrc": "22" }, { name: "shop" });
   await shop.deploy(files, { name: "shop" });
@@ -120,12 +129,21 @@ scenario("a failed build shows its step, and the version that Wherry chose", asy
   await shop.run(`source add ${await cluster.push("site", broken)} --name site`);
   const inConsole = await shop.deploy(broken, { name: "web" }).catch(String);
   for (const text of [(await shop.run("deploy")).stderr, (await shop.run("source show site")).stdout, inConsole]) {
-    expect(text).toMatch(/the Dockerfile that Wherry generated: RUN .*npm install/);
+    expect(text).toMatch(/process .*npm install.*the Dockerfile that Wherry generated(?!:)/s);
     expect(text).toContain(advice);
     expect(text).not.toContain("Dockerfile line");
   }
   await cluster.writeProjectFiles(projectDir, { ...broken, ".nvmrc": "22.3" });
   expect((await shop.run("deploy")).stderr).not.toContain("Wherry chose");
+});
+
+scenario("a build error that no version mends does not name the version", async (shop, cluster) => {
+  for (const output of ["ERROR: Invalid requirement: 'a b'", "npm error code EUSAGE", "npm error code ENOTFOUND"]) {
+    await cluster.writeProjectFiles(projectDir, { "package.json": files["package.json"], "npm.fails": output });
+    const { stderr } = await shop.run("deploy");
+    expect(stderr).toContain(output);
+    expect(stderr).not.toContain("Wherry chose");
+  }
 });
 
 scenario("only a first start that fails names the version that Wherry chose", async (shop, cluster) => {
