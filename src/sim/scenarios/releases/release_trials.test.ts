@@ -244,7 +244,7 @@ for (const isNewMigration of [false, true])
       await cluster.sleep(70_000);
       await write("2", isNewMigration ? "two" : "one");
       await cluster.wherry(projectDir, ["deploy"], 20_000);
-      expect((await shop.run("why web -n shop")).stdout).toMatch(/deploy has stopped it.*repeat it/is);
+      expect((await shop.run("why web -n shop")).stdout).toMatch(/stopped for a deploy.*repeat it/is);
       await cluster.sleep(150_000);
       const { code, stdout } = await shop.run("status");
       expect([code, await shop.levelEnvByService()], stdout).toEqual([0, { web: "1" }]);
