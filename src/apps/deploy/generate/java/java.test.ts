@@ -158,6 +158,7 @@ test.each<[RegExp, Files]>([
   [/^$/, config("properties", "#spring.h2.console.enabled=true")],
   [/H2's console/, config("properties", `#-----\na=b\n#-----\nspring.h2.console.enabled=${reference("H2:true")}`)],
   [/Actuator/, config("yaml", 'management.endpoints.web:\n  exposure:\n    include: "*"')],
+  [/Actuator/, config("yml", "management.endpoints.web.exposure:\r\n  include:\r\n    - health\r\n    - env")],
   [/lost at each restart/, config("properties", "spring.datasource.url=jdbc:h2:mem:shop")],
 ])("the notes match %p (%#)", (pattern, files) => expect(textsOf(generate(files).notes).join()).toMatch(pattern));
 
@@ -187,25 +188,58 @@ const spring = (text: string, others: Files = {}) =>
 const quarkus = (text: string) => resources("<groupId>io.quarkus</groupId>", { "application.properties": text });
 const ddl = "spring.jpa.hibernate.ddl-auto";
 
-test.each<[string, Files]>([
-  ["KeptTables", spring(`${ddl}=create-drop\r\n`)],
-  ["KeptTables", spring("", { "application.yml": "spring:\n  jpa:\n    hibernate:\n      ddlAuto: create" })],
-  ["KeptTables", spring("spring.jpa.properties.hibernate.hbm2ddl.auto=create")],
-  ["KeptTables", spring("spring.profiles.active=live", { "application-live.properties": `${ddl}=create` })],
-  ["KeptTables", spring(`a=b\n#---\n${ddl}=create`)],
-  ["KeptTables", quarkus("quarkus.hibernate-orm.database.generation=drop-and-create")],
-  ["KeptTables", quarkus("%prod.quarkus.hibernate-orm.schema-management.strategy=drop-and-create")],
-  ["", quarkus("%dev.quarkus.hibernate-orm.schema-management.strategy=drop-and-create")],
-  ["", spring(`${ddl}=validate`, { "application-test.properties": `${ddl}=create` })],
-  ["DropsTables", spring("spring.sql.init.mode=always", { "schema.sql": "DROP TABLE IF EXISTS a;" })],
-  ["NoTables", spring("")],
-])("no table is dropped in silence: %s (%#)", (code, files) => {
-  const { notes, dockerfile } = generate(files, { databases: { postgres: "" } });
+const dev = { "application-dev.properties": `${ddl}=create` };
+const fromVariable = (byDefault: string) => reference(`DDL:${byDefault}`);
+const withPostgres = (files: Files, variables = {}) => generate(files, { databases: { postgres: "" }, variables });
+const withDependency = (text: string, files: Files) => ({ ...files, "pom.xml": xml(boot("3.5.16") + text) });
+const script = (name: string) => `spring.sql.init.mode=always\nspring.sql.init.schema-locations=classpath*:${name}`;
+const drop = "DROP TABLE IF EXISTS a;";
+
+test.each<[string, string, Files, Record<string, string>?]>([
+  ["update", "KeptTables", spring(`${ddl}=create-drop\r\n`)],
+  ["update", "KeptTables", spring("", { "application.yml": "spring:\n  jpa:\n    hibernate:\n      ddlAuto: create" })],
+  ["update", "KeptTables", spring("", { "application.yml": "spring.jpa: { hibernate: { ddl-auto: 'create' } }" })],
+  ["update", "KeptTables", spring("spring.jpa.properties.hibernate.hbm2ddl.auto=create")],
+  ["update", "KeptTables", spring(`a=b\n#---\nspring.config.activate.on-profile=!prod\n${ddl}=create`)],
+  ["update", "KeptTables", spring("spring.profiles.active=@activatedProperties@", dev)],
+  ["update", "KeptTables", spring("", { "config/application.properties": `${ddl}=create` })],
+  ["update", "KeptTables", spring("spring.config.import=db.properties", { "db.properties": `${ddl}=create` })],
+  ["update", "KeptTables", spring(`${ddl}=@ddl@`)],
+  ["update", "KeptTables", quarkus("quarkus.hibernate-orm.database.generation=drop-and-create")],
+  ["update", "KeptTables", quarkus("%prod.quarkus.hibernate-orm.schema-management.strategy=drop-and-create")],
+  ["update", "KeptTables", spring(`${ddl}=${reference("shop.ddl")}\nshop.ddl=create`)],
+  ["none", "", quarkus("%dev.quarkus.hibernate-orm.schema-management.strategy=drop-and-create")],
+  ["none", "", withDependency("flyway", spring("", dev))],
+  ["update", "", spring(`${ddl}=update`, dev)],
+  ["validate", "NoTables", spring(`${ddl}=validate`, dev)],
+  [`'${fromVariable("update")}'`, "KeptTables", spring(`${ddl}=${fromVariable("create")}`)],
+  [`'${fromVariable("update")}'`, "NoTables", spring(`${ddl}=${fromVariable("create")}`), { DDL: "validate" }],
+  ["", "DropsTables", spring(`${ddl}=${fromVariable("validate")}`), { DDL: "create" }],
+  ["", "DropsTables", spring(""), { SPRING_JPA_HIBERNATE_DDL_AUTO: "create" }],
+  ["", "", spring(`#${ddl}=create\n${ddl}=update # or ddl-auto: create`)],
+  ["", "DropsTables", spring("spring.sql.init.mode=always", { "schema.sql": drop })],
+  ["", "DropsTables", spring(`db=h2\n${script(`db/${reference("db")}/schema.sql`)}`, { "db/h2/schema.sql": drop })],
+  ["", "", spring(script("db/pg/schema.sql"), { "db/h2/schema.sql": drop })],
+  ["", "NoTables", spring("")],
+  ["", "NoTables", spring(`${ddl}=none`)],
+])("no profile drops tables: the image has %p, with the note %p (%#)", (...row) => {
+  const [value, code, files, variables] = row;
+  const { notes, dockerfile } = withPostgres(files, variables);
+  expect(/^ENV \w+(?:DDL_AUTO|GENERATION|_MANAGEMENT_STRATEGY)=(.*)/m.exec(dockerfile)?.[1] ?? "").toBe(value);
   expect(notes.flatMap((note) => (note.code.endsWith("Tables") ? note.code : [])).join()).toBe(code);
-  expect(/^ENV \w+=update$/m.test(dockerfile)).toBe(code === "KeptTables");
 });
 
-test("the owner's variable may drop the tables, with a warning", () => {
-  const { notes } = generate(spring(""), { variables: { SPRING_JPA_HIBERNATE_DDL_AUTO: "create" } });
-  expect(notes.map(({ code }) => code)).toEqual(["DropsTables"]);
+const h2 = "<artifactId>h2</artifactId>";
+const [inMemory, inFile] = ["mem:db", "./data/db"].map((name) => `spring.datasource.url=jdbc:h2:${name}`);
+const volumes = { "/app/data": "data" };
+
+test.each<[boolean, Files, Omit<ConversionSettings, "files">]>([
+  [true, spring(`${inMemory}`), { volumes }],
+  [true, spring(`${inMemory}`), { databases: { redis: "" } }],
+  [true, withDependency(h2, spring("")), {}],
+  [false, withDependency(`${h2}<scope>test</scope>`, spring("")), {}],
+  [false, withDependency(h2, spring("")), { databases: { postgres: "" } }],
+  [false, spring(`${inFile}`), { volumes }],
+])("an embedded database gets a warning: %p (%#)", (warns, files, settings) => {
+  expect(generate(files, settings).notes.some(({ code }) => code === "EmbeddedDatabase")).toBe(warns);
 });

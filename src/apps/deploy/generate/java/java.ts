@@ -86,7 +86,7 @@ export function javaRecipe(project: Project): Recipe {
   return {
     title: `Java ${version} with ${tool.name}${title ? ` and ${title}` : ""}`,
     port: fixedPortIn([start.command, ownPort]) ?? (tool.text.includes("com.sparkjava") ? 4567 : 8080),
-    notes: [...schema.notes, ...configNotes(project, config), assets.note ?? false],
+    notes: [...schema.notes, ...configNotes(project, config, tool.text), assets.note ?? false],
     ...{ version, versionAdvice, start, lines, framework, user: "app" },
   };
 }

@@ -1,38 +1,67 @@
 /** Keeps a project that recreates its tables at each start, as development setups do, from losing its data. */
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import type { Lines, Project } from "../recipe.ts";
-import { variableOf } from "./application_config.ts";
+import { inFiles, settingOf, variableOf } from "./application_config.ts";
+import { configFile } from "./files.ts";
 
 const springKey = "spring.jpa.hibernate.ddl-auto";
-/** Each is followed by the values that drop tables. For Quarkus and JPA, "create" only creates. */
+const safeForSpring = /^(none|validate|update|create[-_]only|)$/i;
+/** For Quarkus, "create" only creates. */
+const safeForQuarkus = /^(none|validate|update|create|)$/i;
+/** The setting, how it ends in a file of any layout, and the values that keep the data. */
 const schemaSettings = [
-  [springKey, /^(create([-_]drop)?|drop|truncate)$/i],
-  ["spring.jpa.properties.hibernate.hbm2ddl.auto", /^(create(-drop)?|drop|truncate)$/i],
-  ["quarkus.hibernate-orm.database.generation", /drop/i],
-  ["quarkus.hibernate-orm.schema-management.strategy", /drop/i],
+  [springKey, "(?<!hbm2)ddl[-_]?auto", safeForSpring],
+  ["spring.jpa.properties.hibernate.hbm2ddl.auto", "hbm2ddl(?:\\.|:\\s+)auto", safeForSpring],
+  ["quarkus.hibernate-orm.database.generation", "database(?:\\.|:\\s+)generation", safeForQuarkus],
+  ["quarkus.hibernate-orm.schema-management.strategy", "schema-management(?:\\.|:\\s+)strategy", safeForQuarkus],
 ] as const;
 
-/** Spring also reads ddlAuto and ddl_auto. */
-const relaxed = (key: string) => key.toLowerCase().replace(/[-_]/g, "");
+/** One that names a variable, which only the owner sets. */
+const placeholder = /^\$\{([A-Z\d_]+)(?::([^}]*))?\}?$/;
+const withoutPlaceholder = (value: string) => value.replace(placeholder, "$2");
+
+/** Searches every file and profile, because the active ones can change without a build. */
+function mayDrop({ paths, read }: Project, ending: string, safe: RegExp): boolean {
+  const texts = paths.flatMap((path) => (configFile.test(path) && read(path)?.replace(/(^|\s)#.*/g, "")) || []);
+  const values = texts.join("\n").matchAll(new RegExp(`${ending}[\\]"' \\t]*[:=][ \\t"']*([^\\s"',}]*)`, "gi"));
+  return [...values].some(([, value = ""]) => !safe.test(withoutPlaceholder(value)));
+}
 
 /** The lines apply without --with too, because a database can be added without a build. */
 export function schemaOf(project: Project, config: ReadonlyMap<string, string>, buildText: string) {
   const { variables = {}, databases = {} } = project.settings;
-  const inFiles = new Map([...config].map(([key, value]) => [relaxed(key), value]));
-  const valueFor = (key: string) => variables[variableOf(key)] || inFiles.get(relaxed(key)) || "";
+  const valueFor = (key: string) => settingOf(project, config, key);
+  const hasMigrations = /flyway|liquibase/.test(buildText);
+  const written = schemaSettings.map(([key]) => valueFor(key)).find(Boolean) ?? "";
   const lines: Lines[number][] = [];
   const notes: (Note | false)[] = [];
-  for (const [key, drops] of schemaSettings) {
-    const [variable, value] = [variableOf(key), valueFor(key)];
-    if (drops.test(inFiles.get(relaxed(key)) ?? "")) lines.push(`ENV ${variable}=update`);
-    if (!drops.test(value)) continue;
+  let effective = written;
+  for (const [key, ending, safe] of schemaSettings) {
+    const [variable, own] = [variableOf(key), inFiles(config, key)];
+    const [, reference] = placeholder.exec(own) ?? [];
+    const given = [variable, reference ?? variable].find((name) => variables[name]);
+    if (given && !safe.test(valueFor(key)))
+      notes.push(
+        noteOf`DropsTables: ${given}=${valueFor(key)} deletes the app's data at each start. To keep the data, add -e ${given}=update`,
+      );
+    if (!mayDrop(project, ending, safe)) continue;
+    // Without a setting, Spring Boot makes the tables of an embedded database, unless a migration tool does.
+    const wanted =
+      (reference ? withoutPlaceholder(own) : valueFor(key) || written) ||
+      (hasMigrations || safe === safeForQuarkus ? "none" : "create");
+    const value = safe.test(wanted) ? wanted : "update";
+    lines.push(`ENV ${variable}=${reference ? `'\${${reference}:${value}}'` : value}`);
+    if (given || value === wanted) continue;
+    effective = value;
     notes.push(
-      variables[variable]
-        ? noteOf`DropsTables: ${variable}=${value} deletes the app's data at each start. To keep the data, add -e ${variable}=update`
-        : noteOf`KeptTables: ${key}=${value} would delete the app's data at each start, so the app runs with update, and import.sql is not loaded. To choose for yourself, set ${variable} with -e`,
+      noteOf`KeptTables: ${key} has a value in the project's files that can delete the app's data at each start, so the app runs with update, and import.sql is not loaded. To choose for yourself, set ${variable} with -e`,
     );
   }
-  const scripts = project.paths.filter((path) => /src\/main\/resources\/(schema|data)[\w-]*\.sql$/.test(path));
+  const locations = ["schema", "data"].map((kind) => valueFor(`spring.sql.init.${kind}-locations`)).join();
+  const scripts = project.paths.filter((path) => {
+    const name = /src\/main\/resources\/(.*\.sql)$/.exec(path)?.[1];
+    return name !== undefined && (!name.includes("/") || locations.includes(name));
+  });
   const runsScripts = /always/i.test(
     valueFor("spring.sql.init.mode") || valueFor("spring.datasource.initialization-mode"),
   );
@@ -47,13 +76,16 @@ export function schemaOf(project: Project, config: ReadonlyMap<string, string>, 
   const lacksTables =
     Object.keys(databases).some((name) => name !== "redis") &&
     /starter-data-jpa/.test(buildText) &&
-    !/flyway|liquibase/.test(buildText) &&
-    !(runsScripts || valueFor("spring.jpa.generate-ddl") || schemaSettings.some(([key]) => valueFor(key)));
+    !(hasMigrations || runsScripts || valueFor("spring.jpa.generate-ddl")) &&
+    /^(none|validate|)$/i.test(effective);
+  const scriptAdvice = project.paths.some((path) => path.endsWith("/schema.sql"))
+    ? ". A schema.sql runs only with spring.sql.init.mode=always, which a profile for this database may set"
+    : "";
   notes.push(
     cause !== undefined &&
       noteOf`DropsTables: ${cause} deletes the app's data at each start. Change it before the app has data that matters`,
     lacksTables &&
-      noteOf`NoTables: Spring Boot creates tables by itself only in an embedded database such as H2. Use Flyway or Liquibase, or add -e ${variableOf(springKey)}=update`,
+      noteOf`NoTables: Spring Boot creates tables by itself only in an embedded database such as H2. Use Flyway or Liquibase, or add -e ${variableOf(springKey)}=update${scriptAdvice}`,
   );
   return { lines, notes };
 }
