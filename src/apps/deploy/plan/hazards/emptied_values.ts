@@ -7,6 +7,7 @@ import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { canonicalVariableName, coolifyGeneratorOf } from "../../../compose/coolify.ts";
+import { frameworkKeys } from "../../../compose/source_code/frameworks.ts";
 import { decodedDataOf, keyReferenceOf, variablesOf } from "../../record/variables.ts";
 import { containersOf, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
 import { type Comparison, hazard, type ServiceChange } from "../comparison.ts";
@@ -26,10 +27,16 @@ interface LostVariable {
 
 export function emptiedValueHazards(comparison: Comparison): Hazard[] {
   if (comparison.options.undoesFailedRelease) return emptiedSecretKeyHazards(comparison);
+  const ofFramework = frameworkValueHazards(comparison);
+  // A key has a question of its own, whose advice names the variable that the app reads.
+  const askedKeys = frameworkKeys
+    .filter(({ name }) => ofFramework.some(({ id }) => id.endsWith(`:${name}`)))
+    .flatMap(({ name, generated }) => [name, generated]);
   // A release command has its service's variables, and its last run may be older than a rollback.
   const lost = comparison.changes
     .filter(({ manifest }) => !isReleaseCommand(manifest.object))
-    .flatMap((change) => lostVariables(comparison, change));
+    .flatMap((change) => lostVariables(comparison, change))
+    .filter(({ name }) => !askedKeys.includes(name));
   // One answer covers all of them, because they usually have one cause. Each can also be confirmed by its own ID.
   const confirmed = lost.filter((one) => comparison.options.allow?.includes(lostVariablesHazard([one]).id));
   const groups = [...confirmed.map((one) => [one]), lost.filter((one) => !confirmed.includes(one))];
@@ -37,7 +44,7 @@ export function emptiedValueHazards(comparison: Comparison): Hazard[] {
     ...groups.filter((group) => group.length > 0).map(lostVariablesHazard),
     ...emptiedSecretKeyHazards(comparison),
     ...dotEnvOverrideHazards(comparison),
-    ...frameworkValueHazards(comparison),
+    ...ofFramework,
     ...(lost.length === 0 ? databasePasswordHazards(comparison) : []),
   ];
 }

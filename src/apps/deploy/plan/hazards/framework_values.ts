@@ -1,20 +1,21 @@
 import { databasesOf } from "../../../compose/databases.ts";
-import { frameworkKeys, mayBeProvided } from "../../../compose/source_code/frameworks.ts";
+import { frameworkKeys, keyVariables, mayBeProvided } from "../../../compose/source_code/frameworks.ts";
 import { variablesOf } from "../../record/variables.ts";
 import { containersOf } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 
 /**
- * Finds a key or a database connection that Wherry gave to a PHP or Java app, and that the deploy drops or replaces
- * with the owner's variables. The usual causes are a developer's .env, and a saved Dockerfile without its comments.
+ * Finds any change to a PHP app's key, and the loss of a database connection that Wherry gave to a PHP or Java app.
+ * The usual causes are a developer's .env, and a saved Dockerfile without its comments.
  */
 export function frameworkValueHazards({ bundle, changes, liveOf, manifestsToApply, observed }: Comparison): Hazard[] {
   const { manifest, before, next } = changes.find((change) => change.next.name === "web") ?? {};
   if (bundle.copyOf === "release" || !manifest || !before?.interpolated || !next) return [];
   const { interpolated, description } = before;
-  const key = frameworkKeys.find(({ generated }) => interpolated.includes(generated));
-  if (!(description?.recipe === "php" || description?.recipe === "java" || (key && bundle.isDockerfileApp))) return [];
+  const hasGeneratedKey = bundle.isDockerfileApp && keyVariables.some((name) => interpolated.includes(name));
+  const keys = description?.recipe === "php" || hasGeneratedKey ? frameworkKeys.map(({ name }) => name) : [];
+  if (keys.length === 0 && description?.recipe !== "java") return [];
 
   const webOf = (object = {}) => containersOf(object).find(({ name }) => name === next.name) ?? { name: next.name };
   const oldValues = variablesOf(webOf(liveOf(manifest)?.object), before.namespace, observed.objects);
@@ -36,11 +37,15 @@ export function frameworkValueHazards({ bundle, changes, liveOf, manifestsToAppl
   };
   // Removing a database is a change of its own.
   const databases = databasesOf(Object.fromEntries(bundle.declared.map((name) => [name, ""])));
-  const connections = lost.filter((name) => name !== key?.name && (name === "DATABASE_URL" || mayBeProvided(name)));
+  const connections = lost.filter((name) => !keys.includes(name) && (name === "DATABASE_URL" || mayBeProvided(name)));
+  const keyHazards = (name: string) => {
+    const effect = "its sessions, and what it has encrypted or signed, would become unreadable";
+    if (lost.includes(name)) return hazardOf(name, [name], effect);
+    const remedy = `To keep it, set ${name} to its current value, which wherry env ${bundle.projectName ?? bundle.project} --values shows`;
+    return hazard("blank", [next.name, name], `web would lose the ${name} that it has now, so ${effect}`, remedy);
+  };
   return [
-    ...(key && lost.includes(key.name)
-      ? hazardOf(key.name, [key.name], "its sessions, and what it has encrypted or signed, would become unreadable")
-      : []),
+    ...keys.filter((name) => oldValues.get(name) && oldValues.get(name) !== newValues.get(name)).flatMap(keyHazards),
     ...databases.flatMap(([service]) => {
       const names = connections.filter((name) => name.includes("REDIS") === (service === "redis"));
       return hazardOf(service, names, `it may no longer use its data in ${service}`);
