@@ -60,6 +60,11 @@ function matchesPathOrParent(tokens: readonly Token[], path: string): boolean {
   return matchEnds(tokens, characters).some((at) => at === characters.length || characters[at] === "/");
 }
 
-/** Returns the rules for a generated Dockerfile. Those of a new Quarkus project let in only a finished build's jars. */
-export const rulesForSource = (text: string): string =>
-  /^\*\s*$/m.test(text) && /^!(target|build)\/(\*-runner|quarkus-app)/m.test(text) ? "" : text;
+/**
+ * Returns the rules for a generated Dockerfile. Those of a new Quarkus project let in only a finished build's jars.
+ * Those of a PHP project may be for nginx, but with Apache a directory without its .htaccess is public.
+ */
+export function rulesForSource(text: string, isPhp: boolean): string {
+  if (/^\*\s*$/m.test(text) && /^!(target|build)\/(\*-runner|quarkus-app)/m.test(text)) return "";
+  return isPhp && text !== "" ? `${text}\n!**/.htaccess` : text;
+}

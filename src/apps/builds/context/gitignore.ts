@@ -21,9 +21,12 @@ export class GitIgnore {
   readonly #rulesByDirectory = new Map<string, readonly Rule[]>();
   readonly #ignoredDirectories = new Map<string, boolean>();
   readonly #isAlwaysIgnored: (path: string) => boolean;
+  /** Set unless Git says what is tracked. Without its .htaccess, a directory is public. */
+  keepsHtaccess: boolean;
 
   /** `project` is the project's directory in the tree. The defaults are what no build gets, whatever the rules say. */
   constructor(project = "", { hasDefaults = true, keepsDotEnv = false } = {}) {
+    this.keepsHtaccess = hasDefaults;
     const prefix = project === "" ? "" : `${project}/`;
     this.#isAlwaysIgnored = (path) =>
       hasDefaults && (path === `${prefix}.env` ? !keepsDotEnv : alwaysIgnored.test(path) || path === `${prefix}venv`);
@@ -48,6 +51,7 @@ export class GitIgnore {
     const parts = path.split("/");
     if (this.#isAlwaysIgnored(path)) return true;
     if (this.excludes(parts.slice(0, -1).join("/"), true)) return true;
+    if (this.keepsHtaccess && parts.at(-1) === ".htaccess") return false;
     for (let depth = parts.length - 1; depth >= 0; depth--) {
       const characters = [...parts.slice(depth).join("/")];
       const rule = this.#rulesByDirectory

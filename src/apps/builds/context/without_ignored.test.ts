@@ -33,3 +33,9 @@ test("Symfony's .env is kept if it is tracked, or if nothing says that it is not
   expect(await envFiles(symfony, [])).toEqual([]);
   expect(await envFiles({ ...symfony, ".gitignore": ".env" })).toEqual([]);
 });
+
+test("an ignored .htaccess is kept, unless Git says that it is not the project's", async () => {
+  const site = { ".gitignore": ".htaccess\ndata/*", "data/.htaccess": "", "data/a": "" };
+  expect((await walk(site)).kept).toEqual([".gitignore", "data/.htaccess"]);
+  expect((await walk(site, [])).kept).toEqual([".gitignore"]);
+});

@@ -42,6 +42,7 @@ export async function* withoutIgnored(
     [prefix, rules] = ["", new GitIgnore("", { hasDefaults: false })];
   const inTree = (path: string) => [prefix, path].filter(Boolean).join("/");
   const isTracked = await files.repository?.trackedIn(directory);
+  rules.keepsHtaccess = isTracked === undefined;
   const keepsDotEnv = isTracked?.(".env") !== false && needsDotEnv(await textOf(directory, "composer.json"));
   const defaults = new GitIgnore("", { keepsDotEnv });
   const isKept = (path: string, isDirectory: boolean) =>

@@ -8,7 +8,7 @@ import { withoutIgnored } from "../../builds/context/without_ignored.ts";
 import { BuildFailed, BuildSpec, buildFailedError } from "../../builds/protocol.ts";
 import type { BuildSecret, ServiceBuild } from "../../compose/service_builds.ts";
 import { isLocalContext } from "../../compose/short_syntax.ts";
-import { hasGeneratedHeading, secretFiles } from "../../compose/source_code/generated_dockerfile.ts";
+import { hasGeneratedHeading, recipesOf, secretFiles } from "../../compose/source_code/generated_dockerfile.ts";
 import type { BuildFiles } from "./build_files.ts";
 
 export interface PreparedBuild {
@@ -60,7 +60,7 @@ export async function prepareBuild(
   const text = build.dockerfile_inline ?? (await readRequired(files, dockerfile)).toString();
   if (/^\uFFFD{2}.?\0/s.test(text)) throw invalidContextError(`${dockerfile} is UTF-16: save it as UTF-8`);
   const isGenerated = hasGeneratedHeading(text);
-  const directories = [isGenerated ? withGitIgnore(files, build.context, main) : main];
+  const directories = [isGenerated ? withGitIgnore(files, build.context, main, text) : main];
   const allSecrets = [...(isGenerated ? await projectSecrets(files, build.context, text) : []), ...secrets];
   const contexts: BuildSpec["contexts"] = [];
   for (const [contextName, source] of Object.entries(build.additional_contexts ?? {})) {
@@ -87,8 +87,13 @@ export async function prepareBuild(
   throw new InvalidBuildSetting(`invalid build: ${problems.join("; ")}`);
 }
 
-const withGitIgnore = (files: BuildFiles, directory: string, context: ContextFiles): ContextFiles => ({
-  dockerignoreText: rulesForSource(context.dockerignoreText),
+const withGitIgnore = (
+  files: BuildFiles,
+  directory: string,
+  context: ContextFiles,
+  dockerfile: string,
+): ContextFiles => ({
+  dockerignoreText: rulesForSource(context.dockerignoreText, recipesOf(dockerfile)[0] === "php"),
   walk: (shouldEnter) =>
     withoutIgnored(files, directory, (isKept) => context.walk((path) => isKept(path) && shouldEnter(path))),
 });

@@ -113,7 +113,8 @@ export function sourceTreeOf(
   const rules = new GitIgnore("", { keepsDotEnv: needsDotEnv(read("composer.json")) });
   for (const path of all.filter((one) => !ignoredPaths && posix.basename(one) === ".gitignore"))
     rules.add(path.replace(/\/?\.gitignore$/, ""), read(path) ?? "");
-  const dockerRules = dockerRulesOf(rulesForSource(read(".dockerignore") ?? ""));
+  const hasPhp = all.some((path) => path.endsWith(".php"));
+  const dockerRules = dockerRulesOf(rulesForSource(read(".dockerignore") ?? "", hasPhp));
   const paths = new Set(all.filter((path) => !rules.excludes(path) && !dockerRules.excludes(path)).sort());
   return { paths: [...paths], has: (path) => paths.has(path), read };
 }
