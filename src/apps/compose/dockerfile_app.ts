@@ -23,6 +23,7 @@ import {
   recipesOf,
   startCommandComment,
 } from "./source_code/generated_dockerfile.ts";
+import { withApache } from "./source_code/php_server.ts";
 import { parseProcfile, processArguments } from "./source_code/procfile.ts";
 
 export interface DockerfileApp extends DomainOptions {
@@ -183,7 +184,12 @@ function processesOf(app: DockerfileApp): Map<string, string> {
 
 /** Returns undefined if the image's CMD is the command. A generated one already has the Procfile's and the flag's. */
 function webCommandOf({ dockerfile, startCommand }: DockerfileApp, processes: ReadonlyMap<string, string>) {
-  if (!isGeneratedPath(dockerfile.path)) return startCommand ?? processes.get("web");
+  if (!isGeneratedPath(dockerfile.path)) {
+    const given = startCommand ?? processes.get("web");
+    const isKeptPhp = hasGeneratedHeading(dockerfile.text) && dockerfile.text.includes("start-apache");
+    if (given === undefined || !isKeptPhp) return given;
+    return given === "apache2-foreground" ? undefined : withApache(given).command;
+  }
   const builtIn = dockerfile.text.split("\n").find((line) => line.startsWith(startCommandComment));
   if (startCommand === undefined && builtIn !== undefined)
     throw new ComposeError(

@@ -40,13 +40,7 @@ import { printableLines } from "../sources/source_details.ts";
 import { type DetectedFiles, detectAppType } from "./detect.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
 import { identifyRepository } from "./repository.ts";
-import {
-  type DeployRequest,
-  describeReusedSettings,
-  filesToDeploy,
-  unsavedSettingNotes,
-  withFlags,
-} from "./settings.ts";
+import { changeNotes, type DeployRequest, describeReusedSettings, filesToDeploy, withFlags } from "./settings.ts";
 
 /**
  * Returns the app's name, namespace and definition. The files are read twice. The first read finds the app's name. The
@@ -107,7 +101,7 @@ export async function findProject(
       cli,
       noteOf`FailedFlagsRepeated: this deploy repeats the failed deploy's change of ${inherited.join(", ")}. If that was the mistake, add --drop-failed-flags`,
     );
-  await showNotices(cli, ...domainNotes, ...unsavedSettingNotes(saved, request.change));
+  await showNotices(cli, ...domainNotes, ...changeNotes(saved, request));
   for (const note of detected.notes)
     await showNotices(cli, { ...note, text: `${note.text}. To deploy other files, name them with -f` });
   if (!settings.isDockerfileApp) await warnAboutOverriddenVariables(cli, files, settings);

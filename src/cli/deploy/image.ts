@@ -15,7 +15,7 @@ import { printableLines } from "../sources/source_details.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
 import type { DeployedApp } from "./report.ts";
 import { deployFiles } from "./saved_app.ts";
-import { type DeployRequest, unsavedSettingNotes } from "./settings.ts";
+import { changeNotes, type DeployRequest } from "./settings.ts";
 
 /** Returns undefined after a dry run. */
 export async function deployImage(cli: Cli, image: string, request: DeployRequest): Promise<DeployedApp | undefined> {
@@ -30,7 +30,7 @@ export async function deployImage(cli: Cli, image: string, request: DeployReques
   const fork = await findFork(api, app.namespace);
   const domainNotes = reviewDomainChange(app.namespace, fork, before ?? {}, settings, change);
   await cli.warn(`Deploying ${app.name} from the image ${image}`);
-  await showNotices(cli, ...domainNotes, ...unsavedSettingNotes(before, request.change));
+  await showNotices(cli, ...domainNotes, ...changeNotes(before, request));
   // These are new files: as saved ones, they would keep the image that the app's Dockerfile has built.
   const { saved, ...files } = savedRequestOf(app, { ...imageAppFiles(image), settings });
   return deployFiles(cli, files, request, { image });

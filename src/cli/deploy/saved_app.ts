@@ -36,7 +36,7 @@ import { callSourceApi, waitAndReportSync } from "../sources/source_api.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
-import { type DeployRequest, unsavedSettingNotes } from "./settings.ts";
+import { changeNotes, type DeployRequest } from "./settings.ts";
 import { trialOnServer } from "./trial.ts";
 
 /**
@@ -153,7 +153,7 @@ export async function deploySavedApp(
   const fork = await findFork(context.api, namespace);
   const domainNotes = reviewDomainChange(namespace, fork, definition.settings, settings, named);
   await cli.warn(`Deploying the saved files of ${name}${toNamespaceText(id)}`);
-  await showNotices(cli, ...domainNotes, ...(forSource ? [] : unsavedSettingNotes(definition.settings, change)));
+  await showNotices(cli, ...domainNotes, ...(forSource ? [] : changeNotes(definition.settings, { ...flags, change })));
   const [running] = forSource === undefined ? [] : appliedReleases(await readReleases(context.api, id));
   const origin = forSource === undefined ? undefined : { owner, commit: running?.commit };
   return deployFiles(cli, savedRequestOf(id, { ...definition, settings }), flags, origin);

@@ -102,6 +102,21 @@ export function describeReusedSettings(settings: SavedSettings, { change, files 
   return names.length === 0 ? flags : [...flags, `the variable${names.length === 1 ? "" : "s"} ${names.join(", ")}`];
 }
 
+/** Says what the flags do not do, although the owner may expect it. */
+export function changeNotes(saved: ConversionSettings | undefined, { change, hasEnvFile }: DeployRequest): Notice[] {
+  const isNew = ([name, version]: [string, unknown]) =>
+    name !== "redis" && version !== null && saved?.databases?.[name] === undefined;
+  const [added] = Object.entries(change.databases ?? {}).find(isNew) ?? [];
+  const notes =
+    added !== undefined && Object.keys(saved?.volumes ?? {}).length > 0
+      ? [
+          noteOf`EmptyDatabase: the database of --with ${added} starts empty. If the app has an SQLite file in a volume, that file stays, and its rows are not copied`,
+        ]
+      : [];
+  // After --env-file, a removal leaves out one of the file's variables.
+  return [...notes, ...unsavedSettingNotes(saved, hasEnvFile ? { ...change, variables: undefined } : change)];
+}
+
 /** A removal affects only the saved settings, so it does nothing to what the app's files set. */
 export function unsavedSettingNotes(saved: ConversionSettings | undefined, change: SettingsChange): Notice[] {
   const unsavedKeys = (name: SettingName) => {

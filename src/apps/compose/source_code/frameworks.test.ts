@@ -78,3 +78,22 @@ test.each<[Framework, Values, number]>([
 ])("%s with %j gets %d warnings", (framework, variables, count) =>
   expect(frameworkNotes(appWith(textOf(framework), {}, variables))).toHaveLength(count),
 );
+
+const keptPhp = `${generatedHeading}\nFROM php:8.4-apache\nCMD ["start-apache", "."]\n`;
+
+test.each([
+  ["vendor/bin/heroku-php-apache2", "start-apache ."],
+  ["heroku-php-nginx -C nginx.conf web/", "start-apache web/"],
+  ["php artisan serve --port=$PORT", "start-apache public"],
+  ["apache2-foreground", undefined],
+  ["php server.php", "php server.php"],
+])("a kept PHP Dockerfile runs %s as the generated one does", (command, runs) => {
+  for (const given of [{ procfileText: `web: ${command}` }, { startCommand: command }])
+    expect(dockerfileComposeFile({ ...appWith(keptPhp, {}), ...given }).services.web.command).toEqual(runs?.split(" "));
+});
+
+test("Redis gets a note if PHP's image lacks the extension", () => {
+  const codesOf = (text: string) => frameworkNotes(appWith(text, { redis: "" })).map(({ code }) => code);
+  expect(codesOf(keptPhp)).toEqual(["NoRedisExtension"]);
+  expect(codesOf(`${keptPhp}RUN pecl install redis`)).toEqual([]);
+});

@@ -2,7 +2,7 @@
 
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { databasesOf } from "../databases.ts";
-import { type Framework, frameworkOf } from "./generated_dockerfile.ts";
+import { type Framework, frameworkOf, recipesOf } from "./generated_dockerfile.ts";
 
 type Values = Readonly<Record<string, string>>;
 
@@ -158,7 +158,18 @@ const debugNotes = ({ dockerfile, variables = {} }: FrameworkApp): Note[] =>
       : [],
   );
 
-export const frameworkNotes = (app: FrameworkApp): Note[] => [...debugNotes(app), ...connectionNotes(app)];
+const extensionNotes = ({ dockerfile: { text }, databases }: FrameworkApp): Note[] =>
+  databases?.redis !== undefined && recipesOf(text)[0] === "php" && !text.includes("redis")
+    ? [
+        noteOf`NoRedisExtension: the image lacks PHP's extension redis. Run wherry deploy in the app's directory. If you keep the Dockerfile, add: RUN pecl install redis && docker-php-ext-enable redis`,
+      ]
+    : [];
+
+export const frameworkNotes = (app: FrameworkApp): Note[] => [
+  ...debugNotes(app),
+  ...connectionNotes(app),
+  ...extensionNotes(app),
+];
 
 const connectionNotes = (app: FrameworkApp): Note[] =>
   connectionsOf(app).flatMap(({ name, rivals }) =>

@@ -121,8 +121,10 @@ function missingBuildVariables({ paths, read, settings: { variables = {}, buildA
     if (paths.includes(file)) return [];
     const names = read(file)?.match(/(?<=^(export )?)\w+(?= *=)/gm) ?? [];
     const unset = names.filter((name) => isPublicVariable(name) && !(name in given));
+    // A PHP project's file also has the developer's key, database and debug mode.
+    const flags = paths.includes("composer.json") ? unset.map((name) => `-e ${name}=VALUE`) : [`--env-file ${file}`];
     return unset.length > 0
-      ? noteOf`UnsetBuildVariables: ${file} is not read, so the build lacks ${unset.join(", ")}. Add --env-file ${file}`
+      ? noteOf`UnsetBuildVariables: ${file} is not read, so the build lacks ${unset.join(", ")}. Add ${flags.join(" ")}`
       : [];
   });
 }

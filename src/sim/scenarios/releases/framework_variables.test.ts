@@ -42,12 +42,19 @@ scenario("Laravel's key is generated once, and every way to deploy keeps it", as
 });
 
 scenario("the owner's key is used, and is not replaced without a question", async (shop, cluster) => {
-  await cluster.writeProjectFiles(projectDir, laravel);
+  await cluster.writeProjectFiles(projectDir, { ...laravel, ".env": "APP_KEY=base64:laptop\n" });
   await shop.mustRun("deploy -e APP_KEY=base64:own");
   expect((await variablesOf(shop)).APP_KEY).toBe("base64:own");
-  for (const flag of ["APP_KEY=", "APP_KEY-"])
-    expect((await shop.run(`deploy -e ${flag}`)).stderr).toContain("--allow");
+  const changes = ["deploy -e APP_KEY=", "deploy -e APP_KEY-", "deploy --env-file .env", "env shop --env-file .env"];
+  for (const line of changes) {
+    const { stderr } = await shop.run(line);
+    expect(stderr, line).toMatch(/set APP_KEY to its current value.*--allow blank:web:APP_KEY/s);
+    expect(stderr, line).not.toContain("SERVICE_");
+  }
+  await shop.mustRun("deploy --env-file .env -e APP_KEY=base64:own");
   expect((await variablesOf(shop)).APP_KEY).toBe("base64:own");
+  await shop.mustRun("deploy -e APP_KEY- --allow blank:web:APP_KEY");
+  expect((await variablesOf(shop)).APP_KEY).toMatch(/^base64:[\w+/]{43}=$/);
 });
 
 scenario("a Git source gets a key too", async (shop, cluster) => {
@@ -74,7 +81,8 @@ scenario("a developer's .env replaces neither the key nor the database without a
   const { stderr } = await shop.run("deploy --env-file .env");
   expect(stderr).toMatch(/-e APP_KEY-.*-e DB_CONNECTION-/s);
   expect(await variablesOf(shop)).toEqual(given);
-  await shop.mustRun("deploy --env-file .env -e APP_KEY- -e DB_CONNECTION-");
+  const advised = await shop.run("deploy --env-file .env -e APP_KEY- -e DB_CONNECTION-");
+  expect(advised.stderr).not.toMatch(/error|no saved value/);
   await shop.mustRun(`deploy -e APP_KEY=${given.APP_KEY} -e DB_CONNECTION=pgsql`);
   expect(await variablesOf(shop)).toEqual(given);
   await shop.mustRun("deploy -e DB_HOST=elsewhere --allow blank:web:postgres");
@@ -96,4 +104,12 @@ scenario("debugging is warned of when only a variable changes", async (shop, clu
   await shop.mustRun("deploy");
   for (const variable of ["APP_DEBUG=true", "APP_ENV=local"])
     expect((await shop.run(`env shop ${variable}`)).stderr).toMatch(new RegExp(`${variable} .*visitor`));
+});
+
+scenario("an app with a volume is told once that its new database is empty", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, laravel);
+  await shop.mustRun("deploy --volume storage:/app/storage");
+  expect((await shop.run("deploy --dry-run --with postgres")).stderr).toContain("starts empty");
+  await deployWithPostgres(shop);
+  expect((await shop.run("deploy --dry-run --with postgres")).stderr).not.toContain("starts empty");
 });

@@ -2,14 +2,11 @@
 /** Configures Apache and PHP for production behind Wherry's proxy, and finds the command that starts them. */
 import { posix } from "node:path";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
+import { withApache } from "../../../compose/source_code/php_server.ts";
 import { DeployError } from "../../context.ts";
 import { chooseStart, isPlainPath, type Lines, NothingToStartError, type Project, writeFile } from "../recipe.ts";
 
 const roots = ["public", "web", "public_html", "htdocs", "www", "webroot", "html", "src"];
-
-/** A server that the image lacks, or that suits only development, with its arguments. */
-const replacedServer =
-  /(?:\$\(composer [^)]*\))?\S*heroku-php-(?:apache2|nginx)\b([^;&|]*)|\bphp (?:\.\/)?artisan serve\b[^;&|]*/;
 
 /** `root` is the document root. It is undefined if the owner's command does not start Apache. */
 export function startOf(project: Project, isFramework: boolean) {
@@ -21,12 +18,9 @@ export function startOf(project: Project, isFramework: boolean) {
     throw new NothingToStartError(
       "the PHP project has no index.php, at its top or in a directory such as public. Name the directory to serve with --start-command 'start-apache DIRECTORY'",
     );
-  const [replaced, herokuArguments] = replacedServer.exec(chosen.command) ?? [];
-  const herokuRoot = herokuArguments?.replace(/\s-[CcFilp]\s+\S+|\s-\S+|["']/g, "").trim();
-  const command = chosen.command
-    .replace(replacedServer, () => `start-apache ${herokuRoot === undefined ? "public" : herokuRoot || "."} `)
-    .replace(/^apache2-foreground$/, `start-apache ${found[0] ?? "."}`)
-    .trim();
+  const { command, replaced } = withApache(
+    chosen.command.replace(/^apache2-foreground$/, `start-apache ${found[0] ?? "."}`),
+  );
   const [starts, given = "."] = /\bstart-apache\b(?: +["']?([^\s"';&|]+))?/.exec(command) ?? [];
   const root = starts && posix.join(".", given, "./");
   if (root && root !== "./" && !(isPlainPath(root) && project.paths.some((path) => path.startsWith(root))))
@@ -46,13 +40,14 @@ const privateFiles = [
   "/\\.(?!well-known/)",
   `\\.(sql|sqlite3?|db3?|s3db|sl3|mdb|dump)((\\.${archive})*|-wal|-shm|-journal)$`,
   "(\\.(log|env|ini|inc|phtml|php[0-9]|conf|bak|backup|old|orig|save|dist|swp|pem|key|p12|pfx|ppk|jks)|~)$",
+  "\\.log[._-][0-9][^/]*$|/logs?/[^/]*\\.txt$",
   // A copy of a script would be sent as text. Libraries for the browser have names such as mode.php.js.
   "\\.php[._-](?![^/]*(?<=\\.)(php|css|m?js|map|svg|png|jpe?g|gif|webp|html|pdf)$)[^/]*$",
-  "/(id_(rsa|dsa|ecdsa|ed25519)|error_log|(auth|composer|credentials|secrets?)\\.(json|xml|ya?ml))$",
-  "^/app/(package(-lock)?\\.json|[^/]*\\.(lock|md)|Procfile|Dockerfile|(config|settings|phpunit)\\.xml)$",
+  "/(id_(rsa|dsa|ecdsa|ed25519)|error_log|(auth|composer|s?ftp-config|credentials|secrets?)\\.(json|xml|ya?ml))$",
+  "^/app/((package(-lock)?|config)\\.json|[^/]*\\.(lock|md|sh)|Procfile|Dockerfile|(config|settings|phpunit)\\.xml)$",
   "^/app/(config/.*\\.(xml|ya?ml)|[^/]*\\.ya?ml)$",
   // Any other archive may be a download.
-  `^/app/(backups?|site|www|htdocs|public_html|dump|db|database)[-_.0-9]*(\\.${archive})+$`,
+  `^/app/([^/]*backups?|site|www|htdocs|public_html|dump|db|database)[-_.0-9]*(\\.${archive})+$`,
   "^/app/vendor/(?!.*\\.(css|m?js|map|svg|png|jpe?g|gif|webp|woff2?|ttf|eot)$)",
   "^/app/public/storage/.*\\.php$",
 ];

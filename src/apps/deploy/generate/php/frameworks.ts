@@ -39,7 +39,8 @@ function laravelOf(project: Project): PhpFramework {
   const hasServer = Object.keys(databases).some((name) => name !== "redis");
   const hasDefaultSqlite =
     (variables.DB_CONNECTION || hasServer || (byDefault ?? "sqlite")) === "sqlite" &&
-    !(variables.DB_URL || variables.DB_DATABASE) &&
+    !variables.DB_URL &&
+    /^((\/app\/)?database\/database\.sqlite)?$/.test(variables.DB_DATABASE ?? "") &&
     !isInVolume(project, "database/database.sqlite");
   const losesDatabase = hasDefaultSqlite && !isInVolume(project, "storage/database");
   const migrate = "php artisan migrate --force";

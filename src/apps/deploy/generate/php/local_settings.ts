@@ -16,6 +16,10 @@ export function dotEnvLines({ paths }: Project, { uses }: Composer): Lines {
   ];
 }
 
+/** A directory further down is usually one that the app's installer writes. */
+const settingsRule =
+  /^\/?(([\w-]+\/)*(\w+[._-])?(conf(ig(uration)?)?|settings|db|database|connect(ion)?|credentials|secrets?|env)([._-]\w+)*\.php|config\/?(\*(\.php)?)?)$/i;
+
 /** It reads the rules, because a Git source never has the files themselves. */
 export function ignoredSettingsNote({ paths, read, settings }: Project): Note | false {
   const ignoreFiles = new Set([".gitignore", ...paths.filter((path) => /^(?!vendor\/).*\/\.gitignore$/.test(path))]);
@@ -23,13 +27,17 @@ export function ignoredSettingsNote({ paths, read, settings }: Project): Note | 
     (read(file) ?? "")
       .split("\n")
       .map((line) => line.trim())
-      .filter((line) => /^\/?([\w-]+\/)*([a-z][\w.-]*\.php|config\/?(\*(\.php)?)?)$/i.test(line))
+      .filter((line) => settingsRule.test(line))
       .map((line) => posix.join(file, "..", line.replace(/\/?(\*.*)?$/, ""))),
   );
-  const present = [...paths.filter((path) => path.endsWith(".php")), ...Object.keys(settings.volumes ?? {})];
-  const missing = [...new Set(named)].filter((name) => !present.some((path) => `/${path}/`.includes(`/${name}/`)));
+  const volumes = Object.keys(settings.volumes ?? {});
+  const present = [...paths.filter((path) => path.endsWith(".php")), ...volumes];
+  const isSupplied = (name: string) =>
+    present.some((path) => `/${path}/`.includes(`/${name}/`)) ||
+    volumes.some((volume) => `/app/${name}`.startsWith(posix.join(volume, "/")));
+  const missing = [...new Set(named)].filter((name) => !isSupplied(name));
   return (
     missing.length > 0 &&
-    noteOf`IgnoredSettings: .gitignore keeps ${missing.slice(0, 5).join(", ")} out of the image, so a page that needs it answers 500. Commit a version that reads its secrets with getenv(), and set those with -e. Or mount yours, as with --volume ./${missing[0]}:/app/${missing[0]}:ro`
+    noteOf`IgnoredSettings: .gitignore keeps ${missing.slice(0, 5).join(", ")} out of the image. If the app needs it, commit a version that reads its secrets with getenv(), and set those with -e. Or mount yours, as with --volume ./${missing[0]}:/app/${missing[0]}:ro`
   );
 }

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { textsOf } from "../../../../wherry_api/deploy/note.ts";
 import { selectInput } from "../../read/select.ts";
 import { generateFor } from "../../read/source_code.ts";
 import type { ConversionSettings } from "../../settings/schema.ts";
@@ -159,7 +160,8 @@ describe("the build", () => {
   });
 
   test("leaves an SQLite file that is in a volume where it is", () => {
-    expect(generate(laravel()).dockerfile).toContain("ln -s ../storage/database");
+    for (const variables of [{ DB_DATABASE: "" }, { DB_DATABASE: "/app/database/database.sqlite" }])
+      expect(generate(laravel(), { variables }).dockerfile).toContain("ln -s ../storage/database");
     expect(generate(laravel(), { volumes: { "/app/database": "db" } }).dockerfile).not.toContain("ln -s");
     expect(generate(laravel(), { databases: { postgres: "" } }).dockerfile).not.toContain("ln -s");
   });
@@ -179,11 +181,15 @@ describe("notes", () => {
     [laravel({ "config/view.php": "realpath(storage_path('framework/views'))" }), kept, ["CompiledViewsInVolume"]],
     [symfony({ "doctrine/doctrine-migrations-bundle": "*" }), {}, ["PhpMigrations"]],
     [composer({ require: { php: "^7.4" } }), {}, ["OldPhp"]],
+    [{ "web/index.php": "defined('YII_DEBUG') or define('YII_DEBUG', true);" }, {}, ["PhpDebug"]],
+    [{ "web/index.php": "// define('YII_DEBUG', true);" }, {}, []],
     [{ "index.php": "", "config.php": "", ".gitignore": "vendor\r\n/config.php\r\n" }, {}, ["IgnoredSettings"]],
     [{ "index.php": "", "inc/.gitignore": "db.php" }, {}, ["IgnoredSettings"]],
     [{ "index.php": "", ".gitignore": "config/*.php" }, {}, ["IgnoredSettings"]],
     [{ "index.php": "", ".gitignore": "config.php" }, { volumes: { "/app/config.php": "./config.php:ro" } }, []],
     [{ "index.php": "", ".gitignore": ".php-cs-fixer.php\ncache/*.php\n# a.php" }, {}, []],
+    [{ "index.php": "", ".gitignore": "dbgenerator.php\ntest-php85.php\nfp-content/config/" }, {}, []],
+    [{ "index.php": "", ".gitignore": "data/config.php" }, { volumes: { "/app/data": "data" } }, []],
   ])("%#", (files, settings, codes) => expect(codesOf(files, settings)).toEqual(codes));
 });
 
@@ -197,9 +203,23 @@ test("Apache refuses what is plainly private, and serves downloads", () => {
   const rule = new RegExp(/=~ m#(.*)#i/.exec(generate({ "index.php": "" }).dockerfile)?.[1] ?? "", "i");
   const refused = `config.php.save config.php.dist inc/db.php.1 config.php_old config.php.txt id_rsa keys/id_ed25519 cert.p12
     db.s3db data/a.sqlite-wal db.sql.tgz dump.sql.7z a.sql.tar.gz site.tar.gz backup-2024.zip settings.xml README.md
-    error_log admin/auth.json views/a.phtml nginx.conf credentials.json config/db.xml`;
+    error_log admin/auth.json views/a.phtml nginx.conf credentials.json config/db.xml
+    logs/app.log.1 a.log-20250101.gz logs/error.txt config.json sftp-config.json deploy.sh shop_backup.zip`;
   const served = `index.php a.php.inc.php js/mode.php.js js/mode.php.min.js sitemap.xml manifest.json robots.txt id_rsa.pub
-    brochure.zip site-plan.zip tool-1.0.tar.gz downloads/site.zip docs/guide.md public/feed.xml`;
+    brochure.zip site-plan.zip tool-1.0.tar.gz downloads/site.zip docs/guide.md public/feed.xml
+    public/config.json logs/index.php blog.1.html`;
   expect(refused.split(/\s+/).filter((path) => !rule.test(`/app/${path}`))).toEqual([]);
   expect(served.split(/\s+/).filter((path) => rule.test(`/app/${path}`))).toEqual([]);
+});
+
+test("no ignore file removes a .htaccess", () => {
+  for (const name of [".gitignore", ".dockerignore"])
+    expect(generate(composer({}, { "public/.htaccess": "", [name]: "public/.ht*" })).dockerfile).not.toContain(
+      "Fallback",
+    );
+});
+
+test("a missing variable of the build does not lead to the developer's .env", () => {
+  const files = laravel({ "package.json": {}, ".env": "APP_DEBUG=true\nVITE_APP_NAME=a" });
+  expect(textsOf(generate(files, { variables: { A: "1" } }).notes).join()).toContain("Add -e VITE_APP_NAME=VALUE");
 });

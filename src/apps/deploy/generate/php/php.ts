@@ -77,6 +77,8 @@ export function phpRecipe(project: Project): Recipe {
       ...notes,
       assets?.note ?? false,
       ...(framework?.notes ?? [ignoredSettingsNote(project)]),
+      /^[^/#*\n]*define\(\s*["']YII_DEBUG["'],\s*true/m.test(project.read("web/index.php") ?? "") &&
+        noteOf`PhpDebug: web/index.php turns on YII_DEBUG, which shows your code and settings to visitors after an error. Remove its lines for YII_DEBUG and YII_ENV`,
       version < "8.1" &&
         noteOf`OldPhp: the project allows nothing newer than PHP ${version}, which gets no security fixes, and whose Debian packages may be gone. Allow a newer one in composer.json, and run composer update`,
     ],
