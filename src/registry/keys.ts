@@ -98,6 +98,9 @@ export const registeredKeys: readonly Key[] = [
   ...group("annotation", "Deployment, PersistentVolumeClaim", "editor", [
     ["wherry.io/failover", "namespace", "Marks an app with `--failover`, whose services without data leave a lost node after 30 s", "true"],
   ]),
+  ...group("annotation", "Deployment, PersistentVolumeClaim", "editor", [
+    ["wherry.io/kept-backup-settings", "object", "Marks an object whose backup settings an invited user's rollback has kept, so that a deploy of the saved files keeps them too", "true"],
+  ]),
   ...group("annotation", "Deployment", "editor", [
     ["wherry.io/continuous-backup", "namespace", "Marks a PostgreSQL with `--continuous-backup`, whose log goes to the backup destination", "true"],
   ]),

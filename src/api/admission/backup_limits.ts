@@ -1,4 +1,4 @@
-/** Keeps an invited user from taking an app's data out of its backups. See cluster/access/DESIGN.md. */
+/** Keeps an invited user from changing what an app's backups hold. See cluster/access/DESIGN.md. */
 
 import { backupsOf, claimLosses, continuousLoss, workloadLosses } from "../../cluster/inventory/backup_settings.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
@@ -42,7 +42,7 @@ async function readApp(storage: ObjectStorage, request: AdmissionRequest) {
   return { list, read, policy, limits, past };
 }
 
-/** Throws if the write takes existing data out of the backups. */
+/** Throws if the write changes how existing data is backed up. */
 export async function requireSameBackups(storage: ObjectStorage, request: AdmissionRequest): Promise<void> {
   const losses = await lossesOf(storage, request);
   if (losses.length === 0) return;
@@ -59,19 +59,20 @@ async function lossesOf(storage: ObjectStorage, request: AdmissionRequest): Prom
   const [next, before] = [read(object), read(old)];
   if (!turnsOff && equalJson(next, before)) return [];
   const live = (await Promise.all(controllers.map(list))).flat().flatMap((one) => read(one) ?? []);
+  // A workload that exists outranks what it once had.
+  const isLive = (one: WorkloadBackups) => live.some((other) => isSameWorkload(one, other));
+  const left = past.map((one) => (isLive(one) ? { ...one, isContinuous: false } : one));
   if (next === undefined)
-    return live.flatMap((one) =>
+    return [...live, ...left].flatMap((one) =>
       one.isContinuous && name === `wherry-settings-${one.project}` ? continuousLoss(one.name) : [],
     );
   const pods = (await list({ group: "", plural: "pods" })).flatMap((one) => read(one) ?? []);
   const namesake = isController(request) ? [...live, ...past].find((one) => isSameWorkload(one, next)) : undefined;
   // Runs, schedules and the copy of a major upgrade mount a database's volume too, but do not replace it.
   const isService = isController(request) && (kind.group === "apps" || (kind.plural === "jobs" && !!next.project));
-  // A workload that exists outranks what it once had.
-  const left = past.map((one) =>
-    live.some((other) => isSameWorkload(one, other)) ? { ...one, isContinuous: false } : one,
-  );
-  return workloadLosses(next, before ?? namesake, { others: [...live, ...pods], past: left, isService });
+  const removed = namesake === undefined ? past.filter((one) => !isLive(one)) : [];
+  const predecessors = isService && !isLive(next) ? [...live, ...removed].filter(({ kind }) => kind === next.kind) : [];
+  return workloadLosses(next, before ?? namesake, { others: [...live, ...pods], past: left, isService, predecessors });
 }
 
 /** The next deploy would apply the app's saved settings, even an admin's. */

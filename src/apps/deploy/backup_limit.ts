@@ -1,10 +1,9 @@
 /** Asks the server which workloads it refuses because the caller may not change what is backed up. */
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { backupLimitCause } from "../../wherry_api/access/limits.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
 import { withContinuousBackup } from "./databases/continuous_backup.ts";
-import { unwrapApplyFailure } from "./failure_text.ts";
+import { describeBackupLimit, unwrapApplyFailure } from "./failure_text.ts";
 import type { Manifest } from "./manifest.ts";
 import { applyObject, createObject } from "./objects.ts";
 import { observe } from "./record/observe.ts";
@@ -23,7 +22,7 @@ export async function backupRefusals(context: DeployContext, bundle: Bundle) {
     } catch (failure) {
       const error = unwrapApplyFailure(failure);
       if (!(error instanceof StatusError) || error.code >= 500 || error.code === 429) throw error;
-      const message = error.details?.causes?.find(({ reason }) => reason === backupLimitCause)?.message;
+      const message = describeBackupLimit(error);
       if (message !== undefined) refusals.push({ manifest, message });
     }
   return refusals;

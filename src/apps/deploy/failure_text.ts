@@ -1,5 +1,6 @@
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { backupLimitCause } from "../../wherry_api/access/limits.ts";
 import { DeployError, type ErrorEvent } from "./context.ts";
 import type { FailureCode } from "./failure_code.ts";
 import { locationOf } from "./location.ts";
@@ -24,10 +25,16 @@ export function describeRbacDenial(error: unknown): string | undefined {
 export const missingPermissionMessage = (verb: string, resource: string, namespace: string | undefined) =>
   `you do not have the right to ${verb} ${resource}${namespace === undefined ? "" : ` in the namespace ${namespace}`}. Ask an administrator for it`;
 
+/** If the error refuses a change of what is backed up, returns its message, which names the service or the data. */
+export const describeBackupLimit = (error: unknown): string | undefined =>
+  error instanceof StatusError
+    ? error.details?.causes?.find(({ reason }) => reason === backupLimitCause)?.message
+    : undefined;
+
 /** Converts an API error into one message per cause, each with the manifest's file and line if they are known. */
 export function failureTexts(target: Target | Manifest, failure: unknown): string[] {
   const error = unwrapApplyFailure(failure);
-  const permissionProblem = describeRbacDenial(error);
+  const permissionProblem = describeRbacDenial(error) ?? describeBackupLimit(error);
   if (permissionProblem !== undefined) return [permissionProblem];
   const isService = "object" in target && projectOf(target) !== undefined && isComposeWorkloadKind(target.kind);
   const withLocation = (field: string | undefined, text: string) =>

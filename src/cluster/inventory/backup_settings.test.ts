@@ -11,30 +11,20 @@ const claim = (annotations: object, volumeName = "pv") => ({
 });
 
 test.each([
-  ["/cache", "/cache/pages", true],
-  ["cache", "/var/cache/pages", true],
-  ["*.log", "logs/debug-*.log", true],
-  ["/tmp/*", "/tmp/a", true],
-  ["a, b", "b", true],
-  ["a", "", true],
-  ["", "a", false],
-  ["/cache", "cache", false],
-  ["/cache", "/cache2", false],
-  ["/cache", "/cache/../data", false],
-  ["/tmp/*", "/tmp", false],
-  ["/tmp/*/a", "/tmp/**/a", false],
-  ["debug.log", "*.log", false],
-  ["a*a", "a", false],
-  ["a", "*", false],
-])("the patterns %p cover %p: %p", (before, after, isCovered) => {
-  expect(claimLosses(claim({ [exclude]: after }), claim({ [exclude]: before })).length === 0).toBe(isCovered);
+  ["a, b", "b,a", 0],
+  ["a, b", "b", 1],
+  ["/cache", "/cache/pages", 1],
+  ["", "a", 1],
+])("changing the patterns %p to %p", (before, after, count) => {
+  expect(claimLosses(claim({ [exclude]: after }), claim({ [exclude]: before }))).toHaveLength(count);
 });
 
-test("patterns are narrower than an excluded volume, and a claim without a volume has nothing to lose", () => {
+test("a claim without a volume has nothing to lose", () => {
   const excluded = { "wherry.io/backup": "false" };
-  expect(claimLosses(claim({ [exclude]: "a" }), claim(excluded))).toEqual([]);
   expect(claimLosses(claim(excluded, ""), claim({}, ""))).toEqual([]);
-  expect(claimLosses(claim(excluded), claim({}))).toEqual(["leave the volume data out of backups"]);
+  expect(claimLosses(claim(excluded), claim({}))).toEqual([
+    expect.stringContaining("leave the volume data out of backups"),
+  ]);
 });
 
 const compose = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "web" };
@@ -59,8 +49,10 @@ test.each([
   ["no longer requests a read-only mount", { ...requested, readOnly: true }, { readOnly: true }, 1],
   ["skips a new mount inside the path", {}, { ...skipped, path: "/srv/data/photos" }, 1],
   ["skips a new path", {}, { ...skipped, path: "/srv/other" }, 0],
-  ["stops writing to the path", {}, { readOnly: true }, 0],
-  ["stops skipping a part of it", skipped, { annotations: { [exclude]: "*.tmp" } }, 0],
+  ["stops writing to the path", {}, { readOnly: true }, 1],
+  ["stops writing to a path that it requests", {}, { ...requested, readOnly: true }, 0],
+  ["starts writing to the path", { readOnly: true }, {}, 0],
+  ["stops skipping a part of it", skipped, { annotations: { [exclude]: "*.tmp" } }, 1],
 ])("a pod that %s", (_, before, after, count) => {
   const own = pod(before);
   expect(workloadLosses(pod(after), own, { others: [own], past: [], isService: false })).toHaveLength(count);
@@ -69,5 +61,8 @@ test.each([
 test("another pod may repeat a path's exclusion, but not add one", () => {
   const lossesBeside = (other: object) =>
     workloadLosses(pod(skipped), undefined, { others: [pod(other)], past: [], isService: false });
-  expect([lossesBeside(skipped), lossesBeside({})]).toEqual([[], ["leave /srv/data out of backups"]]);
+  expect([lossesBeside(skipped), lossesBeside({})]).toEqual([
+    [],
+    [expect.stringContaining("leave /srv/data out of backups")],
+  ]);
 });

@@ -1,4 +1,4 @@
-/** Reads what an object's own settings keep in backups, and finds what a change takes out. See ../access/DESIGN.md. */
+/** Reads what an object's own settings keep in backups, and finds what a change alters. See ../access/DESIGN.md. */
 import { createHash } from "node:crypto";
 import type { PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import { fieldOf } from "../../lib/record.ts";
@@ -9,7 +9,7 @@ import { hasArchiveArgs, hasContinuousBackupMark } from "../../wherry_api/deploy
 import { isBelow, isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { backupAnnotation } from "../../wherry_api/storage/volume_backup.ts";
 import { hostPathMounts, includeMountsAnnotation, isMountNamedIn, skipMountsAnnotation } from "./host_path_items.ts";
-import { dumpAnnotation, excludeAnnotation, parseAnnotationList, whyInvalidExcludes } from "./item.ts";
+import { dumpAnnotation, excludeAnnotation, parseAnnotationList } from "./item.ts";
 import { type Workload, workloadsOfTemplate } from "./workloads.ts";
 
 /** They decide what a dump or a volume holds when it is saved. */
@@ -56,6 +56,7 @@ export function backupsOf(object: unknown, claimUid: (name: string) => string | 
     commands: Object.fromEntries(
       commandAnnotations.flatMap((key) => (annotations[key] ? [[key, digestOf(annotations[key])]] : [])),
     ),
+    program: digestOf(JSON.stringify(spec.containers.map(({ command, args }) => [command, args]))),
     data,
     paths: hostPaths.map((mount) => {
       const isSkipped = isMountNamedIn(skipMountsAnnotation, mount) || /Socket|Device/.test(mount.type);
@@ -69,14 +70,24 @@ export function backupsOf(object: unknown, claimUid: (name: string) => string | 
   } satisfies WorkloadBackups;
 }
 
+interface Surroundings {
+  /** The namespace's workloads and pods. */
+  readonly others: WorkloadBackups[];
+  /** The workloads that were removed or have stopped using their data. */
+  readonly past: WorkloadBackups[];
+  readonly isService: boolean;
+  /** The workloads of which this one may be a renamed version. */
+  readonly predecessors?: WorkloadBackups[];
+}
+
 /**
- * Each text completes "you cannot ...". `own` is what the workload had, if it existed. `others` are the namespace's
- * workloads and pods, and `past` those that were removed or have stopped using their data.
+ * Each text completes "you cannot ...". `own` is what the workload had, if it existed. Changes count in both
+ * directions, because a user who could narrow an exclusion or add a command could not undo that.
  */
 export function workloadLosses(
   next: WorkloadBackups,
   own: WorkloadBackups | undefined,
-  { others, past, isService }: { others: WorkloadBackups[]; past: WorkloadBackups[]; isService: boolean },
+  { others, past, isService, predecessors = [] }: Surroundings,
 ): string[] {
   const uses = ({ data }: WorkloadBackups, { id, subPath }: WorkloadBackups["data"][number]) =>
     data.some((one) => one.id === id && one.subPath === subPath);
@@ -85,18 +96,35 @@ export function workloadLosses(
     other.data.some((one) => one.mayHoldDatabase && uses(next, one) && !(own && uses(own, one)));
   const wasContinuous =
     own?.isContinuous || (isService && [...others, ...past].some((one) => one.isContinuous && takesOver(one)));
-  const commands = Object.entries(own?.commands ?? {}).filter(([key, digest]) => next.commands[key] !== digest);
+  // A service that only shares the volume, such as a worker, runs another program.
+  const renamed = predecessors.find(
+    (one) =>
+      one.program === next.program && Object.keys(one.commands).length > 0 && one.data.some((data) => uses(next, data)),
+  );
+  const earlier = renamed ?? own;
   const paths = next.paths.flatMap((use) => pathLosses(use, own, others, past));
   return [
     ...(wasContinuous && !next.isContinuous ? [continuousLoss(next.name)] : []),
-    ...commands.map(([key]) => `change or remove ${key} of ${next.name}`),
+    ...(earlier
+      ? commandLosses(
+          next,
+          earlier,
+          others.some(({ kind, name }) => kind === earlier.kind && name === earlier.name),
+        )
+      : []),
     ...paths,
   ];
 }
 
-const levels = ["none", "small", "all"];
+/** Does not quote a command, because it may hold a password. */
+function commandLosses(next: WorkloadBackups, { kind, name, commands }: WorkloadBackups, exists: boolean): string[] {
+  const hint = exists ? ` (to see it, run: wherry get ${kind.toLowerCase()} ${name} -o yaml)` : "";
+  return commandAnnotations
+    .filter((key) => next.commands[key] !== commands[key])
+    .map((key) => (commands[key] ? `change or remove ${key} of ${name}${hint}` : `add ${key} to ${next.name}`));
+}
 
-/** Any workload's exclusion applies to the path, so another one may repeat it. */
+/** Any workload's exclusion applies to the path, so a new mount may repeat it, or leave it to the others. */
 function pathLosses(
   { path, isWritten, saved, excludes }: WorkloadBackups["paths"][number],
   own: WorkloadBackups | undefined,
@@ -113,10 +141,16 @@ function pathLosses(
     const isSaved = around.some((one) => one.saved !== "none" && !one.excludes.includes(everything));
     return isSaved && excludes.includes(everything) ? exclusionLosses(path, [], excludes) : [];
   }
-  // What the service no longer writes stays in the last backup.
-  const isUnsaved = before && levels.indexOf(saved) < levels.indexOf(before.saved) && isWritten >= before.isWritten;
-  const excluded = known.flatMap((one) => one.excludes);
-  return exclusionLosses(path, excluded, isUnsaved ? [everything] : excludes);
+  if (before === undefined) {
+    const excluded = [...new Set(known.flatMap((one) => one.excludes))];
+    return excluded.includes(everything) ? [] : exclusionLosses(path, excluded, [...excluded, ...excludes]);
+  }
+  const losses = exclusionLosses(path, before.excludes, excludes);
+  if (losses.length > 0 || saved === before.saved || excludes.includes(everything) || isWritten > before.isWritten)
+    return losses;
+  return before.saved === "all"
+    ? [`leave ${path} out of backups (they hold all of it if ${includeMountsAnnotation} names it)`]
+    : [`change how much of ${path} is backed up`];
 }
 
 export const continuousLoss = (service: string): string => `turn off the continuous backups of ${service}`;
@@ -134,24 +168,11 @@ export function claimLosses(claim: unknown, old: unknown): string[] {
 }
 
 function exclusionLosses(title: string, before: readonly string[], after: readonly string[]): string[] {
-  const added = after.filter((pattern) => !before.some((one) => covers(one, pattern)));
-  if (added.length === 0) return [];
-  return [`leave ${added.includes(everything) ? title : `${added.join(", ")} in ${title}`} out of backups`];
-}
-
-/** Whether `wide` excludes whatever `narrow` does. False if in doubt. */
-function covers(wide: string, narrow: string): boolean {
-  if (wide === narrow || wide === everything) return true;
-  if (whyInvalidExcludes([narrow]) || (wide.startsWith("/") && !narrow.startsWith("/"))) return false;
-  const [outer = [], inner = []] = [wide, narrow].map((pattern) => pattern.split("/").filter((part) => part !== ""));
-  const starts = wide.startsWith("/") ? [0] : [...inner.keys()];
-  return starts.some((start) => outer.every((part, at) => coversName(part, inner[start + at])));
-}
-
-/** Understands one "*" in a name. */
-function coversName(wide: string, narrow: string | undefined): boolean {
-  const [prefix = "", suffix, ...more] = wide.split("*");
-  if (narrow === undefined || suffix === undefined || more.length > 0 || /[[\\]|\*\*/.test(narrow))
-    return wide === narrow;
-  return narrow.startsWith(prefix) && narrow.slice(prefix.length).endsWith(suffix);
+  const added = after.filter((pattern) => !before.includes(pattern));
+  if (added.length === 0 && before.every((pattern) => after.includes(pattern))) return [];
+  const present = before.includes(everything)
+    ? ` (now ${title.startsWith("/") ? `${skipMountsAnnotation} names it` : `${backupAnnotation} is "false"`})`
+    : ` (now ${excludeAnnotation} is ${before.length > 0 ? `"${before.join(",")}"` : "not set"})`;
+  if (added.length === 0 || before.includes(everything)) return [`back up more of ${title}${present}`];
+  return [`leave ${added.includes(everything) ? title : `${added.join(", ")} in ${title}`} out of backups${present}`];
 }

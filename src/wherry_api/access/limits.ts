@@ -13,6 +13,8 @@ const WorkloadBackups = z.object({
   isContinuous: z.boolean(),
   /** Digests, by annotation. */
   commands: z.record(z.string(), z.string()),
+  /** A digest of its containers' commands and arguments. */
+  program: z.optional(z.string()),
   /** What it writes to. `id` is a claim's UID or a host path. */
   data: z.array(z.object({ id: z.string(), subPath: z.string(), mayHoldDatabase: z.boolean() })),
   paths: z.array(

@@ -12,6 +12,7 @@ import { serverCommandOf } from "../../../wherry_api/deploy/service_description.
 import { backupAnnotation } from "../../../wherry_api/storage/volume_backup.ts";
 import { isAddedDatabase } from "../../compose/databases.ts";
 import { escapeVariableReferences } from "../../compose/environment.ts";
+import { objectName } from "../../compose/names.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import { type Comparison, type ServiceChange, serviceChanges } from "../plan/comparison.ts";
@@ -19,7 +20,9 @@ import { awaitingInspection } from "../plan/descriptions.ts";
 import type { ClusterSnapshot, PlanOptions } from "../plan/plan.ts";
 import { descriptionOf } from "../record/record.ts";
 import { type Container, containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
+import { savedSettingsSecretName } from "../route/protocol.ts";
 import { withAnnotation } from "../settings/failover_mark.ts";
+import { parseSettingsSecret } from "../settings/saved.ts";
 import { isPostgres, postgresDataOf } from "./container.ts";
 
 const liveOf = ({ objects }: ClusterSnapshot, { namespace, name }: Manifest) =>
@@ -140,6 +143,14 @@ function mayRunInScript({ next }: ServiceChange): boolean {
   return postgresImage !== undefined && hasData && !isServer && !isOneShot;
 }
 
+/** A saved setting stays if the databases are removed, so that one that returns has its continuous backups again. */
+function outlastsDatabases(observed: ClusterSnapshot, bundle: Bundle, changes: readonly ServiceChange[]): boolean {
+  const name = savedSettingsSecretName(objectName(bundle.project ?? ""));
+  const saved = parseSettingsSecret(findByKindAndName(observed.objects, "Secret", bundle.namespace, name)?.object);
+  const staysWithoutThem = ({ manifest }: ServiceChange) => hasContinuousBackupMark(liveOf(observed, manifest)?.object);
+  return saved?.continuousBackup === "on" && !changes.some(staysWithoutThem);
+}
+
 /** `turnedOn` are the running databases that get the setting. Their configuration files are yet to be checked. */
 export function planContinuousBackup({ observed, bundle, changes, allChanges }: Comparison) {
   const databases = bundle.project === undefined ? [] : databasesAmong(observed, changes);
@@ -152,7 +163,8 @@ export function planContinuousBackup({ observed, bundle, changes, allChanges }: 
     const obstacle = awaitsImage(one) ? undefined : obstacleOf(observed, one);
     return obstacle === undefined ? [] : continuousBackupRefusal(one.next.name, obstacle);
   });
-  if (isRequested && databasesAmong(observed, allChanges).length === 0 && !allChanges.some(awaitsImage))
+  const hasNoDatabase = databasesAmong(observed, allChanges).length === 0 && !allChanges.some(awaitsImage);
+  if (isRequested && hasNoDatabase && !outlastsDatabases(observed, bundle, allChanges))
     problems.push(
       continuousBackupRefusal(
         `${bundle.project}`,
@@ -164,6 +176,9 @@ export function planContinuousBackup({ observed, bundle, changes, allChanges }: 
   const unprotected = databases.filter((one) => !isOn(one)).map(({ next }) => next.name);
   const scripted = changes.filter(mayRunInScript).map(({ next }) => next.name);
   const lastingNotes = [
+    ...(hasNoDatabase
+      ? [noteOf`ContinuousBackupUnused: no service runs PostgreSQL, so none has continuous backups`]
+      : []),
     ...unprotected.map(
       (name) =>
         noteOf`ContinuousBackupAvailable: ${name} is PostgreSQL too, but has no continuous backups. To add them, which restarts it once, ${how}`,

@@ -11,6 +11,7 @@ import { loadOrGenerateValues, readWithPlaceholders } from "../generated_values.
 import { unusedVariablesNotes } from "../read/convert.ts";
 import { withGenerated } from "../read/generated.ts";
 import type { DeployInput, ReadResult } from "../read/input.ts";
+import { withBackupsOfRollback } from "../releases/kept_backups.ts";
 import { requireEditorsScope } from "../releases/scope.ts";
 import type { AppDefinition } from "../settings/definition.ts";
 import { readSettings } from "../settings/saved.ts";
@@ -146,5 +147,6 @@ async function bundleOf<Read extends ReadResult>(
   const unused = read.unusedVariables?.filter(source.isNew) ?? [];
   const name = (read.project === undefined && manifests?.name) || undefined;
   const notes = [...bundle.notes, ...unusedVariablesNotes(unused)];
-  return { ...bundle, name, owner, definition, notes, ...(source.isSaved && { isSaved: true }) };
+  const loaded = { ...bundle, name, owner, definition, notes };
+  return source.isSaved ? withBackupsOfRollback(api, { ...loaded, isSaved: true }) : loaded;
 }

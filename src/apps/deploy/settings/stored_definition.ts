@@ -35,15 +35,19 @@ const definitionOfRequest = (request: LegacyRequest | undefined): AppDefinition 
     settings: settingsOf(request),
   };
 
+export async function readNewestContent(api: RestClient, id: DeploymentId) {
+  const releases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
+  const newest = appliedReleases(releases ?? []).find(({ outcome, isSaved }) => isSaved || outcome !== "unfinished");
+  return newest && readContent(api, id, newest.number).catch(ignoreForbiddenOrNotFound);
+}
+
 /**
  * Returns the definition of the newest release, or undefined if it has none or the user may not read it. With
  * `acceptsOlderFiles`, falls back to the files that an earlier version's console saved, which a deploy from the command
  * line did not update.
  */
 export async function readDefinition(api: RestClient, id: DeploymentId, { acceptsOlderFiles = false } = {}) {
-  const releases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
-  const newest = appliedReleases(releases ?? []).find(({ outcome, isSaved }) => isSaved || outcome !== "unfinished");
-  const content = newest && (await readContent(api, id, newest.number).catch(ignoreForbiddenOrNotFound));
+  const content = await readNewestContent(api, id);
   const definition = content && definitionIn(content);
   if (definition !== undefined || content?.definition === null || !acceptsOlderFiles) return definition;
   return definitionOfRequest(await readLegacyRequest(api, id));

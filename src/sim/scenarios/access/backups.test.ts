@@ -28,8 +28,9 @@ const versions = (shop: Shop) => field(shop, "deployments,secrets,configmaps,pvc
 async function deployOnServer(cluster: SimCluster, project: Record<string, string>, flags = "") {
   const checkout = { host: "node", project: "shop" } as const;
   await cluster.writeProjectFiles(checkout, project);
-  const { code, stderr } = await cluster.wherry(checkout, `deploy --wait ${flags}`.trim().split(" "), 600_000);
+  const { code, stdout, stderr } = await cluster.wherry(checkout, `deploy --wait ${flags}`.trim().split(" "), 600_000);
   expect(code, stderr).toBe(0);
+  return stdout + stderr;
 }
 
 async function start(shop: Shop, cluster: SimCluster, first: Record<string, string>, flags = "") {
@@ -92,12 +93,13 @@ scenario(
   },
 );
 
-scenario("`deploy` narrows a volume's exclusions, and adds some only to a new volume", async (shop, cluster) => {
+scenario("`deploy` sets exclusions only on a new volume", async (shop, cluster) => {
   const job = await start(shop, cluster, files(1));
   await shop.mustRun(`annotate pvc files -n shop ${exclude}=/cache,*.log`);
   for (const change of ["wherry.io/backup=false", "wherry.io/backup=no", `${exclude}=/cache,*.log,/uploads`])
     expect(await job.mustFail(`annotate --overwrite pvc files ${change}`)).toContain("the volume files out of backups");
-  await job.mustRun(`annotate --overwrite pvc files ${exclude}=/cache/pages,debug.log`);
+  expect(await job.mustFail(`annotate --overwrite pvc files ${exclude}=/cache`)).toContain('is "/cache,*.log"');
+  await job.mustRun(`annotate --overwrite pvc files ${exclude}=*.log,/cache`);
   const claim = {
     ...{ apiVersion: "v1", kind: "PersistentVolumeClaim" },
     metadata: { name: "scratch", annotations: { "wherry.io/backup": "false" } },
@@ -144,18 +146,90 @@ scenario("the rollbacks of `deploy` keep the present backup settings, and say so
   expect(await job.mustFail("deploy")).toContain(`change or remove ${dump} of web`);
   expect(await job.mustRun("rollback shop")).toContain("web keeps its present backup settings");
   expect(await shop.levelEnvByService()).toEqual({ web: "1" });
-  expect(await annotations()).toContain(dump);
-  expect(await annotations()).not.toContain(exclude);
+  const expectKept = async () => {
+    const { [dump]: command, [exclude]: patterns } = JSON.parse(await annotations());
+    expect([command, patterns]).toEqual(["dump", undefined]);
+  };
+  await expectKept();
 
-  const hook = { ...labels, "wherry.io/backup-pre-command": "flush" };
-  await job.checkOut(files(4, { volumes, labels: hook, command: "sim exit 1" }));
-  const { stdout, stderr } = await job.run("deploy --wait");
-  expect(stdout + stderr).toContain("web keeps its present backup settings");
-  expect(await shop.levelEnvByService()).toEqual({ web: "1" });
-  expect(await annotations()).toContain("backup-pre-command");
+  await job.mustRun("env shop A=1");
+  expect(await deployOnServer(cluster, {}, "--name shop --saved-files")).toContain(
+    "web keeps its present backup settings",
+  );
+  await job.mustRun("remove shop --yes");
+  await job.mustRun("deploy --name shop --saved-files");
+  await expectKept();
+
+  await job.mustRun("remove shop --yes");
+  await job.mustRun("rollback shop 1");
+  await expectKept();
+
+  // An edit of the saved files, as in the console, is meant as it is written.
+  const text = files(1, { volumes, labels: { [dump]: "edited" } })["compose.yaml"];
+  const app = { name: "shop", namespace: "shop" };
+  const body = { ...app, saved: app, files: [{ path: "compose.yaml", text }] };
+  expect((await job.send({ method: "POST", path: `${deployPath}/apply`, body })).text).toContain(advice);
 
   await shop.mustRun("rollback shop 1");
   expect(await annotations()).toContain(exclude);
+  expect(await deployOnServer(cluster, {}, "--name shop --saved-files")).not.toContain("keeps its present");
+});
+
+scenario("`deploy` cannot make a change that would keep the owner's files from passing", async (shop, cluster) => {
+  const mounting = (labels: object, mode = "") =>
+    files(1, { volumes: ["files:/files", `./media:/media${mode}`], labels });
+  const labels = { [exclude]: "*.tmp" };
+  const job = await start(shop, cluster, mounting(labels));
+  for (const [refused, text] of [
+    [mounting({}), `back up more of /srv/shop/media (now ${exclude} is "*.tmp")`],
+    [mounting({ ...labels, "wherry.io/backup-pre-command": "snyc" }), "add wherry.io/backup-pre-command to web"],
+  ] as const) {
+    await job.checkOut(refused);
+    expect(await job.mustFail("deploy")).toContain(text);
+  }
+  await job.checkOut(mounting(labels));
+  await job.mustRun("deploy");
+});
+
+scenario("a directory that `deploy` makes read-only stays in the backups", async (shop, cluster) => {
+  const request = "wherry.io/backup-mounts";
+  const mounting = (mode: string, labels = {}) => files(1, { volumes: [`./media:/media${mode}`], labels });
+  await cluster.writeProjectFiles({ host: "node", project: "shop" }, { "media/photo": "x".repeat(2 ** 21) });
+  await deployOnServer(cluster, mounting(":ro"));
+  const job = await start(shop, cluster, mounting(""));
+  await job.checkOut(mounting(":ro"));
+  expect(await job.mustFail("deploy")).toContain(`if ${request} names it`);
+  expect(await job.mustRun("rollback shop")).not.toContain("is not rolled back");
+  expect(await field(shop, "deployment/web", ".spec.template.metadata.annotations")).toContain(request);
+  await job.checkOut(mounting(":ro", { [request]: "/media" }));
+  await job.mustRun("deploy");
+});
+
+scenario(
+  "a renamed service keeps its dump command, and one that shares its volume needs none",
+  async (shop, cluster) => {
+    const labels = { [dump]: "dump" };
+    const job = await start(shop, cluster, files(1, {}, database("old")));
+    await deployOnServer(cluster, files(1, {}, database("db", { labels })), "--remove-orphans");
+    const before = await versions(shop);
+    await job.checkOut(files(1, {}, database("pg")));
+    for (const line of ["deploy --remove-orphans", "rollback shop --remove-orphans"])
+      expect(await job.mustFail(line)).toContain(`${dump} of db (to see it, run: wherry get deployment db -o yaml)`);
+    expect(await versions(shop)).toBe(before);
+    const worker = service("worker", { command: "sim serve 81", volumes: ["pg:/pg"] });
+    await job.checkOut(files(1, {}, database("pg", { labels }), worker));
+    await job.mustRun("deploy --remove-orphans --dry-run");
+  },
+);
+
+scenario("`deploy` removes the last database, and its continuous backups return with it", async (shop, cluster) => {
+  const job = await start(shop, cluster, dockerfile(1), "--with postgres:15 --continuous-backup");
+  expect((await job.mustFail("deploy --no-continuous-backup")).split(advice)).toHaveLength(2);
+  await job.mustRun("deploy --with postgres- --allow data:postgres --remove-orphans");
+  expect(await job.mustFail("deploy --no-continuous-backup")).toContain(advice);
+  await job.mustRun("deploy");
+  await job.mustRun("deploy --with postgres:15");
+  expect(await field(shop, "deployment/postgres", "..args")).toContain("archive_mode=on");
 });
 
 scenario("a rollback by `deploy` leaves a database whose earlier version cannot archive", async (shop, cluster) => {
