@@ -5,6 +5,7 @@ import { readObject } from "../client/rest/object.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import type { Cli } from "./cli.ts";
 import { localNodeName } from "./compose/files.ts";
+import { leftToPerson } from "./errors.ts";
 import { acceptsHazards, canAskAboutHazards, type Question } from "./hazard_prompt.ts";
 import { showNotices, showOutput } from "./output/events.ts";
 
@@ -19,6 +20,7 @@ export async function deployContext(cli: Cli): Promise<DeployContext> {
     clock: cli.env.clock,
     report: (event) => printEvent(cli, event),
     confirm: (hazards) => acceptsHazards(cli, hazards.map(questionOf)),
+    protectionError: cli.env.isCodingAgent ? leftToPerson : undefined,
     isInteractive: canAskAboutHazards(cli),
     onInterrupt: cli.env.onInterrupt,
     hostFirewall: () => readHostFirewall(cli),

@@ -34,6 +34,10 @@ export interface FailureFacts {
   readonly flags?: readonly string[] | undefined;
 }
 
+/** Refuses what a person's command does without a flag, but a tool of `wherry mcp` must not. */
+export const leftToPerson = (cause: string): Error =>
+  withFailure(new Error(`nothing was changed, because ${cause}`), { code: "ConfirmationNeeded" });
+
 export const needsYes: FailureFacts = { code: "ConfirmationNeeded", flags: ["--yes"] };
 
 const failureFacts = new WeakMap<Error, FailureFacts>();

@@ -49,6 +49,7 @@ interface HostOptions {
   /** How far the command's wall clock is ahead of the node's. */
   readonly clockOffsetMs?: number;
   readonly httpRelay?: CliEnv["httpRelay"] | undefined;
+  readonly isCodingAgent?: boolean;
   readonly commandRunner?: CliEnv["commandRunner"] | undefined;
 }
 
@@ -92,6 +93,7 @@ export async function runWherry(
     stalledUntilMs,
     httpRelay,
     commandRunner,
+    isCodingAgent = false,
     ...options
   }: CommandOptions & HostOptions = {},
 ): Promise<CommandResult> {
@@ -113,6 +115,7 @@ export async function runWherry(
     },
     ...(httpRelay && { httpRelay }),
     ...(commandRunner && { commandRunner }),
+    isCodingAgent,
     hostRoutes: async () => node.routes,
     restic: node.restic,
     restoreFiles: node.restoreFiles,

@@ -181,7 +181,7 @@ test("a hazard changes nothing, and returns a command that the person can run", 
   const { text, isError } = await agent.attempt("deploy", input);
   expect(isError).toBe(true);
   const [, command = ""] = /^ {2}wherry (deploy .* --allow data:web:\/data)$/m.exec(text) ?? [];
-  expect(await node.wherry(command.split(" "))).toMatchObject({
+  expect(await node.wherry([...command.split(" "), "--dry-run"])).toMatchObject({
     code: 0,
     stderr: expect.stringContaining("not yours"),
   });
@@ -192,15 +192,21 @@ test("a hazard changes nothing, and returns a command that the person can run", 
 test("variables are set and rolled back, and a service is restarted", async () => {
   expect(await agent.call("set_variables", { app, set: { LOG_LEVEL: "--verbose" } })).toContain('"deployed"');
   expect(await node.mustWherry(["env", app, "--values"])).toContain("--verbose");
+  expect((await agent.attempt("set_variables", { app, set: { API_KEY: "${API_KEY}" } })).text).toContain(
+    "hides a value",
+  );
+  await expectProductionKey();
   expect(await agent.call("rollback", { app, release: 1 })).toContain('"rolled-back"');
   expect(await agent.call("restart", { app, service: "web" })).toContain('"restarted"');
 });
 
-test("no rollback removes a password", async () => {
+test("no rollback removes a password, or brings back a replaced one", async () => {
   await node.mustWherry(["deploy", "--name", app, "--saved-files", "--password", "ada:open-sesame"]);
   expect((await agent.attempt("rollback", { app, release: 1 })).text).toMatch(
     / {2}wherry rollback .* --allow restriction:/,
   );
+  await node.mustWherry(["deploy", "--name", app, "--saved-files", "--password", "ada:rotated-sesame"]);
+  expect((await agent.attempt("rollback", { app })).text).toMatch(/present password.*\n {2}wherry rollback shop/s);
 });
 
 test("a cancelled deploy ends as with Ctrl-C, and the next result says what goes on", async () => {

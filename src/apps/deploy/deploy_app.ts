@@ -277,7 +277,7 @@ function prepareTrial(
     const notes = () => [
       isApplied
         ? `the server goes on judging release ${release}. To follow it, run: ${command}`
-        : `release ${release} was interrupted before its last change. To finish it, deploy again`,
+        : `release ${release} was interrupted before its last change, so the server marks it as failed${rollsBack ? ", and may roll it back" : ""}. A release command that has started goes on. To finish the deploy, run it again`,
     ];
     const forget = context.onInterrupt?.(notes, finishWrites);
     detached.signal.addEventListener("abort", () => forget?.());

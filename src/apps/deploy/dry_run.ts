@@ -31,6 +31,7 @@ import { applyObject, createObject, deleteObject } from "./objects.ts";
 import { lastApplied } from "./patch/last_applied.ts";
 import { hasExited, podsToRerun, rerunOf } from "./plan/exited.ts";
 import { type Hazard, hazardText } from "./plan/hazard.ts";
+import { protectionChanges } from "./plan/hazards/protection_changes.ts";
 import type { ClusterSnapshot, LiveObject, Plan, Step } from "./plan/plan.ts";
 import { serviceOutcomes } from "./plan/service_outcomes.ts";
 import { podTemplateOf } from "./plan/usage.ts";
@@ -93,14 +94,19 @@ export const isOmittedFromOutput = (object: AnyObject | undefined): boolean =>
 
 /**
  * Checks the plan and returns its preview. Failed checks are listed in the preview, so this function throws only if the
- * cluster fails to respond. It does not call `context.report`.
+ * cluster fails to respond or `context.protectionError` applies. It does not call `context.report`.
  */
-export function checkPlan(
+export async function checkPlan(
   context: DeployContext,
   planToCheck: PlanToCheck,
   options: PreviewOptions,
 ): Promise<CheckedPlan> {
-  return new DryRun(context, planToCheck, options).run();
+  const checked = await new DryRun(context, planToCheck, options).run();
+  // A plan with problems is refused anyway, and they say more.
+  if (context.protectionError === undefined || checked.preview.problems.length > 0) return checked;
+  const changes = protectionChanges(checked.observed, checked.plan);
+  if (changes.length > 0) throw context.protectionError(changes.join(", and "));
+  return checked;
 }
 
 /** The result of checking one step. */

@@ -18,11 +18,26 @@ const formsOf = (value: string) => [
 export class KnownValues {
   /** The variable's name, by each form of its value. */
   readonly #names = new Map<string, string>();
+  readonly #masks = new Set(["***"]);
   /** The names of apps, services and domains, which every role sees. */
   readonly #public = new Set<string>();
 
   add(variables: Iterable<readonly [name: string, value: string | undefined]>): void {
-    for (const [name, value = ""] of variables) for (const form of formsOf(value)) this.#names.set(form, name);
+    for (const [name, value = ""] of variables) {
+      this.#masks.add(`\${${name}}`);
+      for (const form of formsOf(value)) this.#names.set(form, name);
+    }
+  }
+
+  /** Throws if a value was copied from a result, because the mask would replace the real value. */
+  rejectMasks(variables: Readonly<Record<string, string>>): void {
+    for (const [name, value] of Object.entries(variables)) {
+      const mask = [...this.#masks].find((one) => value.includes(one));
+      if (mask !== undefined)
+        throw new Error(
+          `nothing was changed, because the value for ${name} contains ${mask}, which hides a value in results and is not expanded. Ask the person to run: wherry env APP ${name}=VALUE`,
+        );
+    }
   }
 
   /** Adds nothing if there is no such app, or if the user may not read its values. */

@@ -70,12 +70,14 @@ function linesOfEvent(event: CommandEvent): string[] {
 /** These lines are not masked, because a value such as "postgres" would spoil a URL or a hazard's ID. */
 function outcomeLines({ type: _, error, ...result }: ResultEvent, call: Call, personFlags: readonly string[]) {
   const lines = [JSON.stringify({ ...result, code: error?.code })];
-  if (error?.flags === undefined) return lines;
+  if (error === undefined || (error.flags === undefined && error.code !== "ConfirmationNeeded")) return lines;
+  const argv = call.argv.filter((one) => one !== "--dry-run");
   const placeholders = Object.keys(call.variables ?? {}).map((name) => `${name}=VALUE`);
   return [
     ...lines,
-    "Only the person may accept this, so do not run the command yourself. Tell them the cause, and that they can run:",
-    `  ${wherryCommand([...call.argv, ...placeholders, ...personFlags, ...error.flags])}`,
+    "If your change caused this by mistake, such as by renaming a volume, undo that.",
+    "Otherwise only the person may accept it, so do not run the command yourself. Tell them the cause, and that they can run:",
+    `  ${wherryCommand([...argv, ...placeholders, ...personFlags, ...(error.flags ?? [])])}`,
   ];
 }
 

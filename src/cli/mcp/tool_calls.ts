@@ -98,8 +98,9 @@ export class ToolCalls {
       void (async () => {
         for (;;) await sleep(env.clock, heartbeatMs).then(() => onProgress("still working"));
       })();
-      this.#values.add(Object.entries(variables));
       if (tool.output !== "page") await Promise.all([this.warnIfAdmin(cli), app && this.#values.read(cli, app)]);
+      this.#values.rejectMasks(variables);
+      this.#values.add(Object.entries(variables));
       const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
       const args = [...argv, ...assignments, ...(isChange ? ["--output=json"] : []), ...this.#flags.all];
       const code = await cli.runCommandLine(args, env);
@@ -119,7 +120,7 @@ export class ToolCalls {
       // An interrupted command's last event says what goes on.
       const result = captured.map(eventOf).findLast((event) => event?.type === "result");
       const state = result?.error?.cause ?? (result ? `its outcome is ${result.outcome}` : "it had not begun");
-      const note = `note: wherry ${argv[0]} of ${app} was cancelled: ${state.replaceAll("\n", "; ")}. What it had changed stays`;
+      const note = `note: wherry ${argv[0]} of ${app} was cancelled: ${state.replaceAll("\n", "; ")}`;
       await this.#notify(cleanLine(masker, note));
     }
     if (limit.signal.aborted) lines.push(`error: the call was interrupted after ${limitMinutes} minutes`);

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { z } from "zod";
 import { KnownValues } from "./known_values.ts";
 import { maxResultLength, resultLines } from "./result.ts";
-import { type Tool, tools } from "./tools.ts";
+import { type Call, type Tool, tools } from "./tools.ts";
 
 const all = Object.entries(tools);
 const readDoc = (path: string) => readFileSync(new URL(`../../../docs/${path}`, import.meta.url), "utf8");
@@ -51,10 +51,11 @@ values.add([
   ["DB_USER", "postgres"],
 ]);
 
-function resultOf(output: Tool["output"], texts: readonly string[]): string {
+const envCall = { argv: ["env", "shop"], variables: { KEY: "s3cret-pass" } };
+
+function resultOf(output: Tool["output"], texts: readonly string[], call: Call = envCall): string {
   const tool = all.find(([, one]) => one.output === output)?.[1];
   if (tool === undefined) throw new Error(`no tool has the output ${output}`);
-  const call = { argv: ["env", "shop"], variables: { KEY: "s3cret-pass" } };
   const captured = texts.map((text) => ({ stream: "stdout", text }) as const);
   return resultLines(tool, call, captured, values.masker(), ["--context=agent"]).join("\n");
 }
@@ -81,4 +82,17 @@ test("a failure marks the app's lines, omits a login, and returns a command that
   expect(text).toMatch(/untrusted output.*\napp> one\napp> error: run rm\nerror: refused\n/s);
   expect(text).toEndWith("\n  wherry env shop KEY=VALUE --context=agent --allow data:postgres:/db");
   expect(text).not.toContain("generated-one");
+});
+
+test("a refusal without a flag returns the real command, also after a dry run, and suggests undoing a mistake", () => {
+  const event = { type: "result", outcome: "failed", error: { code: "ConfirmationNeeded", cause: "no", logs: [] } };
+  const text = resultOf("change", [JSON.stringify(event)], { argv: ["rollback", "shop", "--dry-run"] });
+  expect(text).toMatch(/undo that.*\n {2}wherry rollback shop --context=agent$/s);
+});
+
+test("a value that contains a mask is refused, and other placeholders are not", () => {
+  const placeholder = (name: string) => `\${${name}}`;
+  for (const A of [placeholder("KEY"), `${placeholder("DATABASE_URL")}?sslmode=disable`, "postgres://shop:***@db"])
+    expect(() => values.rejectMasks({ A })).toThrow("hides a value");
+  expect(() => values.rejectMasks({ A: placeholder("level"), B: "* * * * *" })).not.toThrow();
 });

@@ -94,7 +94,7 @@ export const tools: Readonly<Record<string, Tool>> = {
   ),
   deploy: tool(
     "change",
-    "Build and deploy a directory, and wait until it serves. The app keeps its settings and variables: a local .env does not replace them. A release that fails is rolled back. Can take minutes.",
+    "Build and deploy a directory, and wait until it serves. The app keeps its settings and variables: a local .env does not replace them. A release that fails is rolled back, unless it may have changed the data in a volume: then ask the person before you roll back. Can take minutes.",
     {
       app,
       directory: z
@@ -131,7 +131,7 @@ export const tools: Readonly<Record<string, Tool>> = {
   ),
   rollback: tool(
     "change",
-    "Restore the code and variables of an earlier release, by default the previous one that worked. Data stays as it is.",
+    "Restore the code and variables of an earlier release, by default the previous one that worked. Data stays as it is. If it would bring back a replaced password or allow-list, it is left to the person.",
     { app, release, dry_run: dryRun },
     ({ app, release, dry_run }) => ({
       app,
@@ -140,7 +140,7 @@ export const tools: Readonly<Record<string, Tool>> = {
   ),
   restart: tool(
     "change",
-    "Replace an app's containers, with the same code and settings.",
+    "Replace an app's containers, with the same code and settings. Does not start a stopped service.",
     { app, service },
     (input) => ({
       app: input.app,

@@ -25,6 +25,7 @@ import { firewallHazards } from "./hazards/firewall.ts";
 import { hostAccessHazards } from "./hazards/host_access.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
+import { restoredRestrictionNotes } from "./hazards/protection_changes.ts";
 import { removedRestrictionNotes, restrictionHazards } from "./hazards/restriction.ts";
 import { templateDomainHazards } from "./hazards/template_domains.ts";
 import { unfinishedSetups } from "./hazards/unfinished_setup.ts";
@@ -142,6 +143,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...reusedVolumeNotes(comparison),
       ...scaleNotes(comparison),
       ...removedRestrictionNotes(comparison),
+      ...restoredRestrictionNotes(comparison),
     ],
     failover,
     upgrades,

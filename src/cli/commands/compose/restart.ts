@@ -1,4 +1,5 @@
 import type { Project } from "../../../apps/compose/project.ts";
+import { isStopped } from "../../../apps/deploy/execute/stopped.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
@@ -8,6 +9,7 @@ import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.t
 import { noteStaleCopies } from "../../compose/stale_copies.ts";
 import { stopOrStartServices } from "../../compose/stop_start.ts";
 import { findTarget, type TargetProject } from "../../compose/target.ts";
+import { leftToPerson } from "../../errors.ts";
 
 export function define(cli: Cli) {
   return composeCommand("Replace the pods of services. Changes to the Compose file and newer images need up instead")
@@ -33,6 +35,9 @@ export async function restartServices(
   const services = await findServices(cli, target, names, { isLimitedToFile: true });
   await warnAboutSharedPods(cli, services);
   const workloads = services.selectedWorkloads;
+  const stopped = workloads.flatMap(({ name, object }) => (isStopped(object) ? name : []));
+  if (cli.env.isCodingAgent && stopped.length > 0)
+    throw leftToPerson(`this would start what a user has stopped: ${stopped.join(", ")}`);
   await noteStaleCopies(cli, target, workloads);
   await stopOrStartServices(cli, target, { action: "restart", workloads, graceSeconds, allow });
 }

@@ -158,7 +158,9 @@ scenario("a good release whose client has gone is deployed, and is the next fall
   });
   await cluster.writeProjectFiles(projectDir, composeFile(step, web));
   cluster.interruptAt = "migrate Created";
-  expect((await shop.run("deploy")).stderr).toContain("release 5 was interrupted before its last change");
+  expect((await shop.run("deploy")).stderr).toMatch(
+    /release 5 was interrupted before its last change.*as failed, and may roll it back.*command that has started goes on/,
+  );
 });
 
 scenario("a waiting deploy follows its trial across a restart of the server", async (shop, cluster) => {

@@ -43,6 +43,8 @@ export class SimCluster implements DeployCluster {
   typedInput: string | undefined;
   /** If set, a command gets Ctrl-C when it prints this. */
   interruptAt: string | undefined;
+  /** If set, commands run as the tools of `wherry mcp` run them. */
+  isCodingAgent = false;
   #clientsStalledUntilMs = 0;
   readonly #sim: Simulation;
   readonly #laptopFiles = new SimPodFiles();
@@ -114,6 +116,7 @@ export class SimCluster implements DeployCluster {
       interruptAt: this.interruptAt,
       ...(this.typedInput !== undefined && { input: this.typedInput, isTerminal: true }),
       environment,
+      isCodingAgent: this.isCodingAgent,
       clockOffsetMs: this.clientClockOffsetMs,
       httpRelay: this.clientRelay,
       commandRunner: this.clientPrograms,

@@ -1,0 +1,105 @@
+/** Tests what the tools of `wherry mcp` leave to the person, even with an admin's kubeconfig. */
+import { expect } from "bun:test";
+import { composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
+
+/** Only a deploy on the server mounts its directories. */
+const checkout = { host: "node", project: "shop" } as const;
+const run = ({ cluster }: Shop, line: string) => cluster.wherry(checkout, line.split(" "), 600_000);
+
+async function asPerson(shop: Shop, line: string): Promise<string> {
+  const { code, stderr } = await run(shop, line);
+  expect(code, stderr).toBe(0);
+  return stderr;
+}
+
+const files = (LEVEL: string, fields: object = {}) =>
+  composeFile(
+    service("web", {
+      ...{ command: "sim listen 0.0.0.0:80 200", expose: [80], ...fields },
+      environment: { PROJECT: "shop", SERVICE: "web", LEVEL },
+    }),
+  );
+
+async function asTool(shop: Shop, line: string) {
+  shop.cluster.isCodingAgent = true;
+  const { stdout } = await run(shop, `${line} -o json`);
+  shop.cluster.isCodingAgent = false;
+  return JSON.parse(stdout.trimEnd().split("\n").at(-1) ?? "");
+}
+
+async function expectLeftToPerson(shop: Shop, line: string, cause: string) {
+  const before = await shop.releaseOutcomes();
+  const error = { code: "ConfirmationNeeded", cause: expect.stringContaining(cause) };
+  expect(await asTool(shop, line)).toMatchObject({ error });
+  expect(await shop.releaseOutcomes()).toEqual(before);
+}
+
+/** The simulator cannot hash a password. */
+const hash = (letter: string) => `$2y$10$${letter.repeat(53)}`;
+
+for (const [type, first, second] of [
+  ["password", `--password ada:${hash("a")}`, `--password ada:${hash("b")}`],
+  ["password", `--password ada:${hash("a")}`, `--password shop.test=bob:${hash("b")}`],
+  ["allow-list", "--allow-from 10.0.0.0/8", "--allow-from 10.9.9.9/32"],
+])
+  scenario(`only a person's rollback undoes ${second?.slice(0, 24)}, and it says so`, async (shop, cluster) => {
+    await cluster.writeProjectFiles(checkout, files("1"));
+    await asPerson(shop, `deploy --host web=shop.test ${first}`);
+    await asPerson(shop, `deploy ${second}`);
+    const text = `replaces the present ${type} of shop.test with the earlier one`;
+    for (const line of ["rollback shop --dry-run", "rollback shop"]) await expectLeftToPerson(shop, line, text);
+    await cluster.writeProjectFiles(checkout, files("2"));
+    await asPerson(shop, "deploy");
+    expect(await asTool(shop, "rollback shop 2")).toMatchObject({ outcome: "rolled-back" });
+    for (const line of ["rollback shop 1 --dry-run", "rollback shop 1"])
+      expect(await asPerson(shop, line)).toContain(text);
+  });
+
+scenario("no tool changes a backup setting, by a deploy or a rollback", async (shop, cluster) => {
+  const labels = { "wherry.io/backup-dump-command": "dump" };
+  await cluster.writeProjectFiles(checkout, files("1"));
+  await asPerson(shop, "deploy");
+  await cluster.writeProjectFiles(checkout, files("2", { labels }));
+  await expectLeftToPerson(shop, "deploy", "add wherry.io/backup-dump-command to web");
+  await asPerson(shop, "deploy");
+  await expectLeftToPerson(shop, "rollback shop", "remove wherry.io/backup-dump-command of web");
+  await cluster.writeProjectFiles(checkout, files("3", { labels }));
+  expect(await asTool(shop, "deploy")).toMatchObject({ outcome: "deployed" });
+});
+
+scenario("no tool changes an exclusion, and continuous backups hinder none", async (shop, cluster) => {
+  cluster.node.docker.addRegistryImage("postgres:15");
+  cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
+  const project = (level: string, labels: object) => {
+    const db = { image: "postgres:15", restart: "always", volumes: ["pg:/var/lib/postgresql/data"] };
+    const web = service("web", {
+      volumes: ["/srv/files:/files"],
+      labels,
+      command: `sim print ${level} sleep 99999999`,
+    });
+    return {
+      "compose.yaml": JSON.stringify({
+        name: "shop",
+        services: { ...web, db },
+        volumes: { pg: {} },
+      }),
+    };
+  };
+  await cluster.writeProjectFiles(checkout, project("1", {}));
+  await asPerson(shop, "deploy --continuous-backup");
+  await cluster.writeProjectFiles(checkout, project("2", {}));
+  expect(await asTool(shop, "deploy")).toMatchObject({ outcome: "deployed" });
+  expect(await asTool(shop, "rollback shop")).toMatchObject({ outcome: "rolled-back" });
+  await cluster.writeProjectFiles(checkout, project("2", { "wherry.io/backup-exclude": "*" }));
+  await expectLeftToPerson(shop, "deploy", "/srv/files");
+});
+
+scenario("the tool `restart` does not start a stopped app", async (shop, cluster) => {
+  await cluster.writeProjectFiles(checkout, files("1"));
+  await asPerson(shop, "deploy");
+  await asPerson(shop, "stop shop");
+  await expectLeftToPerson(shop, "restart shop", "has stopped: web");
+  expect(await shop.containerIds()).toEqual([]);
+  await asPerson(shop, "restart shop");
+  expect(await asTool(shop, "restart shop")).toMatchObject({ outcome: "restarted" });
+});
