@@ -20,6 +20,7 @@ import { textWidth, wrapText } from "../output/word_wrap.ts";
 import { printableLines } from "../sources/source_details.ts";
 import { withSharedReads } from "../status/shared_reads.ts";
 import { readDiagnosisInput } from "../why/diagnosis_input.ts";
+import { noFaultText } from "../why/past/past_text.ts";
 import { type AskedPeriod, tellPast } from "../why/past/tell_past.ts";
 import { whyText } from "../why/why_text.ts";
 import { inNamespace } from "./find_app.ts";
@@ -110,7 +111,7 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
   else if (health.endsWith("stopped")) sections.push(`To start it, run: ${appCommand("start", id)}`);
   else if (workloads.length === 0) sections.push(`It has no services. ${howToCreateServices(app, health)}`);
   else if (shown.length + findings.length === 0)
-    sections.push(story.length > 0 ? "No problems at the moment." : "No problems found.");
+    sections.push(story.length > 0 ? noFaultText(past) : "No problems found.");
   if (failed && !findings.some(({ id }) => id.startsWith("Release"))) sections.push(savedLogsHint(id, failed.number));
   await cli.print(printableLines(sections.join("\n\n")));
 }

@@ -64,18 +64,20 @@ export async function deployProject(
   if (request.isDryRun) {
     const preview = await withEdits(api, preBuildPlan.bundle, await checkDeployment(cli, preBuildPlan, options));
     await review(preview);
-    const buildNotes = builds.map(
-      ({ service }) => noteOf`WouldBuild: ${service} would be built, and replaced if its image changes`,
-    );
     // This plan has the current images.
     const isBuilt = (name: string) => builds.some(({ service }) => objectName(service) === name);
     const services = preview.services?.map((one) =>
       isBuilt(one.name) && one.keepsRunning ? { ...one, text: `${one.text}, unless the build changes its image` } : one,
     );
     const { notes } = await resolvePolicy(await deployContext(cli), preBuildPlan.bundle, request.policy);
-    const added = [...buildNotes, ...notes];
-    const codedNotes = [...(preview.codedNotes ?? []), ...added];
-    await printChanges(cli, { ...preview, services, codedNotes, notes: [...preview.notes, ...textsOf(added)] });
+    const codedNotes = [...(preview.codedNotes ?? []), ...notes];
+    await printChanges(cli, { ...preview, services, codedNotes, notes: [...preview.notes, ...textsOf(notes)] });
+    // These come last, because they correct the list.
+    for (const { service } of builds)
+      await showNotices(
+        cli,
+        noteOf`WouldBuild: ${service} would be built, and replaced if its image changes. A dry run builds nothing, so "unchanged" above ignores changes of its code`,
+      );
     return undefined;
   }
   let images: BuiltServices["images"] = {};

@@ -28,6 +28,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { gateRefusalOf } from "../../wherry_api/deploy/gate.ts";
 import type { Cli, Session } from "../cli.ts";
 import { readEventHistory } from "../client/event_history.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
@@ -245,13 +246,14 @@ async function readConfigTimestamps(
 }
 
 async function lastLogLinesOf({ api }: Session, pods: readonly Observed<Pod>[]): Promise<LastLogLines[]> {
-  const terminatedContainers = pods.flatMap((pod) =>
+  const containers = pods.flatMap((pod) =>
     containerStatusesOf(pod)
-      .filter((status) => lastTermination(status) !== undefined)
+      .filter((status) => lastTermination(status) !== undefined || gateRefusalOf(pod) !== undefined)
       .map((status) => ({ pod: pod.metadata, status })),
   );
-  const read = async ({ pod, status }: (typeof terminatedContainers)[number]): Promise<LastLogLines[]> => {
-    const previous = status.state?.terminated === undefined;
+  const read = async ({ pod, status }: (typeof containers)[number]): Promise<LastLogLines[]> => {
+    const isRunning = lastTermination(status) === undefined;
+    const previous = !isRunning && status.state?.terminated === undefined;
     const tail: string[] = [];
     try {
       const path = resourcePath(podKind, pod.namespace, pod.name, "log");
@@ -262,7 +264,9 @@ async function lastLogLinesOf({ api }: Session, pods: readonly Observed<Pod>[]):
       // The container was removed, or its node is unreachable. The rest of the diagnosis is still useful.
     }
     const lines = logExcerpt(tail);
-    return lines.length === 0 ? [] : [{ pod: pod.name, container: status.name, lines }];
+    return lines.length === 0
+      ? []
+      : [{ pod: pod.name, container: status.name, lines, ...(isRunning && { isRunning }) }];
   };
-  return (await Promise.all(terminatedContainers.map(read))).flat();
+  return (await Promise.all(containers.map(read))).flat();
 }

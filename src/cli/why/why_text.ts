@@ -39,10 +39,10 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
     text.push("", podLine === "" ? "Containers" : `Pod ${podLine}`);
     for (const line of containerLines) text.push(...wrapText(line, width, "    ", "  "));
   }
-  for (const { pod: podName, container, lines, endedMs } of diagnosis.lastLogLines)
+  for (const { pod: podName, container, lines, endedMs, isRunning } of diagnosis.lastLogLines)
     text.push(
       "",
-      `Last log lines of ${container} ${endedMs === undefined ? "before it exited" : `in ${podName}, which exited ${humanDuration(Math.max(0, nowMs - endedMs))} ago`}`,
+      `Last log lines of ${container} ${isRunning ? "in the new version" : endedMs === undefined ? "before it exited" : `in ${podName}, which exited ${humanDuration(Math.max(0, nowMs - endedMs))} ago`}`,
       ...lines.map((line) => `  ${printable(line)}`),
     );
   // Do not wrap the command, so that it can be copied.

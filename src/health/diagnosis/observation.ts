@@ -127,6 +127,8 @@ export interface LastLogLines {
   readonly pod: string;
   readonly container: string;
   readonly lines: readonly string[];
+  /** True for a container that still runs, but is kept from visitors. */
+  readonly isRunning?: true;
   /** When the container terminated. Set only for lines from the event history. */
   readonly endedMs?: number;
 }

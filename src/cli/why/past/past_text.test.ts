@@ -1,12 +1,14 @@
 import { expect, test } from "bun:test";
-import { pastSections } from "./past_text.ts";
+import { noFaultText, pastSections } from "./past_text.ts";
 import type { ExplainedTrouble } from "./read_past.ts";
 
 const period = { startMs: 0, endMs: 60_000 };
 
+const lists = { steps: [], failedPaths: [], slowPaths: [], errors: [], uncompared: [], logGaps: [] };
+const trouble = { ...period, ...lists, downMs: 0, requests: 200, failures: 139 };
+
 function textOf(fields: Partial<ExplainedTrouble>): string {
-  const lists = { steps: [], failedPaths: [], slowPaths: [], errors: [], uncompared: [], logGaps: [] };
-  const troubles = [{ ...period, ...lists, downMs: 0, requests: 200, failures: 139, ...fields }];
+  const troubles = [{ ...trouble, ...fields }];
   return pastSections(
     { ...period, uptime: undefined, troubles, smallerTroubles: [], incidents: [], slowPaths: [], missing: [] },
     { nowMs: 60_000, width: 120, timeZone: "UTC", isAsked: false, command: (verb) => verb },
@@ -24,4 +26,10 @@ test("the count of kills is a lower bound, and a gap within a minute names its t
   const steps = [{ id: "OutOfMemory", atMs: 0, text: "killed", count: 9 }];
   const logGaps = [{ reason: "overrun", fromMs: 1000, toMs: 2000, message: "the disk was full" }] as const;
   expect(textOf({ steps, logGaps })).toMatch(/killed \(at least 9 times\).*lines at Thu 1 Jan 00:00 may be missing/s);
+});
+
+test("passing checks show that an outage is over, but not that a failing page works again", () => {
+  expect(noFaultText({ troubles: [trouble] })).toContain("may still fail");
+  for (const fields of [{ downMs: 60_000 }, { failures: 0 }])
+    expect(noFaultText({ troubles: [{ ...trouble, ...fields }] })).toBe("No problems at the moment.");
 });

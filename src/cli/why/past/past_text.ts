@@ -87,6 +87,12 @@ export function pastSections(past: Past, options: PastTextOptions): string[] {
   return sections.map((lines) => lines.join("\n"));
 }
 
+/** The checks request one page, so they cannot tell whether another one has recovered. */
+export const noFaultText = ({ troubles }: Pick<Past, "troubles">): string =>
+  troubles.some(({ downMs, failures }) => downMs === 0 && failures > 0)
+    ? "The services are running, but the requests above may still fail. Repeat one to find out."
+    : "No problems at the moment.";
+
 function troubleLines(trouble: ExplainedTrouble, options: PastTextOptions): string[] {
   const { width, command } = options;
   const { startMs, endMs, steps, failedPaths, logGaps, cause } = trouble;

@@ -103,3 +103,9 @@ scenario("the tool `restart` does not start a stopped app", async (shop, cluster
   await asPerson(shop, "restart shop");
   expect(await asTool(shop, "restart shop")).toMatchObject({ outcome: "restarted" });
 });
+
+scenario("a dry run ends by saying that it has not compared the code", async (shop, cluster) => {
+  await cluster.writeProjectFiles(checkout, { Dockerfile: "FROM base\nEXPOSE 80" });
+  const { stdout } = await run(shop, "deploy --dry-run -o json");
+  expect(stdout.trimEnd().split("\n").at(-2)).toMatch(/"WouldBuild".*ignores changes of its code/);
+});

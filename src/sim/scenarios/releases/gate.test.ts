@@ -9,7 +9,7 @@ const files = (LEVEL: string, status: number, port = 80) =>
   composeFile(
     service("migrate", { restart: "no", command: `sim print ${LEVEL} exit 0` }),
     service("web", {
-      command: `sim listen 0.0.0.0:${port} ${status}`,
+      command: `sim print version-${LEVEL} listen 0.0.0.0:${port} ${status}`,
       expose: [port],
       environment: { PROJECT: "shop", SERVICE: "web", LEVEL },
       depends_on: { migrate: { condition: "service_completed_successfully" } },
@@ -251,6 +251,7 @@ scenario("without a rollback, the old pod serves across a restart of the server,
   await shop.cluster.sleep(120_000);
   expect(backends.size).toBe(1);
   expect((await shop.run("why web -n shop")).stdout).toContain("kept from visitors");
+  expect((await shop.run("why shop")).stdout).toMatch(/Last log lines of web in the new version\n +version-2/);
   expect(await deploy(shop, files("2", 500), "deploy --no-probe")).toEndWith("exit code 0");
   expect(await shop.levelEnvByService()).toEqual({ web: "2" });
 });
