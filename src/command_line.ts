@@ -94,6 +94,7 @@ export async function runCli(host?: NodeHost): Promise<number> {
     memoryBytes: (await import("node:os")).totalmem(),
     version,
     platform: process.platform,
+    umask: process.umask(),
     isClient: host === undefined,
     runningNodeDataDir: async () => undefined,
     ...host,

@@ -48,6 +48,8 @@ export interface CliEnv {
   readonly version: string;
   /** Node.js's name of this system, such as "win32" or "darwin" (default: "linux"). */
   readonly platform?: string;
+  /** This process's umask. */
+  readonly umask?: number;
   /** True in the client, which cannot run a node, and so never looks for one on this host. */
   readonly isClient?: boolean;
   /**

@@ -56,7 +56,6 @@ export async function readLocalFiles(
   return found;
 }
 
-const isWidened = ({ mode, modeOnDisk = mode }: LocalFile) => (mode & ~modeOnDisk) !== 0;
 const withModeOnDisk = ({ modeOnDisk, ...file }: LocalFile): LocalFile => ({ ...file, mode: modeOnDisk ?? file.mode });
 
 /** Keeps a file's mode on disk if the deployed release has it, so that an upgrade of Wherry restarts nothing. */
@@ -98,11 +97,7 @@ export function localDirectories(cli: Cli): LocalDirectories {
       const kind = await files.kindOf(await checkoutOf(cli).follow(path));
       if (kind === undefined) return undefined;
       try {
-        const found = await readLocalFiles(cli, path);
-        if (found === "tooLarge" || !found.some(isWidened) || (await findNodeName()) === undefined)
-          return { kind, files: found };
-        // A node may mount the file itself, and then its own mode counts.
-        return { kind, files: found.map((file) => (isWidened(file) ? withModeOnDisk(file) : file)) };
+        return { kind, files: await readLocalFiles(cli, path) };
       } catch (error) {
         // A database's directory is often readable only by the container's user. On a node, it need not be copied.
         if (fieldOf(error, "code") !== "EACCES" || (await findNodeName()) === undefined) throw error;

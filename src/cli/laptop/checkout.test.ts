@@ -22,14 +22,14 @@ beforeAll(() => {
     echo 'FROM scratch' >docker/file; ln -s docker/file Dockerfile; ln -s bin tools
     echo true >bin/run; chmod +x bin/run; echo '#!/bin/sh' >bin/library.sh; echo tracked >docker/.DS_Store
     echo .git >.dockerignore; git init -q; git add .; git -c user.name=a -c user.email=a@example.com commit -qm first; cd ..
-    for mask in 002 027 077; do (umask $mask; git clone -q origin $mask); done
+    (umask 002; git clone -q origin 002)
     git clone -q origin macos; touch macos/bin/.DS_Store macos/._Dockerfile
     git clone -q -c core.symlinks=false origin windows; touch windows/Thumbs.db; chmod -R a=rwX,a-x,a+X windows
     git clone -q -c core.autocrlf=true origin crlf`);
 });
 
 const effects = { disk: realDisk, files: realLocalFiles, commandRunner: realCommandRunner };
-const on = (platform: string) => cliWith({ ...effects, platform });
+const on = (platform: string, umask = 0o002) => cliWith({ ...effects, platform, umask });
 
 /** `root` is the drive C:, and only paths of Windows reach it. */
 function onDriveC(git = "git") {
@@ -64,22 +64,49 @@ async function deployed(cli: Cli, context: string) {
 const modesIn = async (cli: Cli, path: string) =>
   Object.fromEntries(await Array.fromAsync(checkoutOf(cli).walk(path), (one) => [one.path, one.mode]));
 
-test("one commit gives the same build and the same mounts on every system and with every umask", async () => {
+test("one commit gives the same build and the same mounts on every system and with the umask 002", async () => {
   const expected = await deployed(on("linux").cli, `${root}/origin`);
   expect(expected.files).toEqual([
     ["library.sh", 0o644],
     ["run", 0o755],
   ]);
-  for (const mask of ["002", "027", "077"])
-    expect(await deployed(on("linux").cli, `${root}/${mask}`)).toEqual(expected);
+  expect(await deployed(on("linux").cli, `${root}/002`)).toEqual(expected);
   expect(await deployed(on("darwin").cli, `${root}/macos`)).toEqual(expected);
   expect(await deployed(onDriveC().cli, "/C:/windows")).toEqual(expected);
 });
 
-test("a mode that someone chose stays, and so does that of an untracked file", async () => {
-  sh("git clone -q origin chosen; chmod 600 chosen/bin/library.sh; chmod 777 chosen/bin; umask 077; touch 077/key");
-  expect(await modesIn(on("linux").cli, `${root}/chosen/bin`)).toEqual({ "": 0o777, "library.sh": 0o600, run: 0o755 });
-  expect(await modesIn(on("linux").cli, `${root}/077/key`)).toEqual({ "": 0o600 });
+test.each([
+  [0o022, "chmod 775 bin"],
+  [0o022, "chmod -R g+w ."],
+  [0o022, "chmod g+s bin"],
+  [0o022, "chmod 600 bin/library.sh; chmod 777 bin"],
+  [0o022, "chmod 700 .git; chmod 600 bin/library.sh"],
+  [0o002, "chmod -R 775 bin"],
+  [0o002, "chmod -R 777 ."],
+  [0o002, "chmod -R g-w .; chmod 775 bin"],
+  [0o002, "rm -rf .git"],
+  [0o027, "true"],
+  [0o077, "true"],
+])("with the umask %d, all modes stay after: %s", async (umask, change) => {
+  const clone = mkdtempSync(join(root, "chosen-"));
+  sh(`umask ${umask.toString(8)}; git clone -q origin ${clone}/app; cd ${clone}/app; ${change}`);
+  const bin = `${clone}/app/bin`;
+  const onDisk = Object.fromEntries(await Array.fromAsync(realLocalFiles.walk(bin), (one) => [one.path, one.mode]));
+  for (const platform of ["linux", "darwin"]) expect(await modesIn(on(platform, umask).cli, bin)).toEqual(onDisk);
+});
+
+test("what Git does not track keeps its mode", async () => {
+  sh("umask 002; git clone -q origin untracked; mkdir untracked/bin/cache");
+  expect(await modesIn(on("linux").cli, `${root}/untracked/bin`)).toMatchObject({ "": 0o755, cache: 0o775 });
+});
+
+test("a note names a .git that is in a build's context", async () => {
+  const { cli, warnings } = on("linux");
+  await deployed(cli, `${root}/origin`);
+  expect(warnings).toEqual([]);
+  sh("git clone -q origin whole; rm whole/.dockerignore");
+  await deployed(cli, `${root}/whole`);
+  expect(warnings).toEqual([expect.stringMatching(/whole\/.git .*dockerignore/)]);
 });
 
 test("on Windows without Git, a file is executable if it starts with #!, and a note says why", async () => {

@@ -1,4 +1,4 @@
-/** Reads a project's files as they would be in a checkout on Linux with the umask 022. See DESIGN.md. */
+/** Reads a project's files so that the checkouts of all systems give the same release. See DESIGN.md. */
 import { posix } from "node:path";
 import type { ContextEntry } from "../../apps/builds/context/pack.ts";
 import type { LocalEntry } from "../../env/local_files.ts";
@@ -19,12 +19,12 @@ interface Tracked {
 
 interface Repository {
   readonly top: string;
-  /** The umask with which the repository was cloned. */
-  readonly umask: number;
+  isFromUmask?: Promise<boolean>;
   /** By absolute path. It is read when it is first needed. */
   index?: Promise<ReadonlyMap<string, Tracked>>;
 }
 
+const groupUmask = 0o002;
 const linkMode = "120000";
 const fileManagersFiles = /(^|\/)(\.DS_Store|\._[^/]*|Thumbs\.db|desktop\.ini)$/;
 const lineEndingAdvice = 'Add the line "* text=auto eol=lf" to .gitattributes, commit it, and clone again';
@@ -43,7 +43,7 @@ class Checkout {
     this.#isLinux = (cli.env.platform ?? "linux") === "linux";
   }
 
-  /** Like `LocalFiles.walk`. Reading an entry prints the notes on its line endings. */
+  /** Like `LocalFiles.walk`. Only a build passes `shouldEnter`. Reading an entry prints the notes on it. */
   async *walk(root: string, shouldEnter?: (directory: string) => boolean): AsyncGenerator<ContextEntry> {
     for await (const entry of this.#cli.env.files.walk(root, shouldEnter)) {
       const path = posix.resolve(root, entry.path);
@@ -54,7 +54,12 @@ class Checkout {
       else {
         const mode = await this.#modeOf(path, entry);
         const modeOnDisk = this.#isLinux && mode !== entry.mode ? { modeOnDisk: entry.mode } : {};
-        yield { ...entry, mode, ...modeOnDisk, read: () => this.#readWithNotes(path, entry) };
+        yield {
+          ...entry,
+          mode,
+          ...modeOnDisk,
+          read: () => this.#readWithNotes(path, entry, shouldEnter !== undefined),
+        };
       }
     }
   }
@@ -82,17 +87,30 @@ class Checkout {
       const inGit = type === "file" && (await this.#tracked(path))?.mode;
       return inGit ? (inGit === "100755" ? 0o755 : 0o644) : mode;
     }
-    // A directory inherits the setgid bit from its parent.
-    const bits = type === "directory" ? mode & ~0o2000 : mode;
-    const unmasked = type === "directory" || (mode & 0o100) !== 0 ? 0o777 : 0o666;
-    const usual = unmasked & ~0o022;
-    if (bits === usual || bits === (unmasked & ~0o002)) return usual;
+    if (this.#cli.env.umask !== groupUmask || (mode & 0o020) === 0) return mode;
     const repository = await this.#repositoryOf(type === "directory" ? path : posix.dirname(path));
-    const isFromUmask = repository?.umask && bits === (unmasked & ~repository.umask);
-    return isFromUmask && (path === repository.top || (await this.#tracked(path))) ? usual : mode;
+    if (repository === undefined || !(path === repository.top || (await this.#tracked(path)))) return mode;
+    repository.isFromUmask ??= this.#hasOnlyModesOfUmask(repository.top).catch(() => false);
+    return (await repository.isFromUmask) ? mode & ~0o020 : mode;
   }
 
-  async *#readWithNotes(path: string, entry: LocalEntry): AsyncGenerator<Uint8Array> {
+  /** One other mode shows that someone has used chmod, and then a 775 may be meant too. */
+  async #hasOnlyModesOfUmask(top: string): Promise<boolean> {
+    const index = await this.#indexOf(top);
+    const inGit = (path: string) => index?.get(this.#keyOf(posix.join(top, path)))?.mode;
+    for await (const { type, path, mode } of this.#cli.env.files.walk(`${top}/`, (one) => !one || inGit(one) === "")) {
+      if (type === "symlink" || (path !== "" && inGit(path) === undefined)) continue;
+      if (mode !== ((inGit(path) === "100644" ? 0o666 : 0o777) & ~groupUmask)) return false;
+    }
+    return Boolean(index?.size);
+  }
+
+  async *#readWithNotes(path: string, entry: LocalEntry, isOfBuild: boolean): AsyncGenerator<Uint8Array> {
+    if (isOfBuild && entry.path === ".git/HEAD")
+      await this.#note(
+        path,
+        `${posix.dirname(path)} is in the build's context and differs between clones, so a deploy from another clone may restart the app. Unless the build needs it, add .git to .dockerignore`,
+      );
     let isFirst = true;
     for await (const chunk of entry.read()) {
       if (isFirst && /^#![^[\n][^\n]*\r\n/.test(Buffer.from(chunk.subarray(0, 256)).toString("latin1")))
@@ -115,10 +133,14 @@ class Checkout {
   }
 
   async #tracked(path: string): Promise<Tracked | undefined> {
-    const repository = await this.#repositoryOf(posix.dirname(path));
+    return (await this.#indexOf(posix.dirname(path)))?.get(this.#keyOf(path));
+  }
+
+  async #indexOf(directory: string): Promise<ReadonlyMap<string, Tracked> | undefined> {
+    const repository = await this.#repositoryOf(directory);
     if (repository === undefined) return undefined;
     repository.index ??= this.#readIndex(repository.top);
-    return (await repository.index).get(this.#keyOf(path));
+    return repository.index;
   }
 
   /** The user may type a path in another case than Git has. */
@@ -129,11 +151,8 @@ class Checkout {
   /** Returns the nearest repository, which may be a submodule. */
   #repositoryOf(directory: string): Promise<Repository | undefined> {
     const find = async () => {
-      const { files } = this.#cli.env;
-      const git = posix.join(directory, ".git");
-      if (await files.kindOf(git).catch(() => undefined))
-        for await (const { type, mode } of files.walk(git, () => false))
-          return { top: directory, umask: ~(type === "file" ? mode | ((mode & 0o044) >> 2) : mode) & 0o077 };
+      if (await this.#cli.env.files.kindOf(posix.join(directory, ".git")).catch(() => undefined))
+        return { top: directory };
       return directory === "/" ? undefined : this.#repositoryOf(posix.dirname(directory));
     };
     const found = this.#repositories.get(directory) ?? find();

@@ -47,7 +47,7 @@ configs: {site: {file: ./conf/site.conf}}
 const apps = ["shop", "wiki", "blog"];
 const utf16 = (text: string) => Buffer.from(`\uFEFF${text}`, "utf16le");
 
-/** Clones the repository as Git for Windows does, and on Linux with the umasks 002 and 077. */
+/** Clones the repository as Git for Windows does, and on Linux with the umasks 002 and 022. */
 async function checkOut(host: DockerInNamespace, laptop: Laptop): Promise<void> {
   const origin = join(host.directory, "origin");
   for (const [name, text] of Object.entries(files)) {
@@ -59,7 +59,7 @@ async function checkOut(host: DockerInNamespace, laptop: Laptop): Promise<void> 
   const script = `git init -q; git add .; git -c user.name=Ann -c user.email=ann@example.com commit -qm first
     git clone -q -c core.symlinks=false -c core.fileMode=false . "$1"; find "$1" -type f -exec chmod 644 {} +
     touch "$1/shop/Thumbs.db" "$1/wiki/app/desktop.ini" "$1/blog/local.txt"
-    for mask in 002 077; do (umask $mask; git clone -q . ../linux-$mask); done`;
+    for mask in 002 022; do (umask $mask; git clone -q . ../linux-$mask); done`;
   await must("sh", ["-ec", script, "sh", join(laptop.directory, "Ann Lee/code")], { cwd: origin });
 }
 
@@ -117,10 +117,13 @@ function stepsOf(host: DockerInNamespace, laptop: Laptop): Record<string, () => 
       const before = await pods();
       const client = join(host.directory, "wherry-client");
       await must(process.execPath, ["scripts/build.ts", "--client", "linux-amd64", "--outfile", client]);
-      for (const mask of ["002", "077"])
+      for (const mask of ["002", "022"])
         for (const app of apps) {
           const cwd = join(host.directory, `linux-${mask}`, app);
-          const result = await host.client(client, ["deploy", "--name", app], { cwd, timeoutMs: 600_000 });
+          const umask = process.umask(mask);
+          const result = await host
+            .client(client, ["deploy", "--name", app], { cwd, timeoutMs: 600_000 })
+            .finally(() => process.umask(umask));
           assert.equal(result.code, 0, result.stderr);
           assert.deepEqual(await pods(), before, `${cwd}: ${result.stdout}${result.stderr}`);
         }
