@@ -1,5 +1,6 @@
 /** Resolves a backup destination (a local directory or an S3 bucket), and reads backups from it. */
 import { type Backup, readArchive } from "../../data/backup/archive.ts";
+import { BackupError } from "../../data/backup/backup_error.ts";
 import type { Destination } from "../../data/backup/destination.ts";
 import { type Decryption, decryptBackup } from "../../data/backup/encryption.ts";
 import type { S3Access } from "../../data/backup/s3.ts";
@@ -45,6 +46,14 @@ export function resolveLocation({ env }: Cli, text: string): string {
       'the backup location is empty: specify a path or s3://BUCKET/PREFIX. For the working directory, use "."',
     );
   return isBucket(text) ? text : absolutePath(env.workingDirectory, text);
+}
+
+/** The client reads backups itself, so it cannot use those in a server's directory. */
+export async function checkClientSees(cli: Cli, text: string): Promise<void> {
+  if (!cli.env.isClient || isBucket(text) || (await cli.env.disk.exists(resolveLocation(cli, text)))) return;
+  throw new BackupError(
+    `${text} is not on this computer. If the backups are in a directory of the server, run this command on the server`,
+  );
 }
 
 export async function openDestination(cli: Cli, text: string, access?: S3Access): Promise<Destination> {

@@ -15,7 +15,7 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { parseDurationMs } from "../flags.ts";
 import { baseName, directoryOf } from "../path.ts";
-import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
+import { checkClientSees, isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
 import { type DecryptionFlags, readDecryptionKey } from "./keys.ts";
 import { runningBackupsAmong } from "./running_backups.ts";
 
@@ -62,6 +62,7 @@ export async function openSource(
   flags: SourceFlags,
   clusterUid?: string,
 ): Promise<OpenedSource> {
+  await checkClientSees(cli, pathOrUrl);
   const location = resolveLocation(cli, pathOrUrl).replace(/(?<=.)\/+$/, "");
   // An archive's file name ends with ".age", after its encryption format.
   const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
@@ -102,6 +103,7 @@ export async function openSource(
 
 /** Returns the newest archive of a directory or bucket. Any other argument is returned as it is. */
 export async function newestBackupIn(cli: Cli, pathOrUrl: string): Promise<string> {
+  await checkClientSees(cli, pathOrUrl);
   const location = resolveLocation(cli, pathOrUrl).replace(/(?<=.)\/+$/, "");
   const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
   if (files === undefined) return pathOrUrl;

@@ -167,10 +167,13 @@ export async function swapIn(
 function keptText({ namespace, app, service, database }: DatabaseTarget, kept: string): string {
   const command = (verb: string, ...args: string[]) =>
     wherryCommand(["db", verb, `${app}/${service}`, ...args], namespaceToName({ name: app, namespace }));
-  const importBack = command("import", "-", "--yes", ...(database ? ["--database", database] : []));
+  // Windows PowerShell would replace the non-ASCII characters of a dump in a pipe.
+  const file = `${kept}.sql`;
+  const importBack = command("import", file, "--yes", ...(database ? ["--database", database] : []));
   return [
     `the replaced data is kept as the database ${kept}`,
-    `  To bring it back: ${command("dump", "--database", kept)} | ${importBack}`,
+    `  To bring it back: ${command("dump", "--database", kept, "--to", file)}`,
+    `    and then: ${importBack}`,
     `  To delete it: echo 'DROP DATABASE ${kept}' | ${command("shell")}`,
   ].join("\n");
 }

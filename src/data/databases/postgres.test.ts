@@ -108,6 +108,8 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
     expect(sql("SELECT count(*) FROM pg_roles WHERE rolname ~ 'wherry'")).toBe("0");
 
     const kept = /kept as the database (\w+)/.exec(result.err)?.[1] ?? "";
+    // Windows PowerShell would damage a dump in a pipe.
+    expect(result.err).toContain(`--database ${kept} --to ${kept}.sql\n`);
     const old = await shop.wherry(["db", "dump", "shop/db", "--database", kept]);
     expect(await shop.import(old.out)).toMatchObject({ code: 0 });
     expect(rows()).toBe("1 old");

@@ -5,7 +5,7 @@ import { listBackups } from "../../../data/backup/save.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";
-import { openDestination } from "../../backup/destination.ts";
+import { checkClientSees, openDestination } from "../../backup/destination.ts";
 import { drillTable } from "../../backup/drill_report.ts";
 import { runningBackupsAmong } from "../../backup/running_backups.ts";
 import { findBackupState, findSchedule } from "../../backup/schedule.ts";
@@ -40,6 +40,7 @@ export function define(cli: Cli) {
         throw new UsageError(
           "no destination given, and the cluster has no backup schedule: use wherry backup list DIRECTORY",
         );
+      await checkClientSees(cli, location);
       const destination = await openDestination(cli, location, schedule?.s3);
       const backups = await listBackups(destination);
       if (backups.length === 0 && !cli.events) return cli.print(`There are no backups in ${destination.name}.`);

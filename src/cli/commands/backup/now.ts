@@ -67,7 +67,7 @@ export function define(cli: Cli) {
       const destination = await openDestination(cli, to, s3);
       if (defaults && !isBucket(to) && (await localNodeName(cli)) === undefined)
         throw new UsageError(
-          `the schedule's destination ${to} is on the servers: run this command on one. If this host mounts it too, add --to ${to}`,
+          `the schedule's destination ${location} is on the servers: run this command on one. If this host mounts it too, add --to ${to}`,
         );
       // Fail early if the destination is inaccessible.
       await destination.list();

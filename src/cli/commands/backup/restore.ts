@@ -24,7 +24,7 @@ Examples:
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Restore a backup into a new data directory, from which wherry up starts the first server; wherry up --restore does both. With --namespace or --volume, restore into the running cluster instead",
+      "Restore an app (--namespace) or a volume (--volume) from a backup into the running cluster. On a server, without these flags, restore the whole cluster into a new data directory, from which wherry up starts; wherry up --restore does both",
     )
     .argument("<source>", "Backup file, or the directory or s3://BUCKET/PREFIX that contains the backups")
     .option(

@@ -171,3 +171,15 @@ test("the stored schedule still uses the JSON field names that earlier releases 
       `"seal":{"passphrase":"correct horse"},"adopted":{"incarnation":"c1","files":["${manualBackup}"]}}`,
   );
 });
+
+test.each(["restore /backups -n shop --in-place", "backup verify /backups", "backup list /backups", "backup list"])(
+  "in the client, %s says where to run it if the backups are on the server",
+  async (command) => {
+    const secret = { data: { [scheduleKey]: btoa(serializeSchedule(legacySchedule)) } };
+    const respond: Responder = ({ path }) =>
+      path.includes("/secrets") ? secret : { metadata: { name: "a", uid: "u" }, items: [] };
+    const { code, err } = await wherry(command.split(" "), { respond, isClient: true });
+    expect(err).toContain("/backups is not on this computer. If the backups are in a directory of the server, run");
+    expect(code).toBe(1);
+  },
+);

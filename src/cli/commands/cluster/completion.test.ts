@@ -67,8 +67,9 @@ describe("completion", () => {
       expect((await wherry(["completion", shell])).out).toContain("__complete --");
     expect((await wherry(["completion", "tcsh"])).err).toContain('unsupported shell "tcsh"');
     const { out } = await wherry(["completion", "bash"]);
+    // macOS has bash 3.2, which lacks mapfile.
     const testScript =
-      "wherry() { printf '%s\\n' \"$#:$*\"; }; COMP_WORDS=(wherry get ''); COMP_CWORD=2; _wherry; echo \"$COMPREPLY\"";
+      "enable -n mapfile readarray; wherry() { printf '%s\\n' \"$#:$*\"; }; COMP_WORDS=(wherry get ''); COMP_CWORD=2; _wherry; echo \"$COMPREPLY\"";
     const { stdout, stderr } = Bun.spawnSync(["bash", "--norc", "-c", `${out}\n${testScript}`]);
     expect(stderr.toString()).toBe("");
     expect(stdout.toString()).toBe("4:__complete -- get \n");

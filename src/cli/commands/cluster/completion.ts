@@ -9,7 +9,9 @@ import { UsageError } from "../../errors.ts";
 const scripts: Readonly<Record<string, string>> = {
   bash: `# In ~/.bashrc: source <(wherry completion bash)
 _wherry() {
-  mapfile -t COMPREPLY < <("\${COMP_WORDS[0]}" __complete -- "\${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
+  local line
+  COMPREPLY=()
+  while IFS= read -r line; do COMPREPLY+=("$line"); done < <("\${COMP_WORDS[0]}" __complete -- "\${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
 }
 complete -o default -F _wherry wherry
 `,
