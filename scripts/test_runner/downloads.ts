@@ -4,8 +4,10 @@
  */
 import { join } from "node:path";
 import { describeError } from "../../src/env/log.ts";
+import { allKinds } from "../../src/kinds/all.ts";
 import { installDocker, installMissing } from "../docker.ts";
 import { debianDocker, dockerdCommand, isDebian, pathForBuilds } from "../docker_releases.ts";
+import { findGaps } from "../kubernetes_api/gaps.ts";
 import { ensureGo, runGo } from "../kubernetes_api/go.ts";
 import { loadPublished } from "../kubernetes_api/published.ts";
 import { stockTool, testedReleases } from "../stock_kubectl.ts";
@@ -23,7 +25,8 @@ function optional(what: string, download: () => unknown): void {
 
 function downloadGoModules(): void {
   if (!ensureGo()) throw new Error("neither Go nor micromamba is on the PATH");
-  loadPublished();
+  // This opens each module that the tests read. Go would otherwise ask its checksum database about it from the sandbox.
+  findGaps(allKinds, loadPublished());
   runGo(["mod", "download"], join(import.meta.dirname, "../../test/client_go"));
 }
 
