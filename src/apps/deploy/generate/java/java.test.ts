@@ -214,6 +214,7 @@ test.each<[string, string, Files, Record<string, string>?]>([
   ["validate", "NoTables", spring(`${ddl}=validate`, dev)],
   [`'${fromVariable("update")}'`, "KeptTables", spring(`${ddl}=${fromVariable("create")}`)],
   [`'${fromVariable("update")}'`, "NoTables", spring(`${ddl}=${fromVariable("create")}`), { DDL: "validate" }],
+  ["update", "", spring(`${ddl}=${reference("SPRING_JPA_HIBERNATE_DDL_AUTO:update")}`, dev)],
   ["", "DropsTables", spring(`${ddl}=${fromVariable("validate")}`), { DDL: "create" }],
   ["", "DropsTables", spring(""), { SPRING_JPA_HIBERNATE_DDL_AUTO: "create" }],
   ["", "", spring(`#${ddl}=create\n${ddl}=update # or ddl-auto: create`)],

@@ -50,7 +50,8 @@ export function schemaOf(project: Project, config: ReadonlyMap<string, string>, 
       (reference ? withoutPlaceholder(own) : valueFor(key) || written) ||
       (hasMigrations || safe === safeForQuarkus ? "none" : "create");
     const value = safe.test(wanted) ? wanted : "update";
-    lines.push(`ENV ${variable}=${reference ? `'\${${reference}:${value}}'` : value}`);
+    // A variable that refers to itself would stop the app.
+    lines.push(`ENV ${variable}=${reference && reference !== variable ? `'\${${reference}:${value}}'` : value}`);
     if (given || value === wanted) continue;
     effective = value;
     notes.push(
