@@ -3,6 +3,7 @@
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { databasesOf } from "../databases.ts";
 import { type Framework, frameworkOf, recipesOf } from "./generated_dockerfile.ts";
+import { droppingVariables } from "./java_tables.ts";
 
 type Values = Readonly<Record<string, string>>;
 
@@ -165,7 +166,14 @@ const extensionNotes = ({ dockerfile: { text }, databases }: FrameworkApp): Note
       ]
     : [];
 
+const tableNotes = ({ dockerfile, variables = {} }: FrameworkApp): Note[] =>
+  droppingVariables(dockerfile.text, (name) => variables[name]).map(
+    ({ name, safeValue }) =>
+      noteOf`DropsTables: ${name}=${variables[name]} deletes the app's data at each start. To keep the data, set ${name}=${safeValue}, with -e or wherry env`,
+  );
+
 export const frameworkNotes = (app: FrameworkApp): Note[] => [
+  ...tableNotes(app),
   ...debugNotes(app),
   ...connectionNotes(app),
   ...extensionNotes(app),

@@ -19,6 +19,7 @@ import { planFailover } from "./failover.ts";
 import { addedDatabaseHazards, droppedWorkloads } from "./hazards/added_services.ts";
 import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
 import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
+import { droppedTableHazards } from "./hazards/dropped_tables.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
 import { endedForkHazards } from "./hazards/ended_fork.ts";
 import { firewallHazards } from "./hazards/firewall.ts";
@@ -94,6 +95,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...runningStepHazards(comparison),
     ...handovers.flatMap((one) => one.hazards),
     ...emptiedValueHazards(comparison),
+    ...droppedTableHazards(comparison),
     ...restrictionHazards(comparison, deleted),
     ...firewallHazards(comparison),
     ...hostAccessHazards(comparison),

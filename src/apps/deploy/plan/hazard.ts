@@ -10,6 +10,8 @@ export type HazardKind =
   | "writer"
   /** A variable or Secret key would become empty. */
   | "blank"
+  /** A variable would make the app empty its database's tables when it starts. */
+  | "tables"
   /** An access restriction, such as a NetworkPolicy, would be removed. */
   | "restriction"
   /** An object would be taken over from another project, deployment or Git source. */

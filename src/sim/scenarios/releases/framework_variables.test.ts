@@ -1,6 +1,7 @@
 /** Tests the key and the database variables that a generated Dockerfile's framework gets. */
 import { expect } from "bun:test";
 import { frameworkComment, generatedHeading } from "../../../apps/compose/source_code/generated_dockerfile.ts";
+import { aliasComment } from "../../../apps/compose/source_code/java_tables.ts";
 import { projectDir, type Shop, scenario } from "../shop.test_support.ts";
 
 // A saved copy, because the simulated builder cannot run the recipe.
@@ -112,4 +113,43 @@ scenario("an app with a volume is told once that its new database is empty", asy
   expect((await shop.run("deploy --dry-run --with postgres")).stderr).toContain("starts empty");
   await deployWithPostgres(shop);
   expect((await shop.run("deploy --dry-run --with postgres")).stderr).not.toContain("starts empty");
+});
+
+const springFrom = (...lines: string[]) => ({
+  Dockerfile: [
+    generatedHeading,
+    frameworkComment("spring", false),
+    "FROM eclipse-temurin",
+    ...lines,
+    "EXPOSE 80\n",
+  ].join("\n"),
+});
+const ddl = "SPRING_JPA_HIBERNATE_DDL_AUTO";
+
+scenario("no way to set a variable drops a Java app's tables without a question", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, springFrom(aliasComment("DDL", ddl)));
+  await deployWithPostgres(shop);
+  const expectQuestion = async (line: string, name: string) => {
+    const before = await variablesOf(shop);
+    expect((await shop.run(line)).stderr, line).toContain(`--allow tables:web:${name}`);
+    expect(await variablesOf(shop)).toEqual(before);
+  };
+  await expectQuestion(`deploy -e ${ddl}=create-drop`, ddl);
+  await expectQuestion("env shop DDL=create", "DDL");
+  await shop.mustRun("env shop DDL=create --allow tables:web:DDL");
+  await expectQuestion("env shop A=1", "DDL");
+  await shop.mustRun("env shop DDL=update");
+  await expectQuestion("rollback shop", "DDL");
+  await shop.mustRun("rollback shop --allow tables:web:DDL");
+
+  const pom = "<project><parent><groupId>org.springframework.boot</groupId></parent></project>";
+  await cluster.writeProjectFiles(projectDir, { "pom.xml": pom });
+  await expectQuestion(`deploy -f pom.xml --dry-run -e ${ddl}=create`, ddl);
+});
+
+scenario("a variable that drops tables is only warned of until the app has a database", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, springFrom());
+  const first = await shop.run(`deploy -e ${ddl}=create`);
+  expect(first).toMatchObject({ code: 0, stderr: expect.stringContaining(`${ddl}=create deletes`) });
+  expect((await deployWithPostgres(shop))[ddl]).toBe("create");
 });

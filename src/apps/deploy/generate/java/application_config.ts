@@ -1,5 +1,6 @@
 /** Reads application.properties and its YAML form, and warns of the settings that would hurt in production. */
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
+import { variableOf } from "../../../compose/source_code/java_tables.ts";
 import type { Project } from "../recipe.ts";
 
 type Config = Map<string, string>;
@@ -53,9 +54,6 @@ export function applicationConfig(project: Project, isQuarkus: boolean): Config 
   });
   return new Map([...entries, ...ofQuarkus]);
 }
-
-/** The variable that overrides a setting. */
-export const variableOf = (key: string) => key.toUpperCase().replace(/\W/g, "_");
 
 const exposures = [
   ["spring.h2.console.enabled", /^true$/i, "false", "H2's console is on"],

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { textsOf } from "../../../../wherry_api/deploy/note.ts";
+import { frameworkNotes } from "../../../compose/source_code/frameworks.ts";
 import type { ConversionSettings } from "../../settings/schema.ts";
 import { generateDockerfile } from "../generate.ts";
 import { sourceTreeOf } from "../source_tree.ts";
@@ -221,13 +222,29 @@ test.each<[string, string, Files, Record<string, string>?]>([
   ["", "DropsTables", spring("spring.sql.init.mode=always", { "schema.sql": drop })],
   ["", "DropsTables", spring(`db=h2\n${script(`db/${reference("db")}/schema.sql`)}`, { "db/h2/schema.sql": drop })],
   ["", "", spring(script("db/pg/schema.sql"), { "db/h2/schema.sql": drop })],
+  ["", "DropsTables", spring(`${ddl}=update`, { "schema.sql": drop })],
+  ["", "DropsTables", spring("spring.liquibase.drop-first=true\nspring.jpa.generate-ddl=true")],
+  ["", "DropsTables", quarkus("quarkus.flyway.clean-at-start=true")],
+  ["", "", quarkus("%dev.quarkus.flyway.clean-at-start=true\nquarkus.flyway.clean-at-start=false")],
   ["", "NoTables", spring("")],
   ["", "NoTables", spring(`${ddl}=none`)],
 ])("no profile drops tables: the image has %p, with the note %p (%#)", (...row) => {
   const [value, code, files, variables] = row;
-  const { notes, dockerfile } = withPostgres(files, variables);
+  const { notes: ofFiles, dockerfile } = withPostgres(files, variables);
+  const notes = [...ofFiles, ...frameworkNotes({ dockerfile: { text: dockerfile }, variables })];
   expect(/^ENV \w+(?:DDL_AUTO|GENERATION|_MANAGEMENT_STRATEGY)=(.*)/m.exec(dockerfile)?.[1] ?? "").toBe(value);
   expect(notes.flatMap((note) => (note.code.endsWith("Tables") ? note.code : [])).join()).toBe(code);
+});
+
+test.each([
+  ["schema.sql", drop, false],
+  ["db/h2/schema.sql", drop, false],
+  ["schema.sql", "CREATE TABLE a ();", true],
+])("running %s with %p is advised, and its variable is safe: %p", (path, sql, isSafe) => {
+  const { notes, dockerfile: text } = withPostgres(spring("", { [path]: sql }));
+  expect(textsOf(notes).join().includes("mode=always")).toBe(isSafe);
+  const ofVariable = frameworkNotes({ dockerfile: { text }, variables: { SPRING_SQL_INIT_MODE: "always" } });
+  if (path === "schema.sql") expect(ofVariable.map(({ code }) => code)).toEqual(isSafe ? [] : ["DropsTables"]);
 });
 
 const h2 = "<artifactId>h2</artifactId>";

@@ -1,4 +1,5 @@
 /** Builds a Maven or Gradle project, and runs the program that the build leaves. See DESIGN.md. */
+import { variableOf } from "../../../compose/source_code/java_tables.ts";
 import { DeployError } from "../../context.ts";
 import {
   argLines,
@@ -11,7 +12,7 @@ import {
   type Project,
   type Recipe,
 } from "../recipe.ts";
-import { applicationConfig, configNotes, variableOf } from "./application_config.ts";
+import { applicationConfig, configNotes } from "./application_config.ts";
 import { assetsOf } from "./assets.ts";
 import { buildHeapArgument } from "./build_tool.ts";
 import { gradleOf } from "./gradle.ts";

@@ -1,20 +1,16 @@
 /** Keeps a project that recreates its tables at each start, as development setups do, from losing its data. */
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
+import {
+  aliasComment,
+  droppingScriptComment,
+  safeForQuarkus,
+  schemaSettings,
+  springKey,
+  variableOf,
+} from "../../../compose/source_code/java_tables.ts";
 import type { Lines, Project } from "../recipe.ts";
-import { inFiles, settingOf, variableOf } from "./application_config.ts";
+import { inFiles, settingOf } from "./application_config.ts";
 import { configFile } from "./files.ts";
-
-const springKey = "spring.jpa.hibernate.ddl-auto";
-const safeForSpring = /^(none|validate|update|create[-_]only|)$/i;
-/** For Quarkus, "create" only creates. */
-const safeForQuarkus = /^(none|validate|update|create|)$/i;
-/** The setting, how it ends in a file of any layout, and the values that keep the data. */
-const schemaSettings = [
-  [springKey, "(?<!hbm2)ddl[-_]?auto", safeForSpring],
-  ["spring.jpa.properties.hibernate.hbm2ddl.auto", "hbm2ddl(?:\\.|:\\s+)auto", safeForSpring],
-  ["quarkus.hibernate-orm.database.generation", "database(?:\\.|:\\s+)generation", safeForQuarkus],
-  ["quarkus.hibernate-orm.schema-management.strategy", "schema-management(?:\\.|:\\s+)strategy", safeForQuarkus],
-] as const;
 
 /** One that names a variable, which only the owner sets. */
 const placeholder = /^\$\{([A-Z\d_]+)(?::([^}]*))?\}?$/;
@@ -40,10 +36,7 @@ export function schemaOf(project: Project, config: ReadonlyMap<string, string>, 
     const [variable, own] = [variableOf(key), inFiles(config, key)];
     const [, reference] = placeholder.exec(own) ?? [];
     const given = [variable, reference ?? variable].find((name) => variables[name]);
-    if (given && !safe.test(valueFor(key)))
-      notes.push(
-        noteOf`DropsTables: ${given}=${valueFor(key)} deletes the app's data at each start. To keep the data, add -e ${given}=update`,
-      );
+    if (reference && reference !== variable) lines.push(aliasComment(reference, variable));
     if (!mayDrop(project, ending, safe)) continue;
     // Without a setting, Spring Boot makes the tables of an embedded database, unless a migration tool does.
     const wanted =
@@ -68,23 +61,33 @@ export function schemaOf(project: Project, config: ReadonlyMap<string, string>, 
   );
   const deletes = (path: string) =>
     /^\s*(drop\s+(table|schema)|truncate|delete\s+from)\b/im.test(project.read(path) ?? "");
+  const droppingScript = buildText.includes("org.springframework.boot") ? scripts.find(deletes) : undefined;
+  if (droppingScript) lines.push(droppingScriptComment);
   // No variable of Wherry's can safely replace these.
   const cause =
-    (runsScripts && scripts.find(deletes)) ||
+    (runsScripts && droppingScript) ||
     [...config].find(
       ([key, value]) => /^spring\..*schema-generation\.database\.action$/.test(key) && /drop/.test(value),
-    )?.[0];
+    )?.[0] ||
+    ["quarkus.flyway.clean-at-start", "spring.liquibase.drop-first"].find((key) => /^true$/i.test(valueFor(key)));
+  const hasSqlDatabase = Object.keys(databases).some((name) => name !== "redis");
   const lacksTables =
-    Object.keys(databases).some((name) => name !== "redis") &&
+    hasSqlDatabase &&
     /starter-data-jpa/.test(buildText) &&
     !(hasMigrations || runsScripts || valueFor("spring.jpa.generate-ddl")) &&
     /^(none|validate|)$/i.test(effective);
-  const scriptAdvice = project.paths.some((path) => path.endsWith("/schema.sql"))
-    ? ". A schema.sql runs only with spring.sql.init.mode=always, which a profile for this database may set"
-    : "";
+  const scriptAdvice =
+    project.paths.some((path) => path.endsWith("/schema.sql")) &&
+    !project.paths.some((path) => path.endsWith(".sql") && deletes(path))
+      ? ". A schema.sql runs only with spring.sql.init.mode=always, which a profile for this database may set"
+      : "";
   notes.push(
     cause !== undefined &&
       noteOf`DropsTables: ${cause} deletes the app's data at each start. Change it before the app has data that matters`,
+    hasSqlDatabase &&
+      !runsScripts &&
+      droppingScript !== undefined &&
+      noteOf`DropsTables: ${droppingScript} would delete the app's data at each start if a profile or a variable turned it on. Remove its DROP, TRUNCATE and DELETE statements first`,
     lacksTables &&
       noteOf`NoTables: Spring Boot creates tables by itself only in an embedded database such as H2. Use Flyway or Liquibase, or add -e ${variableOf(springKey)}=update${scriptAdvice}`,
   );
