@@ -125,8 +125,9 @@ export async function loadRequest(
         if (owner) settings.variables = Object.fromEntries(used);
         const creates = isCommand || base?.origin !== undefined;
         const replaces = base?.settings.variables;
+        const javaDockerfile = read.generated?.detected.language === "java" ? read.generated.dockerfile : undefined;
         return {
-          definition: { ...definition, settings },
+          definition: { ...definition, settings, javaDockerfile },
           settings: { given: { ...settings, variables: owner ? undefined : variables }, creates, replaces },
         };
       },

@@ -67,6 +67,8 @@ export const AppDefinition = z.object({
   /** The values that the files took from a shell or from .env. The settings' variables override them. */
   environment: Values.optional(),
   origin: HostOrigin.optional(),
+  /** The Dockerfile that was generated for uploaded Java code. A plan reads it, also in a rollback. */
+  javaDockerfile: z.string().optional(),
   /** The built images, by service. Set if the build contexts are not among the files, so that nothing can be built. */
   keptImages: z.record(z.string(), KeptImage).optional(),
 });

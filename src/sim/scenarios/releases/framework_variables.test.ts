@@ -145,6 +145,8 @@ scenario("no way to set a variable drops a Java app's tables without a question"
   const pom = "<project><parent><groupId>org.springframework.boot</groupId></parent></project>";
   await cluster.writeProjectFiles(projectDir, { "pom.xml": pom });
   await expectQuestion(`deploy -f pom.xml --dry-run -e ${ddl}=create`, ddl);
+  const upload = { name: "shop", paths: ["pom.xml"], databases: { postgres: "" }, variables: { [ddl]: "create" } };
+  expect(await shop.deploy({ "pom.xml": pom }, upload).catch(String)).toContain(`value of ${ddl} that deletes`);
 });
 
 scenario("a variable that drops tables is only warned of until the app has a database", async (shop, cluster) => {

@@ -18,8 +18,9 @@ export function droppedTableHazards({ bundle, changes, liveOf, manifestsToApply,
   const oldValues = variablesOf(webOf(liveOf(manifest)?.object), before.namespace, observed.objects);
   if (![...oldValues.values()].some((value = "") => databaseUrl.test(value))) return [];
   const newValues = variablesOf(webOf(manifest.object), next.namespace, [...manifestsToApply, ...observed.objects]);
-  return (bundle.definition?.files ?? [])
-    .flatMap(({ text = "" }) => droppingVariables(text, (name) => newValues.get(name)))
+  const { javaDockerfile, files = [] } = bundle.definition ?? {};
+  return (javaDockerfile ? [javaDockerfile] : files.map(({ text = "" }) => text))
+    .flatMap((text) => droppingVariables(text, (name) => newValues.get(name)))
     .map(({ name, safeValue }) =>
       hazard(
         "tables",
