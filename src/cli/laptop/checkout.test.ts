@@ -29,7 +29,7 @@ beforeAll(() => {
 });
 
 const effects = { disk: realDisk, files: realLocalFiles, commandRunner: realCommandRunner };
-const on = (platform: string, umask = 0o002) => cliWith({ ...effects, platform, umask });
+const on = (platform: string, umask = 0o002) => cliWith({ ...effects, platform, umask, isClient: true });
 
 /** `root` is the drive C:, and only paths of Windows reach it. */
 function onDriveC(git = "git") {
@@ -137,4 +137,12 @@ test("an upgrade keeps the modes that the deployed release has", async () => {
   };
   expect(await modesAfter(0o775)).toEqual([0o644, 0o775]);
   expect(await modesAfter(0o755)).toEqual([0o644, 0o755]);
+});
+
+test("the server's executable keeps the modes of the umask 002, as earlier releases did", async () => {
+  sh("umask 002; git clone -q origin on-server");
+  const { cli } = cliWith({ ...effects, platform: "linux", umask: 0o002 });
+  const bin = join(root, "on-server/bin");
+  expect(await modesIn(cli, bin)).not.toEqual(await modesIn(on("linux").cli, bin));
+  expect(await modesIn(cli, bin)).toEqual(await modesIn(on("linux", 0o022).cli, bin));
 });

@@ -87,7 +87,8 @@ class Checkout {
       const inGit = type === "file" && (await this.#tracked(path))?.mode;
       return inGit ? (inGit === "100755" ? 0o755 : 0o644) : mode;
     }
-    if (this.#cli.env.umask !== groupUmask || (mode & 0o020) === 0) return mode;
+    // The server's executable has always deployed the modes on disk, and an app may write through its group.
+    if (!this.#cli.env.isClient || this.#cli.env.umask !== groupUmask || (mode & 0o020) === 0) return mode;
     const repository = await this.#repositoryOf(type === "directory" ? path : posix.dirname(path));
     if (repository === undefined || !(path === repository.top || (await this.#tracked(path)))) return mode;
     repository.isFromUmask ??= this.#hasOnlyModesOfUmask(repository.top).catch(() => false);
