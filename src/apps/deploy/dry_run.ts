@@ -104,7 +104,7 @@ export async function checkPlan(
   const checked = await new DryRun(context, planToCheck, options).run();
   // A plan with problems is refused anyway, and they say more.
   if (context.protectionError === undefined || checked.preview.problems.length > 0) return checked;
-  const changes = protectionChanges(checked.observed, checked.plan);
+  const changes = await protectionChanges(context.api, checked.observed, checked.plan);
   if (changes.length > 0) throw context.protectionError(changes.join(", and "));
   return checked;
 }

@@ -1,7 +1,9 @@
 /** Lists an app's variables, and deploys a change of them. */
 
 import { secretArgumentPrefix } from "../../apps/compose/context.ts";
+import { stopRecordOf } from "../../apps/deploy/execute/pinned_images.ts";
 import { isStopped } from "../../apps/deploy/execute/stopped.ts";
+import { startOfStoppedText } from "../../apps/deploy/plan/hazards/protection_changes.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { readReleases } from "../../apps/deploy/releases/ledger.ts";
 import { appliedReleases } from "../../apps/deploy/releases/release.ts";
@@ -20,7 +22,7 @@ import { containersIn, serviceNamesIn } from "../compose/workload_fields.ts";
 import { reportDeploy } from "../deploy/report.ts";
 import { deploySavedApp } from "../deploy/saved_app.ts";
 import type { DeployRequest } from "../deploy/settings.ts";
-import { ExitError } from "../errors.ts";
+import { ExitError, leftToPerson } from "../errors.ts";
 import { type Notice, showNotices } from "../output/events.ts";
 import { printable } from "../output/table.ts";
 import { callSourceApi, callSourceApiAndConfirm, waitAndReportSync } from "../sources/source_api.ts";
@@ -100,6 +102,9 @@ export async function overriddenNotes(cli: Cli, selection: Selection, variables:
 export async function changeVariables(cli: Cli, app: App, variables: Change, options: Options): Promise<void> {
   const source = await readSource(cli, app);
   const workloads = await listObjects(cli, app.id, workloadKinds);
+  // The server applies a Git source's change, so no plan of this process would refuse it.
+  const stopped = workloads.filter(({ object }) => stopRecordOf(object) !== undefined);
+  if (cli.env.isCodingAgent && stopped.length > 0) throw leftToPerson(startOfStoppedText(stopped));
   if (workloads.some(({ object }) => isStopped(object)))
     await showNotices(cli, noteOf`StartsStopped: a release starts the stopped services`);
   const request = { ...options, directory: "", change: { variables }, hasEnvFile: false, isVariableChange: true };

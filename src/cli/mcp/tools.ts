@@ -131,7 +131,7 @@ export const tools: Readonly<Record<string, Tool>> = {
   ),
   rollback: tool(
     "change",
-    "Restore the code and variables of an earlier release, by default the previous one that worked. Data stays as it is. If it would bring back a replaced password or allow-list, it is left to the person.",
+    "Restore the code and variables of an earlier release, by default the previous one that worked. Data stays as it is. It names the variables that it changes: do a dry run first, and ask the person if one is a secret. If it would bring back a replaced password or allow-list, it is left to the person.",
     { app, release, dry_run: dryRun },
     ({ app, release, dry_run }) => ({
       app,

@@ -11,6 +11,7 @@ import { planVersions } from "../databases/versions.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { openRoutesOf } from "../record/exposure.ts";
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
+import { restoredVariableNotes } from "../releases/restored_variables.ts";
 import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./bind_mounts.ts";
 import { withExistingClaimSettings } from "./claim_settings.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
@@ -146,6 +147,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...scaleNotes(comparison),
       ...removedRestrictionNotes(comparison),
       ...restoredRestrictionNotes(comparison),
+      ...restoredVariableNotes(comparison),
     ],
     failover,
     upgrades,

@@ -1,5 +1,6 @@
 import type { Project } from "../../../apps/compose/project.ts";
 import { isStopped } from "../../../apps/deploy/execute/stopped.ts";
+import { startOfStoppedText } from "../../../apps/deploy/plan/hazards/protection_changes.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
@@ -35,9 +36,8 @@ export async function restartServices(
   const services = await findServices(cli, target, names, { isLimitedToFile: true });
   await warnAboutSharedPods(cli, services);
   const workloads = services.selectedWorkloads;
-  const stopped = workloads.flatMap(({ name, object }) => (isStopped(object) ? name : []));
-  if (cli.env.isCodingAgent && stopped.length > 0)
-    throw leftToPerson(`this would start what a user has stopped: ${stopped.join(", ")}`);
+  const stopped = workloads.filter(({ object }) => isStopped(object));
+  if (cli.env.isCodingAgent && stopped.length > 0) throw leftToPerson(startOfStoppedText(stopped));
   await noteStaleCopies(cli, target, workloads);
   await stopOrStartServices(cli, target, { action: "restart", workloads, graceSeconds, allow });
 }

@@ -94,14 +94,58 @@ scenario("no tool changes an exclusion, and continuous backups hinder none", asy
   await expectLeftToPerson(shop, "deploy", "/srv/files");
 });
 
-scenario("the tool `restart` does not start a stopped app", async (shop, cluster) => {
-  await cluster.writeProjectFiles(checkout, files("1"));
-  await asPerson(shop, "deploy");
-  await asPerson(shop, "stop shop");
-  await expectLeftToPerson(shop, "restart shop", "has stopped: web");
+async function deployTwice(shop: Shop) {
+  for (const level of ["1", "2"]) {
+    await shop.cluster.writeProjectFiles(checkout, files(level));
+    await asPerson(shop, "deploy");
+  }
+}
+
+const releasingLines = ["deploy", "deploy --dry-run", "rollback shop", "rollback shop --dry-run"];
+
+scenario("no tool starts a stopped service", async (shop) => {
+  await deployTwice(shop);
+  await asPerson(shop, "stop shop/web");
+  for (const line of [...releasingLines, "env shop A=1", "restart shop"])
+    await expectLeftToPerson(shop, line, "has stopped: web");
   expect(await shop.containerIds()).toEqual([]);
   await asPerson(shop, "restart shop");
   expect(await asTool(shop, "restart shop")).toMatchObject({ outcome: "restarted" });
+});
+
+scenario("no tool brings back a removed app", async (shop) => {
+  await deployTwice(shop);
+  await asPerson(shop, "remove shop --yes");
+  for (const line of releasingLines) await expectLeftToPerson(shop, line, "bring back the removed app shop");
+  expect(await asTool(shop, "env shop A=1")).toHaveProperty("error");
+  expect(await shop.containerIds()).toEqual([]);
+  await asPerson(shop, "rollback shop");
+  expect(await asTool(shop, "deploy")).toMatchObject({ outcome: "deployed" });
+});
+
+scenario("a tool repairs an app whose first deploys have failed", async (shop, cluster) => {
+  for (const fields of [{ image: undefined, build: "." }, { command: "sim exit 1" }]) {
+    await cluster.writeProjectFiles(checkout, { ...files("1", fields), Dockerfile: "FROM missing\nRUN exit 1" });
+    expect((await asTool(shop, "deploy")).error.code).not.toBe("ConfirmationNeeded");
+  }
+  await cluster.writeProjectFiles(checkout, files("2"));
+  expect(await asTool(shop, "deploy")).toMatchObject({ outcome: "deployed" });
+});
+
+scenario("a rollback names the variables that it changes, without their values", async (shop, cluster) => {
+  await cluster.writeProjectFiles(checkout, files("1"));
+  await asPerson(shop, "deploy");
+  await asPerson(shop, "env shop TOKEN=first-token GONE=gone-value SAME=same-value");
+  await cluster.writeProjectFiles(checkout, files("2"));
+  await asPerson(shop, "deploy");
+  await asPerson(shop, "env shop TOKEN=second-token NEW=new-value GONE-");
+  cluster.isCodingAgent = true;
+  for (const line of ["rollback shop 2 --dry-run", "rollback shop 2"]) {
+    const { code, stdout, stderr } = await run(shop, `${line} -o json`);
+    expect(code, stdout).toBe(0);
+    expect(stdout).toContain('"this rollback changes the variables GONE, LEVEL, NEW, TOKEN"');
+    expect(stdout + stderr).not.toMatch(/-token|-value/);
+  }
 });
 
 scenario("a dry run ends by saying that it has not compared the code", async (shop, cluster) => {

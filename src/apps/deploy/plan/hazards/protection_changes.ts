@@ -1,12 +1,18 @@
 /** Finds the changes of protection that need no confirmation, but that a coding agent's tools leave to a person. */
+import type { RestClient } from "../../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../../../client/rest/object.ts";
 import { backupsOf, claimLosses, workloadLosses } from "../../../../cluster/inventory/backup_settings.ts";
 import { canonicalJson } from "../../../../lib/json/fields.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
+import { stopRecordOf } from "../../execute/pinned_images.ts";
+import { isStopped } from "../../execute/stopped.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
+import { workloadKindOf } from "../../readiness/workloads.ts";
 import { accessRestrictionTypes, routesOf } from "../../record/exposure.ts";
 import { findByKindAndName, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
+import { readReleases } from "../../releases/ledger.ts";
+import { appliedReleases } from "../../releases/release.ts";
 import type { Comparison } from "../comparison.ts";
 import type { ClusterSnapshot, LiveObject, Plan } from "../plan.ts";
 
@@ -63,7 +69,25 @@ function backupChanges(observed: ClusterSnapshot, plan: Plan): string[] {
   });
 }
 
-export const protectionChanges = (observed: ClusterSnapshot, plan: Plan): string[] => [
+export const startOfStoppedText = (workloads: readonly { readonly name: string }[]): string =>
+  `this would start what a user has stopped: ${[...new Set(workloads.map(({ name }) => name))].join(", ")}`;
+
+/** Finds what the plan would run again after a user has stopped or removed it. */
+async function revivals(api: RestClient, { record, objects }: ClusterSnapshot, plan: Plan): Promise<string[]> {
+  const applied = plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
+  const stopped = applied.filter(({ kind, namespace, name, object }) => {
+    const live = findByKindAndName(objects, kind.kind, namespace, name);
+    return live !== undefined && stopRecordOf(live.object) !== undefined && !isStopped(object);
+  });
+  if (stopped.length > 0) return [startOfStoppedText(stopped)];
+  if (record === undefined || record.objects.some(workloadKindOf) || !applied.some(isTopLevelWorkload)) return [];
+  // An app whose first build has failed has no workloads either.
+  const hasRun = appliedReleases(await readReleases(api, record.id)).length > 0;
+  return hasRun ? [`this would bring back the removed app ${record.id.name}`] : [];
+}
+
+export const protectionChanges = async (api: RestClient, observed: ClusterSnapshot, plan: Plan): Promise<string[]> => [
+  ...(await revivals(api, observed, plan)),
   ...plan.notes.flatMap(({ code, text }) => (code === "RestrictionRestored" ? text : [])),
   ...backupChanges(observed, plan).map((change) => `this would ${change}`),
 ];
