@@ -107,7 +107,8 @@ export function signAdHoc(file: Buffer, identifier: string): Buffer {
   code.writeUInt32LE(size, signature + 12);
   const linkEditBytes = code.length + size - Number(code.readBigUInt64LE(linkEdit + segment.fileOffset));
   code.writeBigUInt64LE(BigInt(linkEditBytes), linkEdit + segment.fileSize);
-  code.writeBigUInt64LE(BigInt(Math.ceil(linkEditBytes / 0x4000) * 0x4000), linkEdit + segment.vmSize);
+  if (code.readBigUInt64LE(linkEdit + segment.vmSize) < linkEditBytes)
+    code.writeBigUInt64LE(BigInt(Math.ceil(linkEditBytes / 0x4000) * 0x4000), linkEdit + segment.vmSize);
 
   const superBlob = Buffer.alloc(superBlobBytes);
   // It has one entry, in slot 0.
