@@ -104,7 +104,8 @@ export async function checkPlan(
   const checked = await new DryRun(context, planToCheck, options).run();
   // A plan with problems is refused anyway, and they say more.
   if (context.protectionError === undefined || checked.preview.problems.length > 0) return checked;
-  const changes = await protectionChanges(context.api, checked.observed, checked.plan);
+  const isRollback = planToCheck.bundle?.copyOf === "release";
+  const changes = await protectionChanges(context.api, checked.observed, checked.plan, isRollback);
   if (changes.length > 0) throw context.protectionError(changes.join(", and "));
   return checked;
 }

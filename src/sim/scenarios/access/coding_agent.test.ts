@@ -113,6 +113,19 @@ scenario("no tool starts a stopped service", async (shop) => {
   expect(await asTool(shop, "restart shop")).toMatchObject({ outcome: "restarted" });
 });
 
+for (const [change, cause] of [
+  ["--no-host", "serve shop.test again"],
+  ["--host web=new.test --host shop.test-", "serve shop.test again"],
+  ["--scale web=0", "has stopped: web"],
+] as const)
+  scenario(`only a person's rollback undoes ${change}`, async (shop, cluster) => {
+    await cluster.writeProjectFiles(checkout, files("1"));
+    await asPerson(shop, "deploy --host web=shop.test");
+    await asPerson(shop, `deploy ${change}`);
+    for (const line of ["rollback shop --dry-run", "rollback shop"]) await expectLeftToPerson(shop, line, cause);
+    await asPerson(shop, "rollback shop");
+  });
+
 scenario("no tool brings back a removed app", async (shop) => {
   await deployTwice(shop);
   await asPerson(shop, "remove shop --yes");

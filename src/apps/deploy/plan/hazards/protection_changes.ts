@@ -6,7 +6,7 @@ import { canonicalJson } from "../../../../lib/json/fields.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import { stopRecordOf } from "../../execute/pinned_images.ts";
-import { isStopped } from "../../execute/stopped.ts";
+import { isStopped, stepsThatStopped } from "../../execute/stopped.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { workloadKindOf } from "../../readiness/workloads.ts";
 import { accessRestrictionTypes, routesOf } from "../../record/exposure.ts";
@@ -32,6 +32,9 @@ function restrictionsOf({ object, namespace }: LiveObject, objects: readonly Liv
   return { password: users.join(), "allow-list": ranges.map(([, value]) => value).join() };
 }
 
+const routesText = (routes: readonly string[]) =>
+  [...new Set(routes)].map((route) => route.replace(/\/$/, "")).join(", ");
+
 /** A restriction that would be lost altogether is a hazard instead. */
 export function restoredRestrictionNotes({ observed, bundle, manifestsToApply }: Comparison): Note[] {
   if (bundle.copyOf !== "release") return [];
@@ -43,7 +46,7 @@ export function restoredRestrictionNotes({ observed, bundle, manifestsToApply }:
         .filter((live) => earlier !== "" && !["", earlier].includes(restrictionsOf(live, observed.objects)[type]))
         .flatMap((live) => routesOf(live.object).filter((route) => routesOf(next.object).includes(route)));
     });
-    const names = [...new Set(routes)].map((route) => route.replace(/\/$/, "")).join(", ");
+    const names = routesText(routes);
     return names === ""
       ? []
       : noteOf`RestrictionRestored: this rollback replaces the present ${type} of ${names} with the earlier one`;
@@ -72,22 +75,43 @@ function backupChanges(observed: ClusterSnapshot, plan: Plan): string[] {
 export const startOfStoppedText = (workloads: readonly { readonly name: string }[]): string =>
   `this would start what a user has stopped: ${[...new Set(workloads.map(({ name }) => name))].join(", ")}`;
 
+/** Such a route would also get its earlier password and allow-list. */
+function reopenedRoutes(live: readonly LiveObject[], applied: readonly LiveObject[]): string[] {
+  const served = live.flatMap(({ object }) => routesOf(object));
+  const routes = applied.flatMap(({ object }) => routesOf(object)).filter((route) => !served.includes(route));
+  return routes.length === 0 ? [] : [`this would serve ${routesText(routes)} again`];
+}
+
 /** Finds what the plan would run again after a user has stopped or removed it. */
-async function revivals(api: RestClient, { record, objects }: ClusterSnapshot, plan: Plan): Promise<string[]> {
+async function revivals(
+  api: RestClient,
+  { record, objects }: ClusterSnapshot,
+  plan: Plan,
+  isRollback: boolean,
+): Promise<string[]> {
   const applied = plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
+  // A deploy's files say what the agent wants, but a rollback undoes whatever the owner has chosen since.
+  const isScaledDown = (live: AnyObject) => fieldOf(live, "spec", "replicas") === 0 && !stepsThatStopped(live).length;
   const stopped = applied.filter(({ kind, namespace, name, object }) => {
-    const live = findByKindAndName(objects, kind.kind, namespace, name);
-    return live !== undefined && stopRecordOf(live.object) !== undefined && !isStopped(object);
+    const live = findByKindAndName(objects, kind.kind, namespace, name)?.object;
+    return live && (stopRecordOf(live) !== undefined || (isRollback && isScaledDown(live))) && !isStopped(object);
   });
   if (stopped.length > 0) return [startOfStoppedText(stopped)];
-  if (record === undefined || record.objects.some(workloadKindOf) || !applied.some(isTopLevelWorkload)) return [];
+  if (record === undefined) return [];
+  if (record.objects.some(workloadKindOf)) return isRollback ? reopenedRoutes(objects, applied) : [];
+  if (!applied.some(isTopLevelWorkload)) return [];
   // An app whose first build has failed has no workloads either.
   const hasRun = appliedReleases(await readReleases(api, record.id)).length > 0;
   return hasRun ? [`this would bring back the removed app ${record.id.name}`] : [];
 }
 
-export const protectionChanges = async (api: RestClient, observed: ClusterSnapshot, plan: Plan): Promise<string[]> => [
-  ...(await revivals(api, observed, plan)),
+export const protectionChanges = async (
+  api: RestClient,
+  observed: ClusterSnapshot,
+  plan: Plan,
+  isRollback: boolean,
+): Promise<string[]> => [
+  ...(await revivals(api, observed, plan, isRollback)),
   ...plan.notes.flatMap(({ code, text }) => (code === "RestrictionRestored" ? text : [])),
   ...backupChanges(observed, plan).map((change) => `this would ${change}`),
 ];
