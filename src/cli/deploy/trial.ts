@@ -65,7 +65,8 @@ const followTrial =
       signal.throwIfAborted();
       if (conclusion !== undefined) return conclusion;
     }
-    const { conclusion } = await runTrial(context, request, { via: "cli" });
+    // As on the server, the limits of a coding agent do not keep a failed release from being rolled back.
+    const { conclusion } = await runTrial({ ...context, protectionError: undefined }, request, { via: "cli" });
     return conclusion.outcome === "deployed" ? { ...conclusion, continues: undefined } : conclusion;
   };
 
