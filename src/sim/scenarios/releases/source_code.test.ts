@@ -137,7 +137,7 @@ scenario("a failed build shows its step, and the version that Wherry chose", asy
   expect((await shop.run("deploy")).stderr).not.toContain("Wherry chose");
 });
 
-scenario("a build error that no version mends does not name the version", async (shop, cluster) => {
+scenario("a build error that no version would fix does not name the version", async (shop, cluster) => {
   for (const output of ["ERROR: Invalid requirement: 'a b'", "npm error code EUSAGE", "npm error code ENOTFOUND"]) {
     await cluster.writeProjectFiles(projectDir, { "package.json": files["package.json"], "npm.fails": output });
     const { stderr } = await shop.run("deploy");
