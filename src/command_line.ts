@@ -91,7 +91,7 @@ export async function runCli(host?: NodeHost): Promise<number> {
     },
     environment: process.env,
     workingDirectory: process.cwd(),
-    memoryBytes: (await import("node:os")).totalmem(),
+    memoryBytes: (await import("./env/real/host/total_memory.ts")).totalMemoryBytes(),
     version,
     platform: process.platform,
     umask: process.umask(),

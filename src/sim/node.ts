@@ -361,10 +361,9 @@ export class SimulatedNode {
   }
 
   #openBuilderHost(lifetime: ProcessLifetime): BuilderHost {
-    const { contentsByPath } = this.kernelFiles;
     // A build needs free memory, which a simulated host does not report by default.
-    if (!contentsByPath.has("/proc/meminfo"))
-      contentsByPath.set("/proc/meminfo", "MemTotal: 4194304 kB\nMemFree: 3145728 kB\nMemAvailable: 3145728 kB\n");
+    if (!this.kernelFiles.contentsByPath.has("/proc/meminfo"))
+      this.kernelFiles.setHostMemory({ totalBytes: 4 * 2 ** 30, availableBytes: 3 * 2 ** 30 });
     const host = lifetime.bind(this.builder);
     return { whyCannotBuild: () => host.whyCannotBuild(), start: async () => lifetime.bind(await host.start()) };
   }

@@ -1,4 +1,5 @@
 /** Host-wide statistics, read from /proc and /sys. */
+import { type HostSwap, parseSwapTable } from "../../env/swap_areas.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 
 /** /proc reports CPU time in USER_HZ ticks of 10 ms, regardless of the kernel's tick rate. */
@@ -22,6 +23,9 @@ export function hostMemory(files: KernelFiles): Readonly<Record<string, number>>
   const lines = (files.read("/proc/meminfo") ?? "").matchAll(/^(\S+): +(\d+)(?: kB)?$/gm);
   return Object.fromEntries([...lines].map(([, name = "", count]) => [name, Number(count) * 1024]));
 }
+
+/** The host's swap on disk and in zram. It can be added or removed at any time. */
+export const hostSwap = (files: KernelFiles): HostSwap => parseSwapTable(files.read("/proc/swaps") ?? "");
 
 /** The host's memory usage minus the inactive file cache, which the kernel can reclaim immediately. */
 export function hostWorkingSetBytes(files: KernelFiles): number | undefined {

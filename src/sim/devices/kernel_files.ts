@@ -1,5 +1,6 @@
 /** Simulated cgroup v2 statistics for containers. A test sets the containers' resource usage. */
 import type { Clock } from "../../env/clock.ts";
+import type { HostSwap } from "../../env/swap_areas.ts";
 import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import type { SimDocker } from "./docker.ts";
@@ -8,6 +9,7 @@ interface Usage {
   /** CPU usage, in cores. */
   readonly cores: number;
   readonly memoryBytes: number;
+  readonly swapBytes?: number;
 }
 
 interface CpuCounter {
@@ -37,6 +39,25 @@ export class SimKernelFiles implements KernelFiles {
     this.#usageByPod.set(podName, usage);
   }
 
+  /** Sets the host's memory and swap from now on. By default, it reports neither. */
+  setHostMemory(memory: { readonly totalBytes: number; readonly availableBytes: number } & Partial<HostSwap>): void {
+    const kib = (bytes = 0) => Math.floor(bytes / 1024);
+    const { totalBytes, availableBytes, disk, zram } = memory;
+    const values = {
+      MemTotal: kib(totalBytes),
+      MemFree: kib(availableBytes),
+      MemAvailable: kib(availableBytes),
+      SwapTotal: kib(disk?.totalBytes) + kib(zram?.totalBytes),
+      SwapFree: kib(disk?.freeBytes) + kib(zram?.freeBytes),
+    };
+    const lines = Object.entries(values).map(([name, value]) => `${name}: ${value} kB\n`);
+    this.contentsByPath.set("/proc/meminfo", lines.join(""));
+    const areas = Object.entries({ "/swapfile file": disk, "/dev/zram0 partition": zram }).map(([name, area]) =>
+      area ? `${name} ${kib(area.totalBytes)} ${kib(area.totalBytes - area.freeBytes)} -2\n` : "",
+    );
+    this.contentsByPath.set("/proc/swaps", `Filename Type Size Used Priority\n${areas.join("")}`);
+  }
+
   read(path: string): string | undefined {
     if (path === "/sys/fs/cgroup/cgroup.controllers") return "cpu memory pids\n";
     const text = this.contentsByPath.get(path);
@@ -47,6 +68,7 @@ export class SimKernelFiles implements KernelFiles {
     if (this.#docker.containers.get(id)?.state !== "running") return undefined;
     if (file === "cpu.stat") return `usage_usec ${Math.round(this.#updateCpuCounter(id).cpuMicros)}\n`;
     if (file === "memory.current") return `${this.#usageOf(id).memoryBytes}\n`;
+    if (file === "memory.swap.current") return `${this.#usageOf(id).swapBytes ?? 0}\n`;
     return file === "memory.stat" ? "inactive_file 0\n" : file === "cgroup.procs" ? "1\n" : undefined;
   }
 

@@ -1,7 +1,8 @@
 /** Reads information about the host. Implements the interface in node/host.ts. */
 import { mkdir, readdir, readFile, statfs } from "node:fs/promises";
-import { cpus, hostname, release, totalmem } from "node:os";
+import { cpus, hostname, release } from "node:os";
 import { processArchitecture } from "../../architecture.ts";
+import { totalMemoryBytes } from "./total_memory.ts";
 
 async function readFirstAvailable(...paths: string[]): Promise<string> {
   for (const path of paths) {
@@ -53,7 +54,7 @@ export async function readHostInfo(dataDir: string) {
   ]);
   return {
     cpus: cpus().length,
-    memoryBytes: totalmem(),
+    memoryBytes: totalMemoryBytes(),
     storageBytes: storage.blocks * storage.bsize,
     hugePages: await hugePages(),
     hasAppArmor: appArmor === "Y",

@@ -17,6 +17,7 @@ import { parseRoutes } from "../net/route_table.ts";
 import { findBuildx, findProgram } from "./find_program.ts";
 import { run } from "./run_tool.ts";
 import { runInShell } from "./shell.ts";
+import { withTotalMemory } from "./total_memory.ts";
 
 const readTextOrEmpty = (path: string) => readFile(path, "utf8").catch(() => "");
 
@@ -126,7 +127,7 @@ async function inspectDisks(paths: readonly string[]): Promise<DiskDiagnostics[]
 }
 
 async function inspectMemory(): Promise<MemoryDiagnostics | undefined> {
-  const table = await readTextOrEmpty("/proc/meminfo");
+  const table = withTotalMemory(await readTextOrEmpty("/proc/meminfo"));
   const bytes = (name: string) => Number(new RegExp(`^${name}: +(\\d+) kB$`, "m").exec(table)?.[1] ?? 0) * 1024;
   if (bytes("MemTotal") === 0) return undefined;
   return {

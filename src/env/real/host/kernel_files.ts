@@ -1,5 +1,6 @@
 /** Reads /proc and /sys. Implements the interface in node/metrics/kernel_files.ts. */
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
+import { withTotalMemory } from "./total_memory.ts";
 
 /** The read buffer. Sharing it is safe because all reads are synchronous. */
 const buffer = Buffer.alloc(64 * 1024);
@@ -20,7 +21,8 @@ export const realKernelFiles = {
         if (count === 0) break;
         length += count;
       }
-      return buffer.toString("latin1", 0, length);
+      const text = buffer.toString("latin1", 0, length);
+      return path === "/proc/meminfo" ? withTotalMemory(text) : text;
     } catch {
       // The process exited or the cgroup was removed during the read.
       return undefined;

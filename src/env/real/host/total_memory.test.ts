@@ -1,0 +1,10 @@
+import { expect, test } from "bun:test";
+import { withTotalMemory } from "./total_memory.ts";
+
+const table = (total: number, free: number, available: number, inactive: number) =>
+  `MemTotal: ${total} kB\nMemFree: ${free} kB\nMemAvailable: ${available} kB\nInactive(file): ${inactive} kB\nSwapFree: 9000 kB\n`;
+
+test("the override replaces the total, and never leaves more memory unused than that", () => {
+  expect(withTotalMemory(table(24_000, 100, 300, 150), 2000 * 1024)).toBe(table(2000, 100, 300, 150));
+  expect(withTotalMemory(table(24_000, 1500, 9000, 7000), 2000 * 1024)).toBe(table(2000, 1500, 2000, 500));
+});
