@@ -14,6 +14,7 @@ import {
 import { open, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { unmountAll } from "../../../../env/real/fs/mounts.ts";
+import { until } from "../../../../env/real/real.test_support.ts";
 import { defaultThresholdFlags } from "../../../../node/eviction/settings.ts";
 import { parseThresholds } from "../../../../node/eviction/thresholds.ts";
 import { expectErrorCode, poolContract } from "../pool_contract.ts";
@@ -250,16 +251,20 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     const generation = async () => (await showSubvolume(pool.dataPath("v"))).generation;
     await pool.create("v", 8 * mebibyte);
     await pool.snapshot("v", "s0");
+    let roundsWithoutCommit = 0;
     for (let round = 1; round <= 12; round++) {
       expect(await pool.hasChangedSince("v", `s${round - 1}`)).toBe(false);
       const before = await generation();
       await write("v", `file${round}`, "x".repeat(50_000));
       expect(await pool.hasChangedSince("v", `s${round - 1}`)).toBe(true);
-      expect(await generation()).toBe(before);
+      if ((await generation()) === before) roundsWithoutCommit++;
       await pool.snapshot("v", `s${round}`);
       await pool.deleteSnapshot("v", `s${round - 1}`);
     }
-    expect((await btrfs("subvolume", "list", "-d", pool.root)).split("\n").length).toBeLessThan(8);
+    // The kernel's cleaner runs in the background, and commits too, so it can do so during any round.
+    expect(roundsWithoutCommit).toBeGreaterThan(0);
+    const deletedSnapshots = () => spawnSync("btrfs", ["subvolume", "list", "-d", pool.root]).stdout.toString();
+    await until(() => deletedSnapshots().split("\n").length < 8, "the cleaner");
     await expect(shell(pool.dataPath("v"), "fallocate --length 16M large")).rejects.toThrow("quota exceeded");
   });
 
