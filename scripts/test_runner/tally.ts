@@ -18,6 +18,15 @@ export function stepOutcome(name: string, { code }: Result): Outcome {
   return { passed: code === 0 ? 1 : 0, failed: code === 0 ? [] : [name], skipped: [], empty: [] };
 }
 
+/** A failure's message and line, for the summary, because a CI service may keep only the end of the output. */
+function failureCause(printed: readonly string[], file: string): string {
+  const message = printed.filter((line) => /^(\w*[eE]rror|Expected|Received)\b[^:]*: /.test(line)).slice(-3);
+  const place = printed.findLast((line) => /^\s+at /.test(line) && line.includes(`${file}:`));
+  const lineNumber = /:(\d+):\d+\)?$/.exec(place ?? "")?.[1];
+  if (message.length === 0) return "";
+  return `: ${lineNumber === undefined ? "" : `line ${lineNumber}: `}${message.join("; ").slice(0, 400)}`;
+}
+
 /** A run of `bun test`. A crash, or an error outside any test, counts as one failure. */
 export function suiteOutcome(name: string, result: Pick<Result, "code" | "output">): Outcome {
   const { code } = result;
@@ -25,13 +34,17 @@ export function suiteOutcome(name: string, result: Pick<Result, "code" | "output
   const failed: string[] = [];
   const skipped: string[] = [];
   let file = "";
+  /** What Bun has printed since the previous result. */
+  let printed: string[] = [];
   for (const line of output.split("\n")) {
     // After this heading, Bun lists the same tests again.
     if (/^\d+ tests? (failed|skipped|todo):$/.test(line)) break;
     file = /^(?:::group::)?(\S+\.test\.tsx?):$/.exec(line)?.[1] ?? file;
     const [, status, test] = /^\((fail|skip|todo)\) (.*)/.exec(line) ?? [];
-    if (status === "fail") failed.push(`${file}: ${test}`);
+    if (status === "fail") failed.push(`${file}: ${test}${failureCause(printed, file)}`);
     else if (status !== undefined) skipped.push(`${file}: ${test}`);
+    if (status !== undefined || line.startsWith("(pass) ")) printed = [];
+    else printed.push(line);
   }
   const count = (word: string) => [...output.matchAll(new RegExp(`^ *(\\d+) ${word}$`, "gm"))].at(-1)?.[1];
   const passed = count("pass");

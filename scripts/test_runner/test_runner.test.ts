@@ -30,7 +30,7 @@ test("the summary lists each reason to skip and each failure once, and ends with
     "SKIPPED: a.test.ts: a server (needs etcd): 2 tests",
     "SKIPPED: a.test.ts: forgotten (no reason given)",
     "RETRIED: b.test.ts: flaky",
-    expect.stringMatching(/^FAILED: a.test.ts: breaks/),
+    expect.stringMatching(/^FAILED: a.test.ts: breaks.*: line 4: error: broken$/),
     "30 passed, 1 failed, 3 skipped",
   ]);
 });
