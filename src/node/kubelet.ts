@@ -40,6 +40,7 @@ import { RuntimeCache } from "./pod/runtime_cache.ts";
 import type { PodFailure } from "./pod/status.ts";
 import { PodWorkers } from "./pod/workers.ts";
 import { PortChecker, type PortRequest } from "./port_checks.ts";
+import { memoryAndSwapOf, ShortMemoryRecord } from "./short_memory/record.ts";
 import { NodeRegistration } from "./status/node_registration.ts";
 import { hostPathStorage } from "./volumes/host_path.ts";
 import { localStorage } from "./volumes/local_storage.ts";
@@ -58,6 +59,7 @@ export interface Kubelet {
   /** Serves this node's images to other nodes. */
   readonly imageExchange: ImageExchange;
   readonly isRuntimeDown: () => boolean;
+  readonly isMemoryShort: () => boolean;
   /** Resolves when the Node is ready in the API. */
   readonly ready: Promise<void>;
   /** Deletes the usage history of a namespace that no longer exists. */
@@ -143,6 +145,13 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     failPod,
     onReadinessChanged: triggerNodeStatusUpdate,
   });
+  const shortMemory: ShortMemoryRecord = new ShortMemoryRecord({
+    ...options,
+    log,
+    totalBytes: hostInfo.memoryBytes,
+    usedBytes: () => (runtimeCache.isDown ? undefined : memoryAndSwapOf(stats.usage.report())),
+    onChanged: triggerNodeStatusUpdate,
+  });
   const context = createWorkerContext(options, {
     ...{ runtime, runtimeCache, imageExchange, origins: imageOrigins, storage, devices, policies },
     ...{ metrics, events, log, kubeletRoot, assignedPods },
@@ -202,6 +211,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     networkProblems: () => [...networkRepair.problems, ...pathMonitor.problems],
     networkFix: () => networkRepair.fixCommand ?? pathMonitor.fixCommand,
     devices: (capacity) => devices.refreshDeviceCounts(capacity),
+    isMemoryShort: () => shortMemory.isShort,
     onReady: () => ready.resolve(),
   });
   const requestHandler = new KubeletRequestHandler({
@@ -245,6 +255,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     await removeBrokenLogLinks(files).catch((error: unknown) => {
       log.warn("cannot remove broken log symlinks", { error: describeError(error) });
     });
+    await shortMemory.load();
     const { nodeIp, podCidr, podNetworkMode: mode, mayRoam } = options;
     // `mayRoam` is true if this node's address may change or be behind NAT.
     const localEndpoint = { nodeIp, podCidr, ...(mayRoam ? { mayRoam } : {}) };
@@ -254,6 +265,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       directoryCreated.then(() => devices.run(untilAborted(signal))),
       stats.usage.run(signal),
       reportFaults({ ...options, events, cgroups, dockerRootDir, containers: () => runtimeCache.containers() }, signal),
+      shortMemory.run(signal),
       eviction.run(signal),
       shutdown.run(signal),
       networkRepair.run(signal),
@@ -278,6 +290,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     },
     imageExchange,
     isRuntimeDown: () => runtimeCache.isDown,
+    isMemoryShort: () => shortMemory.isShort,
     ready: ready.promise,
     forgetNamespaceUsage: (namespace) => stats.usage.forgetNamespace(namespace),
   };

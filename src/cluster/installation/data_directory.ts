@@ -22,6 +22,7 @@ const wherryEntryNames = [
   "kubelet",
   "lock",
   "majority-recovered",
+  "memory-short",
   "minimum-version.json",
   "pki",
   "pods",

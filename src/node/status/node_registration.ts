@@ -47,6 +47,7 @@ export interface RegistrationOptions {
   devices?(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts>;
   /** The node's current pressure conditions. */
   pressures(): readonly PressureCondition[];
+  isMemoryShort(): boolean;
   /** Called when the Node is Ready in the API and its not-ready taint no longer blocks pods. */
   onReady(): void;
 }
@@ -214,6 +215,7 @@ export class NodeRegistration {
         networkProblems: this.#options.networkProblems(),
         settings: this.#options.settings,
         pressures: this.#options.pressures(),
+        isMemoryShort: this.#options.isMemoryShort(),
         devices: await this.#options.devices?.(oldStatus.capacity ?? {}),
         nowMs: clock.now(),
       },

@@ -5,6 +5,7 @@ import type { NodeCondition, NodeStatus } from "../../kinds/core/node.ts";
 import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isExactName } from "../../wherry_api/deploy/exact_images.ts";
+import { memoryShortType } from "../../wherry_api/node/memory_short.ts";
 import { admitsPodsSuffix } from "../../wherry_api/node/pressure.ts";
 import type { ObservedImage, RuntimeVersion } from "../container/runtime.ts";
 import { blocksNewPods, type PressureCondition } from "../eviction/pressure.ts";
@@ -29,6 +30,7 @@ export interface NodeStatusInput {
   readonly settings: CapacitySettings & Pick<NodeSettings, "externalIps">;
   /** The node's current pressure conditions. */
   readonly pressures: readonly PressureCondition[];
+  readonly isMemoryShort?: boolean;
   readonly devices?: DeviceCounts | undefined;
   readonly nowMs: number;
 }
@@ -144,6 +146,11 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   if (input.networkProblems.length > 0)
     kubeletConditions.push(condition(networkProblemType, true, networkProblemType, input.networkProblems.join("; ")));
   else unreplacedOldConditions.delete(networkProblemType);
+  if (input.isMemoryShort)
+    kubeletConditions.push(
+      condition(memoryShortType, true, memoryShortType, "the pods' memory and swap exceed the node's memory"),
+    );
+  else unreplacedOldConditions.delete(memoryShortType);
   const allocatable = allocatableOf(hostInfo, input.settings);
   const runtime = input.runtime;
   const handlers =

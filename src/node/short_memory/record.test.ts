@@ -1,0 +1,52 @@
+import { expect, test } from "bun:test";
+import { simHostInfo } from "../../sim/devices/host.ts";
+import { isMemoryShort } from "../../wherry_api/node/memory_short.ts";
+import { TestNode, web } from "../kubelet.test_support.ts";
+
+const minuteMs = 60_000;
+
+async function nodeWithTwoApps() {
+  const node = new TestNode();
+  node.start();
+  const use = (share: number) => {
+    for (const name of ["a", "b"])
+      node.kernelFiles.setUsage(name, { cores: 0, memoryBytes: (share * simHostInfo.memoryBytes) / 2 });
+  };
+  for (const name of ["a", "b"]) await node.createPod(name, { containers: [web] });
+  const isShort = () => {
+    const object = node.nodeObject();
+    return object !== undefined && isMemoryShort(object);
+  };
+  return { node, use, isShort };
+}
+
+test("memory is short once the pods exceed it, and until they have fitted for half an hour", async () => {
+  const { node, use, isShort } = await nodeWithTwoApps();
+  use(1);
+  await node.clock.advance(3 * minuteMs);
+  expect(isShort()).toBe(false);
+  for (let round = 0; round < 2; round++) {
+    use(1.25);
+    await node.clock.advance(2 * minuteMs);
+    use(0.75);
+    await node.clock.advance(28 * minuteMs);
+    expect(isShort()).toBe(true);
+  }
+  await node.clock.advance(3 * minuteMs);
+  expect(isShort()).toBe(false);
+  expect(node.files.text("/data/memory-short")).toBeUndefined();
+  await node.stop();
+});
+
+test("the record outlasts a restart, and the low usage after it", async () => {
+  const { node, use, isShort } = await nodeWithTwoApps();
+  use(1.25);
+  await node.until(isShort, "short memory", 3 * minuteMs);
+  use(0);
+  await node.clock.advance(20 * minuteMs);
+  await node.stop();
+  node.start();
+  await node.clock.advance(20 * minuteMs);
+  expect(isShort()).toBe(true);
+  await node.stop();
+});
