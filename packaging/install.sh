@@ -34,6 +34,8 @@ Flags:
   -y, --yes       Do not ask for confirmation
       --force     Install the archive even if the preflight checks fail
       --tune-host Apply the recommended kernel, Docker and clock settings without asking
+      --swap      Add a swap file without asking, so that this host holds more apps; their secrets can then reach the
+                  disk. Neither --yes nor --tune-host implies it
       --dry-run   List the changes without making them; with the archive, also run the preflight checks
       --root DIR  Install the archive under DIR, for example into a disk image (default: /)
   -h, --help      Show this help
@@ -86,10 +88,28 @@ should_use_deb() {
     { [ ! -f "$bin" ] || [ -L "$bin" ]; }
 }
 
+describe_swap() {
+  [ -z "$swap" ] || echo "A swap file is added, unless this host has swap. Secrets in the apps' memory can then reach the disk."
+}
+
+# Has the executable $1 add a swap file with --swap, and otherwise offer one. --yes does not answer that question.
+offer_swap() {
+  if [ -n "$swap" ]; then "$1" doctor --swap || swap_failed=1
+  elif [ -n "$yes" ]; then "$1" doctor --offer-swap </dev/null || true
+  else "$1" doctor --offer-swap || true; fi
+}
+
+finish() {
+  [ -z "$swap_failed" ] || fail "Wherry was installed, but without the swap file, for the reason above"
+  # Standard input may now be the terminal, from which the shell would read more commands.
+  exit 0
+}
+
 install_deb() {
   echo
   echo "$name will be installed with apt-get, with the packages that it needs and recommends, such as Docker and restic."
   [ -z "$tune" ] || echo "The recommended kernel, Docker and clock settings are applied."
+  describe_swap
   echo "No package is removed, and Wherry is not started."
   [ -z "$dry" ] || return 0
   confirm
@@ -99,10 +119,11 @@ install_deb() {
   apt-get update || echo "warning: cannot update all package lists; continuing with the lists that this host has" >&2
   apt-get install --yes --install-recommends --no-remove -o DPkg::Lock::Timeout=300 "$package" || fail "apt-get cannot install $name; fix the problem above, and try again"
   [ -z "$tune" ] || wherry doctor --before-install --fix --yes || true
+  offer_swap wherry
 }
 
 install_client() {
-  [ -z "$root$force$tune$no_deb" ] || fail "--root, --force, --tune-host and --no-deb apply only to a server, but this installs the client" 2
+  [ -z "$root$force$tune$swap$no_deb" ] || fail "--root, --force, --tune-host, --swap and --no-deb apply only to a server, but this installs the client" 2
   if [ -n "$bin_dir" ]; then :
   elif [ -w /usr/local/bin ] || [ "$(id -u)" = 0 ]; then bin_dir=/usr/local/bin
   else bin_dir=$HOME/.local/bin; fi
@@ -135,13 +156,14 @@ install_client() {
 }
 
 bin=/usr/local/bin/wherry
-client='' bin_dir='' root='' yes='' force='' dry='' tune='' no_deb='' has_from='' archive=''
+client='' bin_dir='' root='' yes='' force='' dry='' tune='' swap='' swap_failed='' no_deb='' has_from='' archive=''
 while [ $# -gt 0 ]; do
   case $1 in
     --yes | -y) yes=1 ;;
     --force) force=1 ;;
     --dry-run) dry=1 ;;
     --tune-host) tune=1 ;;
+    --swap) swap=1 ;;
     --no-deb) no_deb=1 ;;
     --client) client=1 ;;
     --bin-dir) [ -n "${2:-}" ] || fail "--bin-dir requires a directory" 2; bin_dir=$2; shift ;;
@@ -181,11 +203,12 @@ fi
 [ -z "$bin_dir" ] || fail "--bin-dir requires --client" 2
 [ -n "$root" ] || [ -n "$dry" ] || [ "$(id -u)" = 0 ] || fail "installation requires root; run this script with sudo, or add --client to install only the client"
 [ -z "$root" ] || [ -z "$tune" ] || fail "--tune-host changes the running host, so it cannot be used with --root" 2
+[ -z "$root" ] || [ -z "$swap" ] || fail "--swap changes the running host, so it cannot be used with --root" 2
 
 if [ -z "$archive" ] && [ -n "$release_url" ] && should_use_deb; then
   fetch_verified "wherry_[0-9A-Za-z.-]+_$arch\\.deb"
   install_deb
-  exit 0
+  finish
 fi
 if [ -f "$root/var/lib/dpkg/info/wherry.list" ] && [ -f "$root/usr/bin/wherry" ]; then
   fail "Wherry is installed from the Debian package, which these files would override; install the new package instead, or run \"apt remove wherry\" first, which keeps the node's data"
@@ -259,6 +282,7 @@ if [ -n "$tune" ]; then
   echo "The automatic fixes for the findings above are applied: kernel and Docker settings, missing packages, and"
   echo "\"timedatectl set-ntp true\" if the clock is not synchronized. Wherry is not started."
 else echo "No other files are changed without confirmation, and no service is started."; fi
+describe_swap
 [ -z "$dry" ] || exit 0
 confirm
 
@@ -277,9 +301,17 @@ echo "$plan" | while read -r what from to; do
 done
 
 # Ignore the exit code: the checks already ran above, and doctor itself reports a fix that fails.
-if [ -n "$tune" ]; then "$bin" doctor --before-install --fix --yes || true
-elif [ -z "$root" ] && [ -z "$yes" ]; then "$bin" doctor --before-install --fix || true
-elif [ -z "$root" ]; then printf '\nTo apply the recommended kernel and Docker settings, run:\n  wherry doctor --before-install --fix\n'
+if [ -n "$root" ]; then :
+elif [ -n "$tune" ]; then
+  "$bin" doctor --before-install --fix --yes || true
+  offer_swap "$bin"
+elif [ -z "$yes" ]; then
+  # Without --swap, the next command asks about swap too.
+  [ -z "$swap" ] || offer_swap "$bin"
+  "$bin" doctor --before-install --fix || true
+else
+  printf '\nTo apply the recommended kernel and Docker settings, run:\n  wherry doctor --before-install --fix\n'
+  offer_swap "$bin"
 fi
 
 echo
@@ -309,6 +341,5 @@ fi
 if [ -z "$root" ] && ! command -v restic >/dev/null; then
   printf 'Backups include the data in volumes only if restic 0.14 or later is installed:\n  apt install restic\n'
 fi
-# Standard input may now be the terminal, from which the shell would read more commands.
-exit 0
+finish
 }

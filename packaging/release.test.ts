@@ -271,3 +271,15 @@ test("only URLs that need no escaping go into the files", () => {
   const others = ["example.com", "https://example.com/it's", "https://example.com/$&", "https://a/\nb", "https://u@a"];
   expect([...plain, ...others].filter(isPlainUrl)).toEqual(plain);
 });
+
+test("only --swap adds swap, and a refusal fails the installation's last step", async () => {
+  const stubs = { wherry: 'echo "ran: $*"; [ "$2" != --swap ]' };
+  const tuned = await install("deb", ["--yes", "--tune-host"], stubs);
+  expect([tuned.code, tuned.out.match(/ran: .*swap/g)]).toEqual([0, ["ran: doctor --offer-swap"]]);
+  expect(await install("deb", ["--yes", "--swap"], stubs)).toMatchObject({
+    code: 1,
+    out: expect.stringMatching(/Secrets .* reach the disk.*ran: doctor --swap/s),
+    error: expect.stringContaining("installed, but without the swap file"),
+  });
+  expect(await install("archive", ["--yes", "--swap"])).toMatchObject(failure("cannot be used with --root", 2));
+});

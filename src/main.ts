@@ -123,6 +123,7 @@ async function nodeHost(): Promise<NodeHost> {
       const { lockDataDirectory } = await import("./server/process/host.ts");
       return (await import("./cluster/upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
     },
+    loadSwapFile: async () => new (await import("./server/process/swap_file.ts")).HostSwapFile(),
     uninstall: {
       list: async (node) => (await import("./server/process/uninstall.ts")).describeHostRemoval(node),
       remove: async (node, print) => (await import("./server/process/uninstall.ts")).uninstallFromHost(node, print),

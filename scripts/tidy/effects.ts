@@ -17,6 +17,7 @@ export const compositionRoots: readonly string[] = [
   "src/server/process/witness.ts",
   "src/server/process/outside_files.ts",
   "src/server/process/uninstall.ts",
+  "src/server/process/swap_file.ts",
 ];
 
 const otherIo = [

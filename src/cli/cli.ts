@@ -1,5 +1,6 @@
 import type { LocalDirectories } from "../apps/compose/context.ts";
 import type { ApiConnection } from "../client/rest/api_connection.ts";
+import type { SwapFile } from "../cluster/installation/swap_plan.ts";
 import type { Restic } from "../data/volumes/backup/restic.ts";
 import type { RestoreFiles } from "../data/volumes/restore/files.ts";
 import type { Clock } from "../env/clock.ts";
@@ -77,6 +78,7 @@ export interface CliEnv {
   ): Promise<{ readonly executable: string; readonly from: string; readonly to: string }>;
   /** Removes a node from this host. main.ts supplies it, because the CLI may not import the server. */
   readonly uninstall?: Uninstall;
+  loadSwapFile?(): Promise<SwapFile>;
 }
 
 /**

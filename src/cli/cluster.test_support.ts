@@ -121,6 +121,7 @@ export interface CliTestOptions {
   readonly serviceAgeMs?: number | undefined;
   readonly localFiles?: CliEnv["files"];
   readonly hostInspector?: CliEnv["hostInspector"];
+  readonly loadSwapFile?: NonNullable<CliEnv["loadSwapFile"]>;
   readonly commandRunner?: CliEnv["commandRunner"];
 }
 
@@ -205,6 +206,7 @@ export async function wherry(argv: readonly string[], options: CliTestOptions = 
       inspect: () => Promise.reject(new Error("no host here")),
       run: () => Promise.reject(new Error("no programs here")),
     },
+    ...(options.loadSwapFile && { loadSwapFile: options.loadSwapFile }),
     commandRunner: options.commandRunner ?? {
       start: () => {
         throw new Error("no programs here");

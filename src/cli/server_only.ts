@@ -5,7 +5,7 @@ import type { HelpPage } from "./help/render.ts";
 export const serverCommands = ["up", "join", "witness", "uninstall", "kubeconfig", "compose import", "images endpoint"];
 
 export const serverFlags: Readonly<Record<string, readonly string[]>> = {
-  doctor: ["--before-install", "--data-dir", "--docker-host"],
+  doctor: ["--swap", "--before-install", "--data-dir", "--docker-host"],
   restore: ["--data-dir"],
   upgrade: ["--local", "--data-dir"],
 };

@@ -60,6 +60,9 @@ export interface DiskDiagnostics {
   readonly freeInodes: number;
 }
 
+/** A disk with less free space than this is reported as low. That is well before the default eviction threshold. */
+export const lowDiskBytes = (sizeBytes: number): number => Math.min(0.2 * sizeBytes, 20 * 2 ** 30);
+
 export interface MemoryDiagnostics {
   readonly totalBytes: number;
   readonly availableBytes: number;

@@ -28,6 +28,7 @@ import {
   removeInstallation,
   stopAndDisableUnit,
 } from "../../env/real/host/installation.ts";
+import { allowSwap } from "../../env/real/host/resident_daemons.ts";
 import { logindDropInPath, oldLogindDropInPath } from "../../env/real/host/shutdown_inhibitor.ts";
 import { removeShutdownDropIns } from "../../env/real/host/unit_order.ts";
 import { removeHostLocalNodeIp } from "../../env/real/net/ipv6_only_host.ts";
@@ -49,6 +50,7 @@ import { manifestsDirectoryOf } from "../../wherry_api/cluster/manifests_report.
 import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory, runningNodeDataDir } from "./host.ts";
+import { HostSwapFile } from "./swap_file.ts";
 import { clearServiceSettings, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
@@ -77,7 +79,10 @@ export async function describeHostRemoval(node: LocalNode): Promise<string[]> {
       if (nodeLines.length > 0 || existsSync(pointerFile))
         lines.push(`the settings of ${unit}, which is stopped and disabled`);
   }
-  const files = node.removesBinary ? await installedFiles() : [];
+  if (!node.removesBinary) return lines;
+  const swapFiles = new HostSwapFile().files();
+  if (swapFiles.length > 0) lines.push(`the swap that Wherry added: ${swapFiles.join(", ")}`);
+  const files = await installedFiles();
   return files.length === 0 ? lines : [...lines, `the installed files: ${files.join(", ")}`];
 }
 
@@ -98,6 +103,9 @@ export async function uninstallFromHost(node: LocalNode, print: (line: string) =
     }
   }
   if (!node.removesBinary) return;
+  // The apps have stopped by now, so little is left in the swap file.
+  const swapFile = new HostSwapFile();
+  if (swapFile.files().length > 0) await print(await swapFile.remove());
   const hasFiles = (await installedFiles()).length > 0;
   if (hasFiles) await removeInstallation();
   if (isDebianPackageInstalled())
@@ -276,6 +284,7 @@ async function removeNetwork(dataDir: string, log: Log, print: (line: string) =>
   await print("Removed the pod network.");
   for (const path of [logindDropInPath, oldLogindDropInPath]) await rm(path, { force: true });
   await removeShutdownDropIns();
+  await allowSwap();
 }
 
 /** Resolves to whether the directory was removed. A mount point cannot be removed, which is not an error. */

@@ -37,6 +37,7 @@ import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
 import { readHostRoutes, realHostInspector } from "../../env/real/host/inspector.ts";
 import { delayJitDuringStartup } from "../../env/real/host/jit_delay.ts";
 import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
+import { keepDaemonsResident } from "../../env/real/host/resident_daemons.ts";
 import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
 import { transferGarbageCollector } from "../../env/real/host/transfer_garbage.ts";
 import { isHostShuttingDown, orderUnitsForShutdown } from "../../env/real/host/unit_order.ts";
@@ -213,6 +214,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         error: describeError(error),
       }),
     );
+  keepDaemonsResident(/* runsPods */ touchesNetwork, env.clock, env.log.with({ area: "host" }));
   await setup.beforeStart(config, env.log);
   await recordStart(
     {

@@ -13,6 +13,7 @@ import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
+import { keepDaemonsResident } from "../../env/real/host/resident_daemons.ts";
 import type { AssignedMembership } from "../../store/cluster.ts";
 import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
 import { assertNotAgentDirectory } from "../agent/agent_files.ts";
@@ -82,6 +83,7 @@ export async function runWitness(argv: readonly string[], version: string): Prom
 
   const env = realEnv({ logLevel: config.logLevel, logFormat: config.logFormat });
   if (settings.name === undefined) config = { ...config, name: await keptNodeName(env, config.dataDir, config.name) };
+  keepDaemonsResident(/* runsPods */ false, env.clock, env.log);
   await setup.beforeStart(config, env.log);
   await recordStart({ dataDir: config.dataDir, role: "witness", executable: process.execPath, version, settings }, env);
   releaseMemoryWhenIdle(env.clock);

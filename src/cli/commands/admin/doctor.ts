@@ -33,11 +33,12 @@ import { invitedApps } from "../../access/own_role.ts";
 import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";
 import { readAlertSetupFindings } from "../../doctor/alert_setup.ts";
-import { applyFixes } from "../../doctor/auto_fix.ts";
+import { applyFixes, questionsOnTerminal } from "../../doctor/auto_fix.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
 import { findingText } from "../../doctor/findings_text.ts";
 import { nodeReportLines, readNodeChecks, readSettledNodeChecks } from "../../doctor/node_checks.ts";
+import { addSwap, offerSwap } from "../../doctor/swap_offer.ts";
 import { readTemplateFindings } from "../../doctor/template_findings.ts";
 import { tokenFindings } from "../../doctor/token_findings.ts";
 import { writeBundle } from "../../doctor/write_bundle.ts";
@@ -54,6 +55,13 @@ export function define(cli: Cli) {
     .description("Check the cluster and this host for problems, and suggest fixes")
     .option("--fix", "Apply the automatic fixes, asking for confirmation of each")
     .option("-y, --yes", "With --fix: do not ask for confirmation")
+    .addOption(
+      new Option(
+        "--swap",
+        "Add a swap file, so that this host holds more apps; their secrets can then reach the disk. Checks nothing else without --fix",
+      ).conflicts(["nodes", "bundle", "output"]),
+    )
+    .addOption(new Option("--offer-swap", "For install.sh: only ask about swap").hideHelp())
     .option("--bundle <file>", "Write a support bundle (findings and cluster state, without secrets) to a file")
     .option("--before-install", "Check only whether this host is ready for installing Wherry")
     .addOption(
@@ -70,12 +78,16 @@ export function define(cli: Cli) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
     .addHelpText(
       "after",
-      "\nLists the most severe problems first. Exits with status 1 if a problem of high or medium severity remains.\n\nExamples:\n  wherry doctor\n  wherry doctor --fix\n  wherry doctor --before-install --fix\n  wherry doctor --bundle report.txt",
+      "\nLists the most severe problems first. Exits with status 1 if a problem of high or medium severity remains.\n\nExamples:\n  wherry doctor\n  wherry doctor --fix\n  wherry doctor --before-install --fix\n  wherry doctor --swap\n  wherry doctor --bundle report.txt",
     )
     .action(async ({ fix, yes, bundle, output, beforeInstall, nodes, ...flags }) => {
-      if (yes === true && fix !== true) throw new UsageError("--yes requires --fix");
+      if (yes === true && fix !== true && flags.swap !== true) throw new UsageError("--yes requires --fix");
       if (nodes === true) return checkNodes(cli, output);
       const dataDir = cli.env.isClient ? undefined : await dataDirectory(cli, flags.dataDir);
+      const ask = questionsOnTerminal(cli);
+      if (flags.swap === true) await addSwap(cli, dataDir);
+      if (flags.swap === true && fix !== true) return;
+      if (flags.offerSwap === true && dataDir !== undefined) return offerSwap(cli, dataDir, ask);
       // The client has nothing to check without a cluster.
       if (dataDir === undefined) await cli.session();
       else if (beforeInstall === true)
@@ -150,7 +162,9 @@ export function define(cli: Cli) {
           hostInfo,
           cluster: clusterOrError,
         });
-      const remaining = fix === true ? await applyFixes(cli, findings, yes === true) : findings;
+      const remaining = fix === true ? await applyFixes(cli, findings, yes === true, ask) : findings;
+      if (hostInfo !== undefined && dataDir !== undefined && output !== "json")
+        await offerSwap(cli, dataDir, fix && !yes ? ask : undefined);
       if (remaining.some(({ severity }) => severity !== "low")) throw new ExitError(1);
     });
 }
@@ -211,11 +225,15 @@ async function checkBeforeInstall(
       hostInfo,
       cluster: "not checked",
     });
+  const ask = questionsOnTerminal(cli);
   // Check the host again, because a fix command can succeed without solving the problem.
-  if (fix === true && (await applyFixes(cli, findings, yes === true)).length < findings.length)
+  if (fix === true && (await applyFixes(cli, findings, yes === true, ask)).length < findings.length)
     findings = check(await inspectHost(cli, dataDir, dockerHost));
   if (findings.some(({ severity }) => severity === "high")) throw new ExitError(1);
-  if (output !== "json") await cli.print(`${findings.length === 0 ? "" : "\n"}Wherry can run on this host.`);
+  if (output === "json") return;
+  await cli.print(`${findings.length === 0 ? "" : "\n"}Wherry can run on this host.`);
+  // Without --fix, this is the installer's preflight check, and the installer makes the offer afterwards.
+  if (fix && !yes) await offerSwap(cli, dataDir, ask);
 }
 
 /**

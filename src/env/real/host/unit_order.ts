@@ -1,9 +1,8 @@
 /** Detects a shutdown of the host, and keeps what the drain needs running during it. See server/shutdown/DESIGN.md. */
-import { mkdir, readdir, readFile, rm, rmdir, writeFile } from "node:fs/promises";
-import { join } from "node:path";
-import { run, runOrThrow } from "./run_tool.ts";
+import { readdir, readFile } from "node:fs/promises";
+import { run } from "./run_tool.ts";
+import { removeRuntimeDropIns, writeRuntimeDropIns } from "./runtime_drop_ins.ts";
 
-const runtimeUnits = "/run/systemd/system";
 const fileName = "50-wherry-shutdown.conf";
 
 /** Asks again if there is no answer, because the SIGTERM that stops a unit also kills a child that has just started. */
@@ -31,24 +30,9 @@ export function shutdownDropIns(cgroups: string, wireGuardFiles: readonly string
   };
 }
 
-/** The drop-ins also reach the scopes and slices that are running already. */
 export async function orderUnitsForShutdown(): Promise<void> {
   const wireGuardFiles = await readdir("/etc/wireguard").catch(() => []);
-  const dropIns = shutdownDropIns(await readFile("/proc/self/cgroup", "utf8"), wireGuardFiles);
-  let hasChanged = false;
-  for (const [directory, text] of Object.entries(dropIns)) {
-    const path = join(runtimeUnits, directory, fileName);
-    if ((await readFile(path, "utf8").catch(() => "")) === text) continue;
-    await mkdir(join(runtimeUnits, directory), { recursive: true, mode: 0o755 });
-    await writeFile(path, text, { mode: 0o644 });
-    hasChanged = true;
-  }
-  if (hasChanged) await runOrThrow("systemctl", ["daemon-reload"]);
+  await writeRuntimeDropIns(fileName, shutdownDropIns(await readFile("/proc/self/cgroup", "utf8"), wireGuardFiles));
 }
 
-export async function removeShutdownDropIns(): Promise<void> {
-  for (const directory of await readdir(runtimeUnits).catch(() => []))
-    await rm(join(runtimeUnits, directory, fileName))
-      .then(() => rmdir(join(runtimeUnits, directory)))
-      .catch(() => undefined);
-}
+export const removeShutdownDropIns = (): Promise<void> => removeRuntimeDropIns(fileName);

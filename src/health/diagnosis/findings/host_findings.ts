@@ -1,4 +1,4 @@
-import type { DiskDiagnostics, HostDiagnostics } from "../../../env/host_inspector.ts";
+import { type DiskDiagnostics, type HostDiagnostics, lowDiskBytes } from "../../../env/host_inspector.ts";
 import { formatCapacity } from "../../../lib/byte_size.ts";
 import { isSmallHost } from "../../../lib/small_host.ts";
 import { quoted } from "../command_text.ts";
@@ -47,8 +47,7 @@ export function diskFindings(
   });
   const pressureBytes = Math.min(0.15 * sizeBytes, 2 * gibibyte);
   const highBelowBytes = Math.max(pressureBytes, Math.min(0.1 * sizeBytes, 10 * gibibyte));
-  const mediumBelowBytes = Math.min(0.2 * sizeBytes, 20 * gibibyte);
-  const spaceSeverity = severityOf(availableBytes, highBelowBytes, mediumBelowBytes);
+  const spaceSeverity = severityOf(availableBytes, highBelowBytes, lowDiskBytes(sizeBytes));
   const inodeSeverity = inodes === 0 ? undefined : severityOf(freeInodes / inodes, 0.05, 0.1);
   const risk = "the trash is emptied and builds fail; on a completely full disk, apps and Wherry cannot store changes";
   return [

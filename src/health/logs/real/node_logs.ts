@@ -1,4 +1,5 @@
 /** The node's side of its logs. It only links and measures files, and starts workers for the rest. */
+
 import { spawn } from "node:child_process";
 import { existsSync, type Stats, statfsSync, statSync } from "node:fs";
 import { copyFile, link, mkdir, readdir, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
@@ -7,6 +8,7 @@ import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { type Clock, sleepUntilNextTick } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
+import { preferAsOomVictim } from "../../../env/real/host/oom_victim.ts";
 import { tryParseJson } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { rotationSuffixes } from "../../../protocols/docker_log.ts";
@@ -350,10 +352,8 @@ export class RealNodeLogs implements NodeLogs {
       kill();
     });
     signal?.addEventListener("abort", kill);
-    const yieldToOthers = async (pid: number) => {
-      setPriority(pid, 10);
-      await writeFile(`/proc/${pid}/oom_score_adj`, "1000");
-    };
+    preferAsOomVictim(child);
+    const yieldToOthers = async (pid: number) => setPriority(pid, 10);
     if (child.pid !== undefined) yieldToOthers(child.pid).catch(() => undefined);
     child.stdin.on("error", () => undefined).end(JSON.stringify(task));
     const [code, output, errors] = await Promise.all([closed, text(child.stdout), text(child.stderr)]).finally(() => {

@@ -2,9 +2,11 @@
  * Parses users' deploy files in a child process. A few lines of YAML aliases, `extends` or variables can take minutes
  * or gigabytes to expand, which would block the server's event loop and therefore Raft.
  */
+
 import { spawn } from "node:child_process";
-import { readFile, writeFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import type { Clock, Timer } from "../../../../env/clock.ts";
+import { preferAsOomVictim } from "../../../../env/real/host/oom_victim.ts";
 import { parseJson } from "../../../../lib/json/text.ts";
 import { type DeployInput, failedRead, fileTreeProblem, limits, type Reader, type ReadResult } from "../input.ts";
 
@@ -59,8 +61,7 @@ async function readInChild(options: IsolatedReaderOptions, input: DeployInput): 
     exceededLimit ??= limit;
     child.kill("SIGKILL");
   };
-  // Make the child the OOM killer's first choice, in case the host runs out of memory between two memory checks.
-  writeFile(`/proc/${child.pid}/oom_score_adj`, "1000").catch(() => undefined);
+  preferAsOomVictim(child);
   let isRunning = true;
   let memoryTimer: Timer | undefined;
   const checkMemory = async () => {

@@ -1,9 +1,11 @@
 /** Runs the host's git as an unprivileged user, with limits on time, memory and file size. */
+
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { chmod, chown, lstat, mkdir, mkdtemp, open, readdir, rm, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { preferAsOomVictim } from "../../../../env/real/host/oom_victim.ts";
 import { proxyFor } from "../../../../env/real/http/proxy_from_env.ts";
 import { resolveHost } from "../../../../env/real/net/resolve_host.ts";
 import { SourceError } from "../../source_error.ts";
@@ -250,6 +252,7 @@ function run(args: readonly string[], options: ProcessOptions): Promise<Buffer> 
       detached: true,
       stdio: ["pipe", options.outputFd ?? "pipe", "pipe"],
     });
+    preferAsOomVictim(child);
     const chunks: Buffer[] = [];
     let size = 0;
     let stderr = "";

@@ -5,6 +5,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inDirectory } from "../../../../env/real/fs/isolation/isolate.ts";
+import { preferAsOomVictim } from "../../../../env/real/host/oom_victim.ts";
 import { wholeMebibytes } from "../../../../lib/byte_size.ts";
 import { bucketUrl } from "../../../backup/s3_client.ts";
 import { defaultMemoryLimitBytes, type Repository, repositoryLocation } from "../repository.ts";
@@ -108,8 +109,7 @@ class ResticProcess {
       this.#hasExited = true;
       clearInterval(monitor);
     });
-    // Make restic the OOM killer's first choice, so that pods are spared.
-    void writeFile(`/proc/${child.pid}/oom_score_adj`, "1000").catch(() => undefined);
+    preferAsOomVictim(child);
     if (input !== undefined) void this.#pipeInput(input);
   }
 

@@ -1,0 +1,49 @@
+/** Checks swap on a host with systemd and cgroups v2, where `wherry doctor --swap` has run and Wherry is ready. */
+import { deepEqual, equal, match, notEqual, ok } from "node:assert/strict";
+import { until } from "../node_on_vm.ts";
+import type { VirtualMachine } from "../virtual_machine.ts";
+
+const swapFile = "/var/lib/wherry.swapfile";
+
+/** The swap limit of each daemon's cgroup. The fencing guard runs only with replicated volumes. */
+async function daemonLimits(vm: VirtualMachine): Promise<string[]> {
+  const units = "wherry.service docker.service containerd.service wherry-*.scope";
+  const limits = await vm.run(
+    `cd /sys/fs/cgroup/system.slice; for unit in ${units}; do cat $unit/memory.swap.max; done`,
+  );
+  return [...new Set(limits.trim().split("\n"))];
+}
+
+const untilResident = (vm: VirtualMachine) =>
+  until("the daemons to be kept in memory", async () => (await daemonLimits(vm)).join() === "0");
+
+/** Changes nothing, so it can be repeated after a reboot. At least one pod must be running. */
+export async function checkSwap(vm: VirtualMachine): Promise<void> {
+  equal((await vm.run("swapon --show=NAME --noheadings")).trim(), swapFile);
+  equal((await vm.run(`stat -c %a ${swapFile}`)).trim(), "600");
+  equal((await vm.run("cat /sys/module/zswap/parameters/enabled")).trim(), "Y");
+  await untilResident(vm);
+  await vm.run("systemctl daemon-reload");
+  deepEqual(await daemonLimits(vm), ["0"]);
+  match(await vm.run("systemctl show -p OOMPolicy wherry"), /=continue/);
+  // A limit of 0 on any of these would keep every container from swapping.
+  for (const cgroup of ["system.slice", "wherry.slice"])
+    notEqual((await vm.run(`cat /sys/fs/cgroup/${cgroup}/memory.swap.max`)).trim(), "0", cgroup);
+  ok((await vm.run("find /sys/fs/cgroup/wherry.slice -name 'docker-*.scope'")).trim() !== "", "no pod is running");
+}
+
+/** Needs live-restore, or the pods restart. */
+export async function checkSwapAfterDockerRestart(vm: VirtualMachine): Promise<void> {
+  await vm.run("systemctl restart containerd docker");
+  deepEqual(await daemonLimits(vm), ["0"]);
+}
+
+/** Uninstalls Wherry, so it comes last. */
+export async function checkSwapAfterUninstall(vm: VirtualMachine): Promise<void> {
+  match(await vm.run("wherry uninstall --yes"), /Removed the swap file/);
+  equal((await vm.run("swapon --show --noheadings")).trim(), "");
+  equal((await vm.run("cat /sys/module/zswap/parameters/enabled")).trim(), "N");
+  equal((await vm.run("find /etc /var/lib -maxdepth 4 -name '*wherry*swap*'")).trim(), "");
+  for (const unit of ["docker", "containerd"])
+    equal((await vm.run(`cat /sys/fs/cgroup/system.slice/${unit}.service/memory.swap.max`)).trim(), "max", unit);
+}
