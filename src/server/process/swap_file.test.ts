@@ -62,6 +62,12 @@ test("the file is private, and its removal restores the host", async () => {
   expect([files(), read(zswap), read("/proc/swaps")]).toEqual([[], "N", ownersSwap]);
 });
 
+test("a command that loses a race leaves the other's file alone", async () => {
+  await swapFile().add(size);
+  await expect(failing("systemctl").add(size)).rejects.toThrow("another command");
+  expect(files()).toEqual(added);
+});
+
 test("zswap that the owner turned on stays on", async () => {
   write(zswap, "Y\n");
   await swapFile().add(size);

@@ -1,6 +1,6 @@
 /** Adds and removes Wherry's swap file. See cluster/installation/DESIGN.md. Like up.ts, this uses real I/O directly. */
 import { existsSync } from "node:fs";
-import { mkdir, readFile, rm, stat, statfs, writeFile } from "node:fs/promises";
+import { mkdir, readFile, realpath, rm, stat, statfs, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type SwapFile, type SwapHost, swapFilePath } from "../../cluster/installation/swap_plan.ts";
 import { describeError } from "../../env/log.ts";
@@ -66,8 +66,9 @@ export class HostSwapFile implements SwapFile {
 
   add(sizeBytes: number): Promise<{ readonly usesZswap: boolean }> {
     return this.#exclusively(async () => {
+      if (await this.#isActive()) throw new Error(`another command has just added ${swapFilePath}`);
       try {
-        if (!(await this.#isActive())) await this.#createFile(sizeBytes);
+        await this.#createFile(sizeBytes);
         await this.#enableZswap();
         // The swap is turned on last, so a host that has it has everything else too.
         await this.#enableUnit();
@@ -104,7 +105,7 @@ export class HostSwapFile implements SwapFile {
     // With --posix, a file system that cannot preallocate gets the blocks written instead.
     await this.#tool("fallocate", "--posix", "--length", String(sizeBytes), path);
     if ((await stat(path)).size !== sizeBytes)
-      throw new Error(`cannot allocate ${formatCapacity(sizeBytes)} in ${path}`);
+      throw new Error(`cannot allocate ${formatCapacity(sizeBytes)} in ${path}; check that the disk has room`);
     await this.#tool("mkswap", path);
     await realDisk.rename(path, this.#path(swapFilePath));
     await realDisk.syncDirectory(dirname(path));
@@ -143,7 +144,7 @@ export class HostSwapFile implements SwapFile {
 
   /** Resolves to the reason if the file stays in use. */
   async #turnOff(): Promise<string | undefined> {
-    const usedBytes = (await this.#swapAreas()).get(this.#path(swapFilePath));
+    const usedBytes = await this.#usedBytes();
     if (usedBytes === undefined) return undefined;
     // swapoff would try anyway, and get processes killed.
     if (usedBytes > 0 && usedBytes + swapoffMarginBytes > (await this.#memoryBytes("MemAvailable")))
@@ -165,8 +166,13 @@ export class HostSwapFile implements SwapFile {
     return new Map(Array.from(rows, ([, name = "", used]) => [name, Number(used) * 1024]));
   }
 
+  /** Undefined if the file is not in use. The kernel lists it without symbolic links. */
+  async #usedBytes(): Promise<number | undefined> {
+    return (await this.#swapAreas()).get(await realpath(this.#path(swapFilePath)).catch(() => ""));
+  }
+
   async #isActive(): Promise<boolean> {
-    return (await this.#swapAreas()).has(this.#path(swapFilePath));
+    return (await this.#usedBytes()) !== undefined;
   }
 
   async #memoryBytes(field: string): Promise<number> {
