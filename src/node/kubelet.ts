@@ -10,6 +10,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { untilAborted } from "../lib/abort.ts";
 import type { PortCheck } from "../wherry_api/networking/checks.ts";
 import { LogLinks, removeBrokenLogLinks } from "./container/log_links.ts";
+import { MemoryCeiling } from "./container/memory_ceiling.ts";
 import { createCsi } from "./csi/csi.ts";
 import { NodeDevices } from "./devices/node_devices.ts";
 import { EvictionManager } from "./eviction/eviction.ts";
@@ -62,7 +63,7 @@ export interface Kubelet {
   readonly isMemoryShort: () => boolean;
   /** Resolves when the Node is ready in the API. */
   readonly ready: Promise<void>;
-  /** Deletes the usage history of a namespace that no longer exists. */
+  /** Deletes the usage history and the exemptions from the memory ceiling of a namespace that no longer exists. */
   readonly forgetNamespaceUsage: (namespace: string) => void;
 }
 
@@ -97,6 +98,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     onPodChanged: (uid) => {
       logLinks.update(uid, runtimeCache.forPod(uid).containers);
       workers.runtimeChanged(uid);
+      ceiling.trigger();
     },
     onReachabilityChanged: setRuntimeAvailability,
   });
@@ -173,6 +175,12 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     pods,
   });
   const [{ dockerRootDir }, { cgroups }] = [stats, stats.usage];
+  const containers = () => runtimeCache.containers();
+  const ceiling: MemoryCeiling = new MemoryCeiling({
+    ...options,
+    ...{ runtime, log, cgroups, containers },
+    pod: (uid) => workers.pod(uid),
+  });
   const eviction = new EvictionManager({
     ...options,
     ...{
@@ -264,8 +272,9 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       directoryCreated.then(() => csi.run(signal)),
       directoryCreated.then(() => devices.run(untilAborted(signal))),
       stats.usage.run(signal),
-      reportFaults({ ...options, events, cgroups, dockerRootDir, containers: () => runtimeCache.containers() }, signal),
       shortMemory.run(signal),
+      reportFaults({ ...options, events, cgroups, dockerRootDir, containers }, signal),
+      ceiling.run(signal),
       eviction.run(signal),
       shutdown.run(signal),
       networkRepair.run(signal),
@@ -292,6 +301,9 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     isRuntimeDown: () => runtimeCache.isDown,
     isMemoryShort: () => shortMemory.isShort,
     ready: ready.promise,
-    forgetNamespaceUsage: (namespace) => stats.usage.forgetNamespace(namespace),
+    forgetNamespaceUsage(namespace) {
+      stats.usage.forgetNamespace(namespace);
+      ceiling.forgetNamespace(namespace);
+    },
   };
 }

@@ -246,7 +246,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
     const { pods, kubelet } = node;
     if (history !== undefined) {
       const { nodeName } = config;
-      const options = { ...env, pods, kubelet, store: datastore.store, nodeName };
+      const options = { ...env, client: api.admin, pods, kubelet, store: datastore.store, nodeName };
       lifecycle.trackTask("last container log lines", recordCrashLogs(options, lifecycle.stopSignal));
     }
     lifecycle.trackTask(

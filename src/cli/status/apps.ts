@@ -7,6 +7,7 @@ import { readList } from "../../client/rest/object.ts";
 import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
+import { ceilingFindings } from "../../health/diagnosis/findings/ceiling_findings.ts";
 import { diskForecastFindings } from "../../health/diagnosis/findings/forecast_findings.ts";
 import { healthFindings } from "../../health/diagnosis/findings/health_findings.ts";
 import { limitsFindings } from "../../health/diagnosis/findings/limits_findings.ts";
@@ -21,6 +22,7 @@ import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -69,10 +71,11 @@ export async function readApps(
       readList(api, cronJobKind, namespace),
       readList(api, ingressKind, namespace),
     ]);
-    const [checks, classes, refused] = await Promise.all([
+    const [checks, classes, refused, nodes] = await Promise.all([
       readChecks(api, namespace, { isFresh }),
       ingresses.length === 0 ? [] : readList(api, ingressClassKind, undefined).catch(() => []),
       readRefusedConnections(api, namespace),
+      readList(api, nodeKind, undefined).catch(() => []),
     ]);
     const routes = [...ingresses, ...(await readServedIngressRoutes(api, namespace, checks))];
     const ingressChecks = await readIngressEvidence(api, routes, namespace);
@@ -98,6 +101,7 @@ export async function readApps(
         ...unprotected,
         ...outsideForks(healthFindings(apps, objects, nowMs, checks.domainChecks), namespaces),
         ...limitsFindings(refused, apps),
+        ...ceilingFindings(nodes, apps),
       ],
     };
   } catch (error) {

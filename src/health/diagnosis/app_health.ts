@@ -279,6 +279,8 @@ function podProblem(pod: Observed<Pod>, { nowMs, portChecks, terms }: HealthInpu
     (one) =>
       !wasInterrupted(pod, one) && isWithinGracePeriod(one.lastState?.terminated?.finishedAt, nowMs, recentRestartMs),
   );
+  const wasKilled = restarted !== undefined && lastTermination(restarted)?.reason === "OOMKilled";
+  if (terms.isForOwner && wasKilled) return stateText(terms, "OOMKilled");
   const exitCode = restarted && lastTermination(restarted)?.exitCode;
   const verb = exitCode === 0 ? "exited" : "crashed";
   const exit = exitCode === undefined ? "" : ` (it ${verb} with exit code ${exitCode})`;

@@ -23,6 +23,9 @@ export const appCommand = (verb: string, app: AppRef, ...args: readonly (string 
 export const serviceCommand = (verb: string, app: AppRef, service: string, ...args: readonly string[]): string =>
   wherryCommand([verb, `${app.name}/${service}`, ...args], namespaceToName(app));
 
+/** Sets a service's limit, in its app's directory. */
+export const memoryCommand = (service: string): string => wherryCommand(["deploy", "--memory", `${service}=SIZE`]);
+
 /** Builds a `wherry volume` command for all volumes of the app, or for the claim if it belongs to none. */
 export const volumeCommand = (verb: string, app: AppRef | undefined, claim: AppRef, ...args: readonly string[]) =>
   app === undefined

@@ -1,5 +1,6 @@
 import type { ContainerState } from "../../kinds/core/pod.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { formatCapacity } from "../../lib/byte_size.ts";
 
 export type Termination = DeepReadonly<NonNullable<ContainerState["terminated"]>>;
 
@@ -14,6 +15,10 @@ const meanings: ReadonlyMap<number, string> = new Map([
 ]);
 
 export const noSpaceWords = /no space left on device|ENOSPC|disk (is )?full/i;
+
+/** Why a service with a memory ceiling was killed. Only the kernel's log tells the two causes apart. */
+export const ceilingKillText = (ceilingBytes: number): string =>
+  `it reached its ceiling, which is the server's memory (${formatCapacity(ceilingBytes)}), or the server's memory and swap were full`;
 
 /** Describes a container's exit, such as "exit code 137, killed for lack of memory". */
 export function terminationText({ exitCode, reason, message = "" }: Termination): string {

@@ -1,6 +1,6 @@
 /** Presents the diagnosis of a Compose service to its owner, with the commands for apps. It must have `ownerTerms`. */
 
-import { appCommand, serviceCommand } from "./command_text.ts";
+import { appCommand, memoryCommand, serviceCommand } from "./command_text.ts";
 import type { Cause, CauseId, Diagnosis, Remedy, TimelineStep } from "./diagnosis.ts";
 import { type OwnedApp, redeployAdvice, settingCommand } from "./redeploy_advice.ts";
 
@@ -22,6 +22,7 @@ const fixes: Partial<Record<CauseId, string>> = {
 
 function remedyForOwner({ id, remedy: { text, command } }: Cause, app: OwnedApp, service: string): Remedy {
   if (command === "wherry deploy") return { text, command: redeployAdvice(app).command };
+  if (command === memoryCommand(service)) return { text, command: settingCommand(app, "--memory", `${service}=SIZE`) };
   if (/^wherry (edit|set|patch) (?!quota|pv)/.test(command)) {
     const advice = redeployAdvice(app, id);
     return { ...advice, text: `${fixes[id] ?? "Correct the app's files or settings"}, and ${advice.text}` };

@@ -20,7 +20,7 @@ export const termsFor = (labels: Readonly<Record<string, string>> | null | undef
 const statesForOwner: readonly (readonly [reason: RegExp, text: string])[] = [
   [/^(Init:)?CrashLoopBackOff$/, "it keeps exiting"],
   [/^(Init:)?(ImagePullBackOff|ErrImagePull|ErrImageNeverPull|InvalidImageName)$/, "its image cannot be pulled"],
-  [/^(Init:)?OOMKilled$/, "it ran out of memory"],
+  [/^(Init:)?OOMKilled$/, "it ran out of memory (--memory sets its limit)"],
 ];
 
 /** `reason` is Kubernetes' code for the state of a container or a pod. */

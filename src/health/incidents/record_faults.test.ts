@@ -1,9 +1,17 @@
 import { expect, test } from "bun:test";
+import type { Client } from "../../client/client.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { ceilingAnnotation, exemptAnnotation } from "../../wherry_api/node/memory_ceiling.ts";
 import type { HistoryEvent } from "../history/history_event.ts";
 import { incidentOf, keyOfEntry } from "../history/incident_entries.ts";
 import { recordContainerFault } from "./record_faults.ts";
+
+const nodes = [
+  { metadata: { name: "n1", annotations: { [ceilingAnnotation]: "2000000000", [exemptAnnotation]: "shop/large" } } },
+  { metadata: { name: "without-swap" } },
+];
+const client = { list: async () => ({ items: nodes }) } as unknown as Client;
 
 test("a crash loop is one incident across pods, and another cause or a later crash is one of its own", async () => {
   const entries = new Map<string, HistoryEvent>();
@@ -18,8 +26,10 @@ test("a crash loop is one incident across pods, and another cause or a later cra
     }) as unknown as Observed<Pod>;
   const minutes = [...Array(100).keys(), 99, 200];
   for (const minute of minutes)
-    await recordContainerFault(store, podOf(`web-${minute % 7}`), "web", minute * 300_000, { exitCode: 1 });
-  await recordContainerFault(store, podOf("web-0"), "web", 0);
+    await recordContainerFault({ incidents: store, client }, podOf(`web-${minute % 7}`), "web", minute * 300_000, {
+      exitCode: 1,
+    });
+  await recordContainerFault({ incidents: store, client }, podOf("web-0"), "web", 0);
   expect([...entries.values()].map(incidentOf).map(({ text, count }) => [text, count])).toEqual([
     ["web crashed with exit code 1", 100],
     ["web crashed with exit code 1", undefined],
@@ -37,6 +47,20 @@ test.each([
   const entries: HistoryEvent[] = [];
   const store = { lastEnded: async () => undefined, end: async (entry: HistoryEvent) => void entries.push(entry) };
   const pod = { metadata: { name: "web", ...marks }, spec: { containers: [] } } as unknown as Observed<Pod>;
-  await recordContainerFault(store, pod, "web", 0, { exitCode: 100 });
+  await recordContainerFault({ incidents: store, client }, pod, "web", 0, { exitCode: 100 });
   expect(entries).toHaveLength(count);
+});
+
+test.each([
+  ["web", "n1", { exitCode: 137, reason: "OOMKilled" }, /^web was killed .*ceiling.*2\.0 GB.*--memory/],
+  ["web", "n1", undefined, /^a process of web was killed .*ceiling.*--memory/],
+  ["large", "n1", undefined, /lack of memory$/],
+  ["web", "without-swap", undefined, /lack of memory$/],
+])("a kill of %s on %s names the ceiling only if the service has one", async (name, nodeName, exit, text) => {
+  const entries: HistoryEvent[] = [];
+  const store = { lastEnded: async () => undefined, end: async (entry: HistoryEvent) => void entries.push(entry) };
+  const metadata = { namespace: "shop", name, labels: { "compose.wherry.io/project": "shop" } };
+  const pod = { metadata, spec: { nodeName, containers: [{ name }] } } as unknown as Observed<Pod>;
+  await recordContainerFault({ incidents: store, client }, pod, name, 0, exit);
+  expect(entries.map(incidentOf)[0]?.text).toMatch(text);
 });

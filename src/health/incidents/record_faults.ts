@@ -6,6 +6,7 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
@@ -14,7 +15,8 @@ import { isRunPod } from "../../wherry_api/access/runs.ts";
 import { diskFullReason, processKilledReason } from "../../wherry_api/cluster/event_history.ts";
 import { type Incident, incidentIds } from "../../wherry_api/cluster/incidents.ts";
 import { helperLabel, releaseCommandAnnotation, scheduledForLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { type Termination, terminationText } from "../diagnosis/exit_code.ts";
+import { ceilingOf } from "../../wherry_api/node/memory_ceiling.ts";
+import { ceilingKillText, type Termination, terminationText } from "../diagnosis/exit_code.ts";
 import { lastSeenMs } from "../diagnosis/pod_view.ts";
 import { incidentEntry } from "../history/incident_entries.ts";
 import { appAndServiceOf, workloadNameOf } from "../logs/origin.ts";
@@ -22,6 +24,11 @@ import type { IncidentStore } from "./incident_store.ts";
 
 type Faults = Pick<IncidentStore, "lastEnded" | "end">;
 type Fault = Omit<Incident, "isOutage" | "count">;
+
+interface FaultRecorder {
+  readonly incidents: Faults;
+  readonly client: Pick<Client, "list">;
+}
 
 /** Twice the longest pause in a crash loop, so that a loop is one entry. */
 const repeatsWithinMs = 600_000;
@@ -40,14 +47,21 @@ async function record(incidents: Faults, node: string, fault: Fault): Promise<vo
   await incidents.end(incidentEntry("Fault", key, { ...fault, isOutage: false, endMs, ...repeat }));
 }
 
+async function ceilingClause(client: FaultRecorder["client"], pod: Observed<Pod>, container: string): Promise<string> {
+  const nodes = await client.list(nodeKind).catch(() => undefined);
+  const ceiling = ceilingOf(pod, container, nodes?.items ?? []);
+  return ceiling === undefined ? "" : `: ${ceilingKillText(ceiling)}. --memory sets another limit`;
+}
+
 /** Without `exit`, one of the container's processes was killed for lack of memory, and the container runs on. */
 export async function recordContainerFault(
-  incidents: Faults,
-  { metadata, spec }: Observed<Pod>,
+  { incidents, client }: FaultRecorder,
+  pod: Observed<Pod>,
   container: string,
   atMs: number,
   exit?: Termination,
 ): Promise<void> {
+  const { metadata, spec } = pod;
   const { labels, annotations } = metadata;
   // Commands have entries of their own.
   const isCommand = isRunPod(metadata) || labels?.[scheduledForLabel] || annotations?.[releaseCommandAnnotation];
@@ -57,7 +71,10 @@ export async function recordContainerFault(
   const victim = `${exit ? "" : "a process of "}${service}${limit ? `, which has a limit of ${limit},` : ""}`;
   const [id, text] =
     exit === undefined || exit.reason === "OOMKilled"
-      ? [incidentIds.outOfMemory, `${victim} was killed for lack of memory`]
+      ? [
+          incidentIds.outOfMemory,
+          `${victim} was killed for lack of memory${await ceilingClause(client, pod, container)}`,
+        ]
       : [incidentIds.crash, `${service} crashed with ${terminationText(exit)}`];
   const fault = { id, namespace: metadata.namespace ?? "", name: workloadNameOf(metadata), text, startMs: atMs };
   await record(incidents, spec.nodeName ?? "", fault);
@@ -68,7 +85,7 @@ async function recordEvent(incidents: Faults, client: Client, event: Observed<Ev
   const endMs = lastSeenMs(event);
   if (event.reason === processKilledReason) {
     const pod = await client.get(podKind, { namespace, name }).catch(ignoreNotFound);
-    return pod && recordContainerFault(incidents, pod, /\{(.*)\}/.exec(fieldPath)?.[1] ?? "", endMs);
+    return pod && recordContainerFault({ incidents, client }, pod, /\{(.*)\}/.exec(fieldPath)?.[1] ?? "", endMs);
   }
   // The users of other namespaces can write Events too.
   if (kind !== "Node" || namespace !== "default") return;

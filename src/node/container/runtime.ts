@@ -41,6 +41,11 @@ export interface ContainerRuntime {
    * InvalidArgument if the container uses more memory than the new limit.
    */
   updateContainer(containerId: string, resources: ContainerResources): Promise<void>;
+  /**
+   * Limits a running container's memory and swap together in cgroups v1, and only its swap in cgroups v2. The limit
+   * lasts until the container exits.
+   */
+  setMemoryCeiling(containerId: string, bytes: number): Promise<void>;
 
   /** Lists this cluster's sandboxes and containers, running or not. `podUids` restricts the list to those pods. */
   list(podUids?: readonly string[]): Promise<{

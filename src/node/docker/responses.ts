@@ -68,6 +68,7 @@ export const InspectedContainer = z.object({
     PidMode: z.string().default(""),
     IpcMode: z.string().default(""),
     CgroupParent: z.string().default(""),
+    DeviceRequests: z.array(z.unknown()).nullish(),
   }),
 });
 export type InspectedContainer = z.infer<typeof InspectedContainer>;

@@ -4,6 +4,7 @@
  */
 
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
+import type { Client } from "../../client/client.ts";
 import type { Informer } from "../../client/informer.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -32,6 +33,7 @@ import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.
 export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {
   readonly pods: Informer<Pod>;
   readonly kubelet: Pick<KubeletLink, "logs">;
+  readonly client: Pick<Client, "list">;
   readonly store: Store;
   readonly nodeName: string;
 }
@@ -84,7 +86,7 @@ async function recordCrash(
   status: ReadonlyContainerStatus,
   signal: AbortSignal,
 ): Promise<void> {
-  const { clock, nodeName, store } = options;
+  const { client, clock, nodeName, store } = options;
   const termination = lastTermination(status);
   if (termination === undefined) return;
   const { namespace = "default", name, uid } = pod.metadata;
@@ -94,7 +96,8 @@ async function recordCrash(
   const existingEvent = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
   // After this process restarts, the informer delivers every pod again, so this crash may already be recorded.
   if (existingEvent !== undefined && existingEvent.lastMs >= finishedMs) return;
-  if (!wasInterrupted(pod, status)) await recordContainerFault(incidents, pod, status.name, finishedMs, termination);
+  if (!wasInterrupted(pod, status))
+    await recordContainerFault({ incidents, client }, pod, status.name, finishedMs, termination);
   const event: HistoryEvent = {
     namespace,
     kind: "Pod",

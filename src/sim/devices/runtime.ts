@@ -45,6 +45,7 @@ export interface SimContainer {
   readonly config: ContainerConfig;
   /** Initially the resources in `config`. `updateContainer` changes them. */
   resources: ContainerResources;
+  ceilingBytes?: number;
   readonly createdAtMs: number;
   process: SimProcess | undefined;
   state: "created" | "running" | "exited";
@@ -266,6 +267,11 @@ export class SimRuntime implements ContainerRuntime {
         `Cannot update the container ${containerId}: it uses more memory than that`,
       );
     container.resources = { ...container.resources, ...resources };
+  }
+
+  async setMemoryCeiling(containerId: string, bytes: number): Promise<void> {
+    await this.#docker.simulateCall("update", 5, 15);
+    this.#container(containerId).ceilingBytes = bytes;
   }
 
   async list(

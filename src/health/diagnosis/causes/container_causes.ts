@@ -2,9 +2,10 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { addQuantities, formatQuantity, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { appCommand, quoted, resourceArgument, wherryCommand } from "../command_text.ts";
+import { ceilingOf } from "../../../wherry_api/node/memory_ceiling.ts";
+import { appCommand, memoryCommand, quoted, resourceArgument, wherryCommand } from "../command_text.ts";
 import type { Cause, Remedy } from "../diagnosis.ts";
-import { noSpaceWords, terminationText } from "../exit_code.ts";
+import { ceilingKillText, noSpaceWords, terminationText } from "../exit_code.ts";
 import type { Observation, WorkloadView } from "../observation.ts";
 import {
   containerStatusesOf,
@@ -247,6 +248,13 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Reado
     (one) => one.name === status.name,
   );
   const limit = container?.resources?.limits?.memory;
+  const ceiling = ceilingOf(pod, status.name, observation.nodes);
+  if (ceiling !== undefined)
+    return {
+      id: "OutOfMemory",
+      summary: `the container ${status.name} was killed for lack of memory: ${ceilingKillText(ceiling)}`,
+      remedy: { text: "Look for a leak, or give it a limit of its own", command: memoryCommand(status.name) },
+    };
   if (limit === undefined)
     return {
       id: "OutOfMemory",

@@ -49,6 +49,7 @@ const apps = {
   PlainHttp: withoutAlert("low", "A domain has a certificate from Wherry, but [does not redirect HTTP to HTTPS](../guides/domains.md#https)", "Run the command that it shows"),
   ConnectionRefused: withoutAlert("medium", "An app's [limits](../guides/people-and-jobs.md#an-apps-limits) have refused a connection in the last hour", "An admin runs the `wherry access allow` command that it shows"),
   RefusalsUnknown: withoutAlert("low", "A node of an app with limits did not say which connections they have refused", "`wherry status`"),
+  NoMemoryCeiling: withoutAlert("low", "A service is exempt from [the memory ceiling](../guides/memory.md#the-ceiling), because it was above it", "Limit it with `--memory`"),
   RouteClosed: withoutAlert("high", "An Ingress is [closed](../kubernetes/reference/ingress-annotations.md#closed-routes)", "Change its annotations"),
   AccessControlLost: withoutAlert("high", "[Another controller](../guides/traefik.md#if-you-install-traefik) serves an Ingress, and ignores its access control", "Set its class to `wherry`"),
   ClosedToIPv6: withoutAlert("low", "Pods or published ports get no IPv6, because it would bypass your firewall rules", "See [IPv6](../guides/ipv6.md#your-own-firewall-rules)"),

@@ -15,6 +15,8 @@ import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
 const cgroupRoot = "/sys/fs/cgroup";
 const periodMicros = 100_000;
 
+export const hasCgroupsV2 = (): boolean => existsSync(`${cgroupRoot}/cgroup.controllers`);
+
 /**
  * The `CgroupParent` of a pod's containers. For systemd, the UID's hyphens are replaced, because a hyphen in a slice
  * name starts a new level of the hierarchy.
@@ -84,8 +86,7 @@ async function limitHugePages(
   v2Path: string,
   pools: NonNullable<PodLimits["hugePages"]>,
 ) {
-  let directory =
-    v1Directory ?? (existsSync(`${cgroupRoot}/cgroup.controllers`) ? cgroupRoot : `${cgroupRoot}/unified`);
+  let directory = v1Directory ?? (hasCgroupsV2() ? cgroupRoot : `${cgroupRoot}/unified`);
   if (v1Directory === undefined) {
     const controllers = await readFile(`${directory}/cgroup.controllers`, "utf8").catch(() => "");
     if (!controllers.includes("hugetlb") || !basename(v2Path).includes("pod")) return;
@@ -116,6 +117,15 @@ async function setSliceLimits(slice: string, { cpuQuotaMicros, memoryBytes }: Po
   if (properties.length > 0) await systemctl("set-property", "--runtime", slice, ...properties);
 }
 
+/** Limits a container's swap in cgroups v2. At a reload, systemd resets a limit that it was not told. */
+export async function setSwapLimit(id: string, pid: number, bytes: number, tellsSystemd: boolean): Promise<void> {
+  if (tellsSystemd) return systemctl("set-property", "--runtime", `docker-${id}.scope`, `MemorySwapMax=${bytes}`);
+  // The process may be in a cgroup below the container's.
+  const path = new RegExp(`^0::(.*${id}[^/\\n]*)`, "m").exec(await readFile(`/proc/${pid}/cgroup`, "utf8"))?.[1];
+  if (path === undefined) throw new Error(`its process ${pid} is in another cgroup`);
+  await writeFile(`${cgroupRoot}${path}/memory.swap.max`, String(bytes));
+}
+
 /** The limits of all pods together. */
 export interface AllPodsLimits {
   readonly memoryBytes: number;
@@ -130,7 +140,7 @@ export async function setAllPodsLimits(
   driver: RuntimeVersion["cgroupDriver"],
   limits: AllPodsLimits | undefined,
 ): Promise<void> {
-  const isUnified = existsSync(`${cgroupRoot}/cgroup.controllers`);
+  const isUnified = hasCgroupsV2();
   const directoryOf = (controller: string) =>
     `${cgroupRoot}${isUnified ? "" : `/${controller}`}/${driver === "systemd" ? "wherry.slice" : "wherry"}`;
   const memoryFile = `${directoryOf("memory")}/${isUnified ? "memory.max" : "memory.limit_in_bytes"}`;

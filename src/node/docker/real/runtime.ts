@@ -40,7 +40,15 @@ import { HiddenContainers, markerDirectory } from "./hidden_containers.ts";
 import { listHostDevices } from "./host_devices.ts";
 import { DockerImageFiles } from "./image_files.ts";
 import { DockerImages } from "./images.ts";
-import { type AllPodsLimits, podCgroup, removePodCgroup, setAllPodsLimits, setPodLimits } from "./pod_cgroups.ts";
+import {
+  type AllPodsLimits,
+  hasCgroupsV2,
+  podCgroup,
+  removePodCgroup,
+  setAllPodsLimits,
+  setPodLimits,
+  setSwapLimit,
+} from "./pod_cgroups.ts";
 import { isMountedByAnyProcess } from "./process_mounts.ts";
 import { DockerProcesses } from "./processes.ts";
 import { DockerStorage } from "./storage.ts";
@@ -470,6 +478,17 @@ class DockerRuntime implements ContainerRuntime {
     } catch (error) {
       throw dockerError(action, error);
     }
+  }
+
+  async setMemoryCeiling(containerId: string, bytes: number): Promise<void> {
+    if (!hasCgroupsV2()) return this.updateContainer(containerId, { memoryLimitBytes: bytes, oomScoreAdjust: 0 });
+    // Docker limits swap only together with memory, and programs size themselves by a memory limit.
+    const inspected = await this.#containerList.inspect(containerId);
+    // A change through systemd would take away the GPUs that NVIDIA's hook has allowed without it.
+    const tellsSystemd = (await this.#cgroupDriver()) === "systemd" && !inspected?.HostConfig.DeviceRequests?.length;
+    await setSwapLimit(containerId, inspected?.State.Pid ?? 0, bytes, tellsSystemd).catch((error: unknown) => {
+      throw dockerError(`limit the swap of the container ${containerId}`, error);
+    });
   }
 
   /**
