@@ -32,6 +32,9 @@ export const entrypoint = (portVariable: string | undefined): Lines => [
   writeFile("/usr/local/bin/java-entrypoint", [
     "limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null)",
     "case $limit in max | ?????????????*) limit=; esac",
+    // In cgroups v1, the memory ceiling shows as a limit of the server's memory.
+    "read -r _ total _ </proc/meminfo",
+    `[ \${limit:-0} -lt $((total * 1024)) ] || limit=`,
     `percent=$((100 - 100 * 268435456 / \${limit:-1}))`,
     "percent=$((percent < 25 ? 25 : percent > 75 ? 75 : percent))",
     'export JAVA_TOOL_OPTIONS="-XX:MaxRAMPercentage=$percent.0 -XX:+ExitOnOutOfMemoryError $JAVA_TOOL_OPTIONS"',
