@@ -19,6 +19,12 @@ export function until<T>(description: string, condition: () => Promise<T | undef
   return eventually(description, paced, 2_700_000);
 }
 
+/** Prints a step with its time and the VM's memory. */
+export async function report(vm: VirtualMachine, step: string): Promise<void> {
+  const memory = await vm.run(`awk '/^Mem(Total|Available)/ { printf " %s %d MB", $1, $2 * 0.001024 }' /proc/meminfo`);
+  console.log(`${String(Math.round(performance.now() / 1000)).padStart(5)} s  ${step};${memory}`);
+}
+
 export function untilReady(vm: VirtualMachine): Promise<string> {
   return until("the node", () => vm.run("wherry get --raw /readyz"));
 }
@@ -30,10 +36,12 @@ export function untilReady(vm: VirtualMachine): Promise<string> {
 export async function installNode(
   vm: VirtualMachine,
   settings: Readonly<Record<string, string>> = {},
-  { appliesFixes = false } = {},
+  { appliesFixes = false, addsSwap = false } = {},
 ): Promise<void> {
   await vm.put("/usr/local/bin/wherry", readFileSync(executable), "755");
   if (appliesFixes) await vm.run("wherry doctor --before-install --fix --yes");
+  // The installer runs this for --swap.
+  if (addsSwap) await vm.run("wherry doctor --swap");
   await vm.put("/etc/systemd/system/wherry.service", systemdUnit());
   const lines = Object.entries(settings).map(([name, value]) => `Environment=${name}=${value}\n`);
   await vm.run("mkdir -p /etc/systemd/system/wherry.service.d");

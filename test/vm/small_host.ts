@@ -1,140 +1,52 @@
-/** Runs a full workload on a host with 1 GB of memory: `bun run small-host --help`. Requires dist/wherry. */
-import { deepEqual, equal, match, ok } from "node:assert/strict";
-import { readFileSync } from "node:fs";
+/** Runs workloads on a host with 1 GB of memory: `bun run small-host --help`. Requires dist/wherry. */
 import { parseArgs } from "node:util";
-import Docker from "dockerode";
-import { loadDatabaseImages } from "../e2e/support/database_images.ts";
-import { apply, pod, untilOutputMatches } from "./checks/check.ts";
-import { installNode, until, untilReady } from "./node_on_vm.ts";
+import { report } from "./node_on_vm.ts";
+import { checkApps } from "./small_host_apps.ts";
+import { checkPods } from "./small_host_pods.ts";
 import { VirtualMachine } from "./virtual_machine.ts";
 
 const usage = `Usage: bun run small-host [OPTIONS]
 
-Boots a Debian VM with 1 GB of memory, no swap, systemd and cgroups v2, and installs dist/wherry with its default
-settings and the fixes that the installer offers. It runs 30 nginx pods and PostgreSQL, takes a backup with the
-database's volume, and uses the console. Then a pod without limits uses up all memory, first with the default settings
-and then with --kube-reserved. Wherry, Docker and the database must survive. Requires root, qemu-system-x86,
-debootstrap, openssh-client and restic.
+For each part, boots a Debian VM with 1 GB of memory, systemd and cgroups v2, and installs dist/wherry with its default
+settings and the fixes that the installer offers. Requires root, qemu-system-x86, debootstrap, openssh-client and restic.
+
+Parts:
+  pods  Without swap: runs 30 nginx pods and PostgreSQL, takes a backup with the database's volume, and uses the
+        console. Then a pod without limits uses up all memory, first with the default settings and then with
+        --kube-reserved. Wherry, Docker and the database must survive.
+  apps  With --swap: checks --memory, --cpus and the memory ceiling. A service leaks until the kernel kills it, while
+        another app serves. Then the apps grow beyond the memory, and the VM reboots.
 
 Options:
+  --only PART      Run only this part (default: both)
   --release NAME   Debian release: bookworm has Docker 20.10, trixie 26.1 (default: bookworm)
   --directory DIR  Cache for the 2 GB disk image (default: $TMPDIR/wherry-machine)`;
 
 const { values } = parseArgs({
   options: {
+    only: { type: "string" },
     release: { type: "string", default: "bookworm" },
     directory: { type: "string" },
     help: { type: "boolean", short: "h", default: false },
   },
 });
-if (values.help) {
+const { help, only, ...image } = values;
+const parts = Object.entries({ pods: checkPods, apps: checkApps }).filter(([name]) => name === (only ?? name));
+if (help || parts.length === 0) {
   console.log(usage);
-  process.exit(0);
+  process.exit(help ? 0 : 2);
 }
 
-const webPods = 30;
-const { release, directory } = values;
-const system = { release, memoryMb: 1024 };
-const vm = await VirtualMachine.start({ ...system, ...(directory === undefined ? {} : { directory }) });
-
-async function report(step: string): Promise<void> {
-  const memory = await vm.run(`awk '/^Mem(Total|Available)/ { printf " %s %d MB", $1, $2 * 0.001024 }' /proc/meminfo`);
-  console.log(`${String(Math.round(performance.now() / 1000)).padStart(5)} s  ${step};${memory}`);
-}
-
-/** The CLI is a large process, so polling uses curl. */
-const api = (path: string) =>
-  `curl -fsSk -H "Authorization: Bearer $(cat /root/token)" 'https://127.0.0.1:6443${path}'`;
-const podPath = (name: string) => `/api/v1/namespaces/default/pods/${name}`;
-const sql = (query: string) =>
-  vm.run(`wherry exec db -- env PGPASSWORD=secret psql -h 127.0.0.1 -U shop -d postgres -Atc "${query}"`);
-const daemonPids = () => vm.run("systemctl show -p MainPID -p NRestarts wherry docker containerd; pgrep -o postgres");
-
-function untilAllReady(): Promise<true> {
-  const ready = new RegExp(`"readyReplicas":\\s*${webPods}\\b`);
-  const path = "/apis/apps/v1/namespaces/default/deployments/web";
-  return until("the web pods", async () => ready.test(await vm.run(`sleep 40; ${api(path)}`)));
-}
-
-async function deployDatabase(): Promise<void> {
-  const resources = { requests: { storage: "1Gi" } };
-  const claim = { metadata: { name: "db" }, spec: { accessModes: ["ReadWriteOnce"], resources } };
-  const env = { PGDATA: "/data/pg", POSTGRES_USER: "shop", POSTGRES_PASSWORD: "secret" };
-  const spec = {
-    securityContext: { runAsUser: 999, runAsGroup: 999, fsGroup: 999 },
-    volumes: [{ name: "data", persistentVolumeClaim: { claimName: "db" } }],
-  };
-  const container = {
-    image: "postgres:test",
-    command: ["/bin/start-database"],
-    env: Object.entries(env).map(([name, value]) => ({ name, value })),
-    resources: { requests: { memory: "128Mi" } },
-    volumeMounts: [{ name: "data", mountPath: "/data" }],
-  };
-  await apply(vm, { apiVersion: "v1", kind: "PersistentVolumeClaim", ...claim }, pod("db", spec, container));
-}
-
-async function useConsole(): Promise<void> {
-  match(await vm.run(api("/console/")), /<script/);
-  for (const path of ["/console/app.js", "/api/v1/pods", "/apis/metrics.k8s.io/v1beta1/pods", "/api/v1/events"])
-    ok((await vm.run(api(path))).length > 0, path);
-}
-
-async function useUpMemory(name: string): Promise<void> {
-  const before = await daemonPids();
-  // tail buffers a line until its newline, and /dev/zero has none.
-  await apply(vm, pod(name, { restartPolicy: "Never" }, { command: ["tail", "/dev/zero"] }));
-  await untilOutputMatches(vm, api(podPath(name)), /"phase":\s*"Failed"/);
-  equal(await daemonPids(), before);
-  equal((await sql("select count(*) from orders")).trim(), "100000");
-  const killed = await vm.run("dmesg | sed -n 's/.*Killed process [0-9]* (\\(.*\\)).*/\\1/p' | sort -u");
-  // Docker 20.10 does not always report an OOM kill, so check the kernel's log instead of the container's status.
-  const isEvicted = /"reason":\s*"Evicted"/.test(await vm.run(api(podPath(name))));
-  ok(isEvicted || killed.includes("tail"), `the pod ${name} failed for another reason than memory`);
-  const reason = isEvicted ? "evicted" : "killed by the kernel";
-  deepEqual(
-    killed.split("\n").filter((process) => /wherry|docker|containerd|postgres/.test(process)),
-    [],
-  );
-  const evicted = await vm.run("journalctl -u wherry | grep -c 'evicting a pod' || true");
-  await report(`${name}: ${reason}; Wherry, Docker and PostgreSQL survived; evictions so far: ${evicted.trim()}`);
-}
-
-try {
-  await report("booted");
-  await vm.put("/usr/local/bin/restic", readFileSync("/usr/bin/restic"), "755");
-  await loadDatabaseImages(new Docker({ socketPath: await vm.forward("/var/run/docker.sock") }));
-  await installNode(vm, {}, { appliesFixes: true });
-  match(await vm.run("cat /sys/kernel/mm/transparent_hugepage/enabled"), /\[madvise\]/);
-  for (const daemon of ["dockerd", "containerd"])
-    match(await vm.run(`cat /proc/$(pgrep -x ${daemon})/environ`), /GOGC=/, daemon);
-  await vm.run(`sed -n 's/.*token: "\\?\\([^"]*\\).*/\\1/p' /var/lib/wherry/kubeconfig.yaml >/root/token`);
-  await report("the node is ready");
-  await deployDatabase();
-  await vm.run(`wherry create deployment web --image=nginx:1.27 --port=80 --replicas=${webPods}`);
-  await untilAllReady();
-  await until("the database", () => sql("select 1"));
-  await sql("create table orders as select n, md5(n::text) from generate_series(1, 100000) n");
-  await report(`${webPods} nginx pods and PostgreSQL run`);
-  await useConsole();
-  await report("the console was used");
-  await vm.run("mkdir /backups && WHERRY_BACKUP_PASSPHRASE='correct horse' wherry backup now --volumes --to /backups");
-  equal((await vm.run("journalctl -u wherry | grep -c 'evicting a pod' || true")).trim(), "0");
-  await report("a backup with the volume was taken, and no pod was evicted");
-  await useUpMemory("unlimited");
-
-  const reserved = "WHERRY_KUBE_RESERVED=memory=600Mi\nWHERRY_EVICTION_PRESSURE_TRANSITION_PERIOD=0s\n";
-  await vm.put("/etc/default/wherry", reserved);
-  await vm.run("systemctl restart wherry");
-  await untilReady(vm);
-  await untilOutputMatches(vm, "systemctl show -p MemoryMax wherry.slice", /=\d{9}$/m);
-  await useUpMemory("unlimited-with-reservation");
-  await untilAllReady();
-  await report(`${webPods} nginx pods are ready`);
-} catch (error) {
-  console.error(await vm.run("journalctl -u wherry -n 40; dmesg | tail -20; wherry get pods").catch(String));
-  throw error;
-} finally {
-  await vm.remove();
+for (const [name, check] of parts) {
+  const vm = await VirtualMachine.start({ ...image, memoryMb: 1024 });
+  try {
+    await report(vm, `booted for the part "${name}"`);
+    await check(vm);
+  } catch (error) {
+    console.error(await vm.run("journalctl -u wherry -n 40; dmesg | tail -20; wherry get pods -A").catch(String));
+    throw error;
+  } finally {
+    await vm.remove();
+  }
 }
 process.exit(0);
