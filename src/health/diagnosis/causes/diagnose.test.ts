@@ -4,8 +4,10 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { databaseSetupCondition } from "../../../wherry_api/deploy/database_setup.ts";
+import { ceilingAnnotation } from "../../../wherry_api/node/memory_ceiling.ts";
 import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import type { Observation } from "../observation.ts";
+import { diagnosisForOwner } from "../owner_diagnosis.ts";
 import { kubernetesTerms } from "../terms.ts";
 import { diagnose } from "./diagnose.ts";
 
@@ -267,6 +269,21 @@ test("a recently restarted container is reported, although it is ready now", () 
     containerStatus: { ready: true, restartCount: 1, lastState },
   });
   expect(diagnose(observation).causes[0]?.id).toBe("OutOfMemory");
+});
+
+test("a kill of a service that has the memory ceiling names it, and the --memory command for the app's origin", () => {
+  const base = observeShop({ containerStatus: crashing({ exitCode: 137, reason: "OOMKilled" }) });
+  const withMetadata = <T extends { metadata: object }>(objects: readonly T[], more: object) =>
+    objects.map((one) => ({ ...one, metadata: { ...one.metadata, ...more } }));
+  const diagnosis = diagnose({
+    ...base,
+    pods: withMetadata(base.pods, { labels: { [composeProjectLabel]: "shop" } }),
+    nodes: withMetadata(base.nodes, { annotations: { [ceilingAnnotation]: "2000000000" } }),
+  });
+  const app = { name: "shop", namespace: "shop", origin: { type: "saved" } } as const;
+  const [cause] = diagnosisForOwner(diagnosis, app, "app").causes;
+  expect(cause?.summary).toContain("its ceiling, which is the server's memory (2.0 GB)");
+  expect(cause?.remedy.command).toBe("wherry deploy --name shop --saved-files --memory app=SIZE");
 });
 
 test("the timeline lists changes in order and merges repeated steps", () => {

@@ -7,6 +7,7 @@ import { gzipSync } from "node:zlib";
 import Docker from "dockerode";
 import type { Log } from "../../../env/log.ts";
 import { realClock } from "../../../env/real/clock.ts";
+import { realKernelFiles } from "../../../env/real/host/kernel_files.ts";
 import { labels, type PodIdentity } from "../../container/names.ts";
 import {
   type ContainerConfig,
@@ -15,6 +16,7 @@ import {
   type SandboxConfig,
 } from "../../container/runtime.ts";
 import { containerRuntimeContract, type RuntimeUnderTest } from "../../container/runtime_contract.ts";
+import { Cgroups } from "../../metrics/cgroups.ts";
 import { tar } from "../image_archive.ts";
 import { createDockerRuntime } from "./runtime.ts";
 
@@ -271,6 +273,17 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       await setMemoryLimit(200_000_000);
       const { HostConfig } = await docker.getContainer(id).inspect();
       expect([HostConfig.Memory, HostConfig.MemorySwap]).toEqual([200_000_000, 200_000_000]);
+    });
+
+    test("a running container gets a memory ceiling, which outlasts an update of its other resources", async () => {
+      const { runtime, pod, sandboxId } = await startSandbox("ceiling");
+      const id = await runtime.createContainer(sandboxId, shellContainer(pod, "main", "exec sleep 4711"));
+      await runtime.startContainer(id);
+      await runtime.setMemoryCeiling(id, 2 ** 30);
+      await runtime.updateContainer(id, { cpuShares: 4, oomScoreAdjust: 0 });
+      const cgroups = new Cgroups(realKernelFiles, () => performance.now());
+      const file = cgroups.version === 2 ? "memory.swap.max" : "memory.memsw.limit_in_bytes";
+      expect(Number(cgroups.readContainerFile(id, "memory", file))).toBe(2 ** 30);
     });
 
     test("a new sandbox has the pod's hostname and sysctls, only a loopback interface, and IPv6 disabled", async () => {
