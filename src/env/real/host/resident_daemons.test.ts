@@ -62,7 +62,7 @@ test.each([1, 2] as const)("on cgroups v%d, a shared cgroup or one with children
 
 test.each([1, 2] as const)("on cgroups v%d, a cgroup of Wherry's own is enough without systemd", async (version) => {
   const { host, dropIns, resident } = fakeHost(version, "/wherry-daemons", false);
-  await forbidSwap(false, host);
+  await forbidSwap(true, host);
   expect([resident(), dropIns]).toEqual([["wherry-daemons"], {}]);
 });
 

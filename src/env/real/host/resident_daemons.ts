@@ -37,7 +37,9 @@ function findCgroups(host: ResidentHost) {
   // Cgroups below inherit the setting, and a cgroup with another name, such as a login's, has other processes.
   const isDedicated = /wherry/i.test(basename(self)) && host.directories(self).length === 0;
   const slice = `${root}/system.slice`;
-  const names = host.directories(slice).filter((name) => dockerUnits.includes(name) || helperScope.test(name));
+  // A container may see the units of its host, which `uninstall` could not restore.
+  const units = host.hasSystemd ? host.directories(slice) : [];
+  const names = units.filter((name) => dockerUnits.includes(name) || helperScope.test(name));
   return {
     isV1,
     setting: isV1 ? "memory.swappiness" : "memory.swap.max",
@@ -92,7 +94,8 @@ export function keepDaemonsResident(runsPods: boolean, clock: Clock, log: Log, h
 export async function allowSwap(host = realHost()): Promise<void> {
   if (!existsSync(`${runtimeUnits}/${dockerUnits[0]}.d/${fileName}`)) return;
   const { isV1, setting, slice, others } = findCgroups(host);
-  if (isV1) for (const cgroup of others) host.write(`${cgroup}/${setting}`, host.read(`${slice}/${setting}`) ?? "60");
+  for (const cgroup of isV1 ? others.filter((path) => path.endsWith(".service")) : [])
+    host.write(`${cgroup}/${setting}`, host.read(`${slice}/${setting}`) ?? "60");
   await removeRuntimeDropIns(fileName);
   await runOrThrow("systemctl", ["daemon-reload"]);
 }
