@@ -1,4 +1,5 @@
 /** Collects diagnostic information about the host. */
+import type { SwapUsage } from "./swap_areas.ts";
 export interface HostInspector {
   inspect(options: {
     /** The node's data directory. The node does not have to be running. */
@@ -68,6 +69,8 @@ export interface MemoryDiagnostics {
   readonly availableBytes: number;
   readonly swapBytes: number;
   readonly freeSwapBytes: number;
+  /** The part of the swap that is not in zram. */
+  readonly diskSwap?: SwapUsage;
   /**
    * Whether transparent huge pages are enabled for all processes ("always"), rather than only on request ("madvise").
    */

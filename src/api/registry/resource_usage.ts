@@ -10,7 +10,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { type AnyKind, listKindOf, type Observed } from "../../kinds/kind.ts";
 import { formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import { notFound } from "../../kinds/meta/status_error.ts";
-import { UsageReport, usageReportPath } from "../../wherry_api/metrics/usage_report.ts";
+import { type ResourceUsage, UsageReport, usageReportPath } from "../../wherry_api/metrics/usage_report.ts";
 import type { CoreRequest } from "../core.ts";
 import { deepFreeze } from "./object.ts";
 import type { Registry, RequestScope } from "./registry.ts";
@@ -106,10 +106,11 @@ function sampleWindow({ atMs, windowMs }: { readonly atMs: number; readonly wind
   return { timestamp: rfc3339(atMs), window: goDuration(windowMs) };
 }
 
-function usageOf({ cpuNanoCores, memoryBytes }: { readonly cpuNanoCores: number; readonly memoryBytes: number }) {
+function usageOf({ cpuNanoCores, memoryBytes, swapBytes }: ResourceUsage) {
   return {
     cpu: formatQuantity({ nanos: BigInt(Math.round(cpuNanoCores)), format: "DecimalSI" }),
     memory: formatQuantity(quantityOf(memoryBytes, "BinarySI")),
+    ...(swapBytes !== undefined && { swap: formatQuantity(quantityOf(swapBytes, "BinarySI")) }),
   };
 }
 

@@ -1,5 +1,7 @@
 /** Runs a complete kubelet on a simulated host that is low on resources. */
+
 import { afterEach, expect, test } from "bun:test";
+import type { HostSwap } from "../../env/swap_areas.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { simHostInfo } from "../../sim/devices/host.ts";
 import { TestNode } from "../kubelet.test_support.ts";
@@ -327,4 +329,18 @@ test("stops an image build instead of evicting a pod, and reports no pressure", 
   expect(reclaimed).toEqual(["memory"]);
   expect(node.isReady("web")).toBe(true);
   expect(nodeCondition("MemoryPressure")?.status).toBe("False");
+});
+
+const swapWith = (freeBytes: number) => ({ totalBytes: 4 * gibibyte, freeBytes });
+
+test.each<[string, Partial<NodeSettings>, Partial<HostSwap>, hasPressure: boolean]>([
+  ["free swap on disk prevents memory pressure", {}, { disk: swapWith(gibibyte) }, false],
+  ["full swap on disk does not", {}, { disk: swapWith(2 ** 20) }, true],
+  ["zram does not", {}, { zram: swapWith(gibibyte) }, true],
+  ["an owner's threshold ignores swap", ownMemoryThreshold, { disk: swapWith(gibibyte) }, true],
+])("with little memory available, %s", async (_, settings, swap, hasPressure) => {
+  await startNodeWith(settings);
+  node.kernelFiles.setHostMemory({ totalBytes: simHostInfo.memoryBytes, availableBytes: 20 * 2 ** 20, ...swap });
+  await node.clock.advance(30_000);
+  expect(nodeCondition("MemoryPressure")?.status).toBe(hasPressure ? "True" : "False");
 });

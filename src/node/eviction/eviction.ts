@@ -4,6 +4,7 @@
  * ephemeral storage limits. The decisions are made by pure functions in this directory; this file takes the
  * measurements and carries out the decisions. See DESIGN.md.
  */
+
 import type { EventRecorder, EventSubject } from "../../client/events.ts";
 import { type Clock, sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -42,6 +43,7 @@ import {
 } from "./ranking.ts";
 import type { EvictionSettings } from "./settings.ts";
 import { hasStorageLimit, storageLimitViolation } from "./storage_limits.ts";
+import { swapRoomBytes } from "./swap_room.ts";
 import { absoluteAmount, type Observations, type Signal, type Threshold } from "./thresholds.ts";
 
 /** How long to wait for image builds to free their resources. After that, pods are evicted as usual. */
@@ -173,11 +175,12 @@ export class EvictionManager {
   }
 
   async #observe(): Promise<Observations> {
-    const { files, hostInfo, disks, dataDir, reservedBytes, cgroups } = this.#options;
+    const { files, hostInfo, disks, dataDir, reservedBytes, cgroups, settings } = this.#options;
     // Memory is short if either the host or the pods' cgroup is nearly full.
     const hostBytes = hostUnavailableBytes(files);
     const podsBytes = reservedBytes > 0 ? cgroups.podsUnavailableBytes() : undefined;
     const usedMemoryBytes = podsBytes === undefined ? hostBytes : Math.max(hostBytes ?? 0, podsBytes + reservedBytes);
+    const usableBytes = hostInfo.memoryBytes + swapRoomBytes(settings.thresholds, files);
     const processes = hostProcessCounts(files);
     const [nodeFs, imageFs] = await Promise.all([disks.fileSystem(dataDir), this.#imageFileSystem()]);
     if (nodeFs === undefined) this.#reportUnmeasured("the file system of the data directory", `cannot read ${dataDir}`);
@@ -185,7 +188,7 @@ export class EvictionManager {
       ...(usedMemoryBytes === undefined
         ? {}
         : {
-            "memory.available": { available: hostInfo.memoryBytes - usedMemoryBytes, capacity: hostInfo.memoryBytes },
+            "memory.available": { available: usableBytes - usedMemoryBytes, capacity: hostInfo.memoryBytes },
           }),
       ...(Number.isFinite(processes.max)
         ? { "pid.available": { available: processes.max - processes.current, capacity: processes.max } }

@@ -69,6 +69,13 @@ export class Cgroups {
     return cpuMicros === undefined || workingSetBytes === undefined ? undefined : { cpuMicros, workingSetBytes };
   }
 
+  /** Returns what the container has only in swap. Version 2 also counts the pages that are back in memory. */
+  swapBytes(id: string): number {
+    const stats = parseFlatKeyed(this.readContainerFile(id, "memory", "memory.stat"));
+    if (this.version === 1) return stats.total_swap ?? 0;
+    return Math.max(0, Number(this.readContainerFile(id, "", "memory.swap.current") ?? 0) - (stats.swapcached ?? 0));
+  }
+
   /**
    * Returns the memory of all pods without their file cache, which the kernel can reclaim. The name of their parent
    * cgroup depends on the cgroup driver. Returns undefined if the cgroup does not exist.

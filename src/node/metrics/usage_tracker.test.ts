@@ -65,3 +65,14 @@ test("the history is accurate from the first minute, and outlives the pod", asyn
   expect(await history(1)).toBeUndefined();
   await node.stop();
 });
+
+test("a container's swap is reported only if the node has swap", async () => {
+  const { node, usage } = await nodeWithPod();
+  node.kernelFiles.setUsage("web", { cores: 0, memoryBytes: 1 << 20, swapBytes: 64 << 20 });
+  await node.clock.advance(2000);
+  expect((await usage())[0].containers[0]).not.toHaveProperty("swapBytes");
+  node.kernelFiles.setHostMemory({ totalBytes: 2e9, availableBytes: 1e8, zram: { totalBytes: 1e9, freeBytes: 0 } });
+  await node.clock.advance(2000);
+  expect((await usage())[0].containers[0]).toMatchObject({ memoryBytes: 1 << 20, swapBytes: 64 << 20 });
+  await node.stop();
+});

@@ -7,7 +7,7 @@ import { type Clock, sleepUntilNextTick } from "../../env/clock.ts";
 import type { UsageHistoryReport, UsageReport, UsageTimeSeries } from "../../wherry_api/metrics/usage_report.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Cgroups } from "./cgroups.ts";
-import { hostCpuMicros, hostWorkingSetBytes } from "./host_stats.ts";
+import { hostCpuMicros, hostMemory, hostWorkingSetBytes } from "./host_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 import { type ContainerSample, UsageHistory } from "./usage_history.ts";
 
@@ -74,6 +74,7 @@ export class UsageTracker {
     const atMs = clock.monotonicMs();
     if (this.#cachedReport !== undefined && atMs - this.#cachedReport.atMs < reportCacheMs)
       return this.#cachedReport.report;
+    const hasSwap = Boolean(hostMemory(this.#options.files).SwapTotal);
     const pods = new Map<string, UsageReport["pods"][number]>();
     for (const container of this.#runningContainers()) {
       const used = this.cgroups.cpuAndMemory(container.id);
@@ -82,7 +83,8 @@ export class UsageTracker {
       const { namespace, name, uid } = container.pod;
       const { cpuNanoCores, windowMs } = rate;
       const pod = pods.get(uid) ?? { namespace, name, atMs: clock.now(), windowMs, containers: [] };
-      pod.containers.push({ name: container.name, cpuNanoCores, memoryBytes: used.workingSetBytes });
+      const swap = hasSwap && { swapBytes: this.cgroups.swapBytes(container.id) };
+      pod.containers.push({ name: container.name, cpuNanoCores, memoryBytes: used.workingSetBytes, ...swap });
       pods.set(uid, { ...pod, windowMs: Math.min(pod.windowMs, windowMs) });
     }
     const report = { ...this.#nodeUsage(), pods: [...pods.values()] };

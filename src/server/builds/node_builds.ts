@@ -2,6 +2,7 @@
  * Sets up image builds on a node: creates the build queue and caches, and implements the RPC operations that servers
  * call.
  */
+
 import type { BuilderHost } from "../../apps/builds/node/builder.ts";
 import { BuiltImages } from "../../apps/builds/node/built_images.ts";
 import { BuildCaches } from "../../apps/builds/node/cache.ts";
@@ -20,6 +21,7 @@ import {
 import { pieceBytes } from "../../apps/builds/protocol.ts";
 import type { NodeRpcClient, OperationContext } from "../../cluster/rpc/operation.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import { swapRoomBytes } from "../../node/eviction/swap_room.ts";
 import type { ImageExchange } from "../../node/images/exchange.ts";
 import type { ImageOrigins } from "../../node/images/origins.ts";
 import { hostMemory } from "../../node/metrics/host_stats.ts";
@@ -134,6 +136,8 @@ function resourceMeter(
       imageDirectory === undefined ? undefined : diskStats.fileSystem(imageDirectory),
     ]);
     const { MemTotal: memoryBytes = 0, MemAvailable: availableMemoryBytes = 0 } = hostMemory(kernelFiles);
-    return { thresholds: node.eviction.thresholds, memoryBytes, availableMemoryBytes, nodefs, imagefs };
+    const { thresholds } = node.eviction;
+    const memory = { memoryBytes, availableMemoryBytes, swapRoomBytes: swapRoomBytes(thresholds, kernelFiles) };
+    return { thresholds, ...memory, nodefs, imagefs };
   };
 }

@@ -16,6 +16,8 @@ export interface BuilderSettings {
   /** An existing directory that holds the daemon's data between builds. */
   readonly cacheDirectory: string;
   readonly memoryBytes: number;
+  /** In addition to `memoryBytes` (default: none). */
+  readonly swapBytes?: number;
   /**
    * The IPv4 addresses and CIDRs that the builder must not reach. The host and its other containers are always blocked
    * too.

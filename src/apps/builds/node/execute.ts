@@ -64,6 +64,7 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
   const builder = await builderHost.start({
     cacheDirectory: await caches.open(job.namespaceUid),
     memoryBytes: memory.bytes,
+    swapBytes: memory.swapBytes,
     deniedAddresses: job.deniedAddresses,
     deniedIpv6Addresses: job.deniedIpv6Addresses,
     egress: job.egress,
@@ -82,7 +83,8 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
   let isCacheUsable = true;
   try {
     stop.signal.throwIfAborted();
-    buildLog.write(Buffer.from(`Building on ${nodeName} with ${wholeMebibytes(memory.bytes)}Mi of memory\n`));
+    const swap = memory.swapBytes > 0 ? ` and ${wholeMebibytes(memory.swapBytes)}Mi of swap` : "";
+    buildLog.write(Buffer.from(`Building on ${nodeName} with ${wholeMebibytes(memory.bytes)}Mi of memory${swap}\n`));
     if (job.egress !== undefined)
       buildLog.write(Buffer.from("The namespace's NetworkPolicies limit this build's connections and image pulls\n"));
     build.report({ type: "upload" });

@@ -12,6 +12,7 @@ const nodeWith = (availableMebibytes: number): NodeResources => ({
   thresholds: defaultEvictionSettings.thresholds,
   memoryBytes: 1024 * mebibyte,
   availableMemoryBytes: availableMebibytes * mebibyte,
+  swapRoomBytes: 0,
   nodefs: disk,
   imagefs: disk,
 });

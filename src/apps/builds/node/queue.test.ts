@@ -96,6 +96,7 @@ beforeEach(() => {
       thresholds: [],
       memoryBytes: 2 * gibibyte,
       availableMemoryBytes: free.memoryBytes,
+      swapRoomBytes: 0,
       nodefs: { sizeBytes: 20 * gibibyte, freeBytes: 0, availableBytes: free.diskBytes, inodes: 0, freeInodes: 0 },
       imagefs: undefined,
     }),

@@ -12,6 +12,7 @@ import {
   lowMemoryError,
   memoryHeadroomBytes,
   minMemoryBytes,
+  rankedHeadroomBytes,
   resourceShortageError,
 } from "./resources.ts";
 
@@ -48,7 +49,7 @@ export class BuildQueue {
     return {
       problem: (await builderHost.whyCannotBuild()) ?? this.#queueProblem(namespace),
       builds: this.#activeBuilds().length,
-      freeMemoryBytes: shortage === undefined ? memoryHeadroomBytes(resources) : 0,
+      freeMemoryBytes: shortage === undefined ? rankedHeadroomBytes(resources) : 0,
     };
   }
 

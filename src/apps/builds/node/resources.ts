@@ -19,6 +19,8 @@ export interface NodeResources {
   readonly thresholds: readonly Threshold[];
   readonly memoryBytes: number;
   readonly availableMemoryBytes: number;
+  /** The free swap that counts as available memory. */
+  readonly swapRoomBytes: number;
   /** The file system of the data directory, which holds the build cache. */
   readonly nodefs: FileSystemStats | undefined;
   /** The file system of Docker's images, which holds the build context and the built image. */
@@ -31,35 +33,52 @@ function thresholdOf({ thresholds }: NodeResources, signal: Signal, capacity: nu
 }
 
 /**
- * The memory that a build can use before it must stop. Negative if the node is already too close to its eviction
+ * The memory and swap that a build can use before it must stop. Negative if the node is already too close to its eviction
  * threshold.
  */
 export function memoryHeadroomBytes(node: NodeResources): number {
-  return node.availableMemoryBytes - thresholdOf(node, "memory.available", node.memoryBytes) - memoryMarginBytes;
+  const roomBytes = node.availableMemoryBytes + node.swapRoomBytes;
+  return roomBytes - thresholdOf(node, "memory.available", node.memoryBytes) - memoryMarginBytes;
+}
+
+/** The headroom by which nodes are ranked. Swap makes a node eligible, but never better than one with free memory. */
+export function rankedHeadroomBytes(node: NodeResources): number {
+  const headroom = memoryHeadroomBytes(node);
+  return Math.max(headroom - node.swapRoomBytes, Math.min(headroom, minMemoryBytes));
 }
 
 export interface MemoryLimit {
   readonly bytes: number;
+  /** In addition to `bytes`. */
+  readonly swapBytes: number;
   /** True if the node's free memory determines the limit, so that a higher setting would not help. */
   readonly isCappedByFreeMemory: boolean;
 }
 
 /**
- * Returns a build's memory limit: `configuredBytes` (default: half of the node's memory), or less if the node does not
- * have that much free.
+ * Returns a build's limits, which add up to `configuredBytes` (default: half of the node's memory, and as much swap),
+ * or to less if the node does not have that much free.
  */
 export function memoryLimitOf(node: NodeResources, configuredBytes: number | undefined): MemoryLimit {
-  const wanted = configuredBytes ?? node.memoryBytes / 2;
+  const half = node.memoryBytes / 2;
+  const wanted = configuredBytes ?? half;
   // Keep the limit `memoryMarginBytes` below the headroom. The build then reaches its own memory limit before the node
   // has to stop it.
   const free = Math.max(minMemoryBytes, memoryHeadroomBytes(node) - memoryMarginBytes);
-  return { bytes: Math.floor(Math.min(wanted, free) / mebibyte) * mebibyte, isCappedByFreeMemory: free < wanted };
+  // A build may push other programs into swap only until it has half of the memory.
+  const bytes = Math.min(wanted, Math.max(minMemoryBytes, free - node.swapRoomBytes, Math.min(free, half)));
+  const swapBytes = Math.min(node.swapRoomBytes, Math.min(free, configuredBytes ?? 2 * half) - bytes);
+  const rounded = (amount: number) => Math.floor(amount / mebibyte) * mebibyte;
+  return { bytes: rounded(bytes), swapBytes: rounded(swapBytes), isCappedByFreeMemory: free < wanted };
 }
 
 const lowMemoryAdvice = "Free some memory there, or build on a larger node";
 
-export function outOfMemoryError(nodeName: string, { bytes, isCappedByFreeMemory }: MemoryLimit): BuildFailed {
-  const limit = wholeMebibytes(bytes);
+export function outOfMemoryError(
+  nodeName: string,
+  { bytes, swapBytes, isCappedByFreeMemory }: MemoryLimit,
+): BuildFailed {
+  const limit = wholeMebibytes(bytes + swapBytes);
   const advice = isCappedByFreeMemory
     ? `, which is all that the node had free. ${lowMemoryAdvice}`
     : `. To raise the limit, start that node with a flag such as --build-memory ${2 * limit}Mi`;

@@ -323,6 +323,23 @@ test("doctor suggests shared containerd shims on an old Docker version, and stil
   expect(JSON.parse((await check("26.1.5")).out)).toEqual([]);
 });
 
+test.each<[string, availableMb: number, diskFreeMb: number | undefined, zramFreeMb: number | undefined, string[]]>([
+  ["free swap on disk", 30, 2000, undefined, []],
+  ["swap on disk that is 85% full, but has room for apps", 30, 600, undefined, []],
+  ["full zram in front of free swap on disk", 30, 2000, 0, []],
+  ["nearly full swap on disk", 30, 300, undefined, ["SwapFull"]],
+  ["full swap on disk", 30, 10, undefined, ["MemoryShort"]],
+  ["only zram", 30, undefined, 4000, ["MemoryShort"]],
+  ["free memory and full zram", 900, undefined, 0, ["SwapFull"]],
+])("doctor judges the memory of a host with %s", async (_, availableMb, diskFreeMb, zramFreeMb, ids) => {
+  const diskSwap = { totalBytes: diskFreeMb === undefined ? 0 : 4e9, freeBytes: (diskFreeMb ?? 0) * 1e6 };
+  const swapBytes = diskSwap.totalBytes + (zramFreeMb === undefined ? 0 : 4e9);
+  const freeSwapBytes = diskSwap.freeBytes + (zramFreeMb ?? 0) * 1e6;
+  const memory = { totalBytes: 2e9, availableBytes: availableMb * 1e6, swapBytes, freeSwapBytes, diskSwap };
+  const { out } = await wherry(["doctor", "-o", "json"], withFault({ host: { memory } }));
+  expect(JSON.parse(out).map(({ id }: { id: string }) => id)).toEqual(ids);
+});
+
 test("doctor reports transparent huge pages only if they are always on and memory is scarce", async () => {
   const findingIds = async (gigabytes: number, hugePagesAlways: boolean) => {
     const totalBytes = gigabytes * 1e9;

@@ -11,6 +11,7 @@ import type {
   Listener,
   MemoryDiagnostics,
 } from "../../host_inspector.ts";
+import { parseSwapTable } from "../../swap_areas.ts";
 import { realDiskStats } from "../fs/disk_stats.ts";
 import { mountPoints } from "../fs/mounts.ts";
 import { parseRoutes } from "../net/route_table.ts";
@@ -135,6 +136,7 @@ async function inspectMemory(): Promise<MemoryDiagnostics | undefined> {
     availableBytes: bytes("MemAvailable"),
     swapBytes: bytes("SwapTotal"),
     freeSwapBytes: bytes("SwapFree"),
+    diskSwap: parseSwapTable(await readTextOrEmpty("/proc/swaps")).disk,
     hugePagesAlways: (await readTextOrEmpty("/sys/kernel/mm/transparent_hugepage/enabled")).includes("[always]"),
   };
 }

@@ -78,7 +78,8 @@ export function diskFindings(
 
 function memoryFindings({ memory }: HostDiagnostics): Finding[] {
   if (memory === undefined) return [];
-  const severity = severityOf(memory.availableBytes / memory.totalBytes, 0.05, 0.1);
+  const swapRoomBytes = memory.diskSwap?.freeBytes ?? 0;
+  const severity = severityOf((memory.availableBytes + swapRoomBytes) / memory.totalBytes, 0.05, 0.1);
   const remedy = { command: "wherry top pods -A --sort-by=memory", autoFixable: false };
   if (severity !== undefined)
     return [
@@ -90,12 +91,16 @@ function memoryFindings({ memory }: HostDiagnostics): Finding[] {
         ...remedy,
       },
     ];
-  if (memory.swapBytes === 0 || memory.freeSwapBytes / memory.swapBytes > 0.2) return [];
+  // zram is filled first, so it is normally full on a host that also has swap on disk.
+  const { totalBytes, freeBytes } = memory.diskSwap?.totalBytes
+    ? memory.diskSwap
+    : { totalBytes: memory.swapBytes, freeBytes: memory.freeSwapBytes };
+  if (totalBytes === 0 || freeBytes / totalBytes > 0.2 || swapRoomBytes >= memory.totalBytes / 4) return [];
   return [
     {
       id: "SwapFull",
       severity: "medium",
-      finding: `${percent(memory.swapBytes - memory.freeSwapBytes, memory.swapBytes)} % of swap is in use`,
+      finding: `${percent(totalBytes - freeBytes, totalBytes)} % of swap is in use`,
       risk: "the host slows down, and then the kernel's OOM killer terminates processes",
       ...remedy,
     },

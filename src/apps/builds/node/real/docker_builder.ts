@@ -346,7 +346,7 @@ function ipv6Resolvers(): { readonly Dns?: string[] } {
 }
 
 function createContainerRequest(
-  { cacheDirectory, memoryBytes, deniedAddresses, deniedIpv6Addresses, egress }: BuilderSettings,
+  { cacheDirectory, memoryBytes, swapBytes = 0, deniedAddresses, deniedIpv6Addresses, egress }: BuilderSettings,
   info: z.infer<typeof DaemonInfo>,
   ioWeight: { readonly BlkioWeight?: number },
 ): unknown {
@@ -384,7 +384,7 @@ function createContainerRequest(
       ...(deniedIpv6Addresses && ipv6Resolvers()),
       LogConfig: { Type: "none" },
       Memory: memoryBytes,
-      MemorySwap: memoryBytes,
+      MemorySwap: memoryBytes + swapBytes,
       OomScoreAdj: 1000,
       CpuShares: 2,
       PidsLimit: maxProcesses,
