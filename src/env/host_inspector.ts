@@ -1,5 +1,6 @@
 /** Collects diagnostic information about the host. */
 import type { SwapUsage } from "./swap_areas.ts";
+
 export interface HostInspector {
   inspect(options: {
     /** The node's data directory. The node does not have to be running. */

@@ -7,6 +7,7 @@ import { hasSyncWritesMark } from "../../kinds/storage/replicated.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { type FailoverPromise, promiseTexts } from "../../wherry_api/cluster/survival.ts";
 import { armedAnnotation, hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
+import { usageText } from "../../wherry_api/metrics/node_memory.ts";
 import { gapsOf, recoveryText } from "../../wherry_api/storage/continuous_backup.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
@@ -15,6 +16,7 @@ import { printable } from "../output/table.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { findingLines, workloadStateOf } from "../status/apps.ts";
 import { readMembers } from "../status/members.ts";
+import { readUsage, type UsageOf } from "../status/memory.ts";
 import { outsideDataLines, outsideDataReport, readOutsideData } from "../status/outside_data.ts";
 import { sourceNameOf } from "./find_app.ts";
 import { select } from "./selection.ts";
@@ -33,12 +35,23 @@ export async function printAppStatus(
     type === "compose" ? readOutsideData(cli, { namespace, app }, { isFresh }) : undefined,
   ]);
   const healthy = state.workloads.length > 0 && !state.findings.some(({ severity }) => severity === "high");
-  const promise = await readPromise(cli, state);
-  const report = { healthy, ...stateToJson(state), promise, ...outsideDataReport(data) };
+  const namespaces = state.workloads.map((one) => one.namespace);
+  const [promise, usageOf] = await Promise.all([readPromise(cli, state), readUsage(cli, namespaces)]);
+  const memory = memoryOf(state, usageOf);
+  const report = { healthy, ...stateToJson(state), promise, memory, ...outsideDataReport(data) };
   await cli.print(
-    isJson ? JSON.stringify(report, null, 4) : await statusText(cli, state, promise, outsideDataLines(data)),
+    isJson ? JSON.stringify(report, null, 4) : await statusText(cli, state, report, outsideDataLines(data)),
   );
   if (!healthy) throw new ExitError(1);
+}
+
+function memoryOf({ workloads }: AppState, usageOf: UsageOf) {
+  const total = usageOf(workloads);
+  const services = workloads.flatMap((one) => {
+    const usage = usageOf([one]);
+    return usage ? [{ name: one.name, ...usage }] : [];
+  });
+  return total && { ...total, services };
 }
 
 /** It is read from the claims, because an app's own users may not read volumes. */
@@ -63,7 +76,7 @@ async function readPromise(cli: Cli, { id, workloads }: AppState): Promise<Failo
 async function statusText(
   cli: Cli,
   state: AppState,
-  promise: FailoverPromise | undefined,
+  { promise, memory }: { promise: FailoverPromise | undefined; memory: ReturnType<typeof memoryOf> },
   dataLines: readonly string[],
 ): Promise<string> {
   const nowMs = cli.env.clock.now();
@@ -81,6 +94,7 @@ async function statusText(
     return `${one.name.padEnd(nameWidth)}  ${workloadStateOf(one)}${wanted > 0 ? `, ${ready} of ${wanted} ready` : ""}`;
   });
   const shown = record?.services.filter(({ workload }) => workloads.some(({ name }) => name === workload)) ?? [];
+  const parts = memory?.services.map((one) => `${one.name} ${usageText(one)}`) ?? [];
   const rows: [title: string, lines: readonly string[]][] = [
     ["App", [id.name]],
     [
@@ -97,6 +111,7 @@ async function statusText(
     ],
     ["Git source", source === undefined ? [] : [source + pause]],
     ["Services", serviceLines],
+    ["Memory", memory ? [usageText(memory) + (parts.length > 1 ? ` (${parts.join(", ")})` : "")] : []],
     ["Failover", promise === undefined ? [] : [promiseTexts[promise] + whyUnprotected]],
     ["Recovery", state.continuousBackups.map((one) => `${one.service} ${recoveryText(one)}`)],
     [

@@ -8,12 +8,11 @@ import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import { ceilingFindings } from "../../health/diagnosis/findings/ceiling_findings.ts";
-import { diskForecastFindings } from "../../health/diagnosis/findings/forecast_findings.ts";
 import { healthFindings } from "../../health/diagnosis/findings/health_findings.ts";
 import { limitsFindings } from "../../health/diagnosis/findings/limits_findings.ts";
 import type { ClosedRoute } from "../../health/diagnosis/observation.ts";
 import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
-import { projectOf } from "../../health/diagnosis/project_of.ts";
+import { qualifiedProjectOf } from "../../health/diagnosis/project_of.ts";
 import { lostAccessControl } from "../../ingress/lost_access_control.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
@@ -127,17 +126,12 @@ function lostAccessControlFindings(ingress: Observed<Ingress>, classes: readonly
   ];
 }
 
-/**
- * Returns findings about disks that are predicted to fill up. Returns an empty list if the server has no forecast, or
- * if the user may not read it.
- */
-export async function readDiskFindings(cli: Cli): Promise<Finding[]> {
+/** Returns the nodes' disks and memory. The list is empty if the server has no forecast, or the user may not read it. */
+export async function readNodeForecasts(cli: Cli): Promise<Forecast["nodes"]> {
   const { api } = await cli.session();
   const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);
   // Safe cast: the server has validated each node's report.
-  return isRecord(forecast) && Array.isArray(forecast.nodes)
-    ? diskForecastFindings(forecast.nodes as Forecast["nodes"])
-    : [];
+  return isRecord(forecast) && Array.isArray(forecast.nodes) ? (forecast.nodes as Forecast["nodes"]) : [];
 }
 
 /** An app has the first of these states that one of its workloads has. */
@@ -161,9 +155,7 @@ export function appStateOf(workloads: readonly ClusterApp[]): string {
 
 /** Groups workloads into apps as the console does, and names them by state, such as "1 down (a), 2 healthy (b, c)". */
 export function formatApps(workloads: readonly ClusterApp[]): string {
-  const apps = Map.groupBy(worstFirst(workloads), (one) =>
-    [...new Set([one.namespace, projectOf(one).name])].join("/"),
-  );
+  const apps = Map.groupBy(worstFirst(workloads), qualifiedProjectOf);
   const byState = Map.groupBy(apps, ([, members]) => appStateOf(members));
   const texts = [...byState].map(([state, group]) => {
     const names = group.length > maxNamesShown ? "" : ` (${group.map(([name]) => name).join(", ")})`;

@@ -17,6 +17,7 @@ import type { Cli } from "../cli.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { appToJson, findingLines, formatApps, readApps } from "./apps.ts";
+import { memorySection, readUsage, type UsageOf } from "./memory.ts";
 import { recoveryLines } from "./recovery.ts";
 import { updateLines } from "./updates.ts";
 
@@ -42,7 +43,15 @@ export async function readOwnApps(cli: Cli, checkOptions: { readonly isFresh: bo
     if (!(error instanceof StatusError && isForbidden(error))) throw error;
     throw new StatusError(403, "Forbidden", `${error.message}. To see the apps of your namespace, add -n NAMESPACE`);
   });
-  return reportOf(parts, (await cli.session()).isInvited || parts.length > 1 ? undefined : parts[0]?.namespace);
+  const usageOf = await readUsage(
+    cli,
+    parts.map(({ namespace }) => namespace),
+  );
+  return reportOf(
+    parts,
+    usageOf,
+    (await cli.session()).isInvited || parts.length > 1 ? undefined : parts[0]?.namespace,
+  );
 }
 
 /** Reads the apps of a namespace, or of all but forks, and what is wrong with them. */
@@ -88,7 +97,11 @@ export async function readNamespaceHealth(
   };
 }
 
-function reportOf(parts: readonly Awaited<ReturnType<typeof readNamespaceHealth>>[], namespace: string | undefined) {
+function reportOf(
+  parts: readonly Awaited<ReturnType<typeof readNamespaceHealth>>[],
+  usageOf: UsageOf,
+  namespace: string | undefined,
+) {
   const health = {
     apps: parts.flatMap((one) => one.health.apps),
     findings: parts.flatMap((one) => one.health.findings),
@@ -100,6 +113,7 @@ function reportOf(parts: readonly Awaited<ReturnType<typeof readNamespaceHealth>
   const continuousBackupProblems = parts.flatMap((one) => one.continuousBackupProblems);
   // Each part has those of all sources.
   const sourceProblems = parts[0]?.sourceProblems ?? [];
+  const memory = memorySection(health.apps, usageOf, []);
   return {
     areAppsUp: ![...health.findings, ...releaseProblems, ...updateProblems, ...continuousBackupProblems].some(
       ({ severity }) => severity === "high",
@@ -108,6 +122,7 @@ function reportOf(parts: readonly Awaited<ReturnType<typeof readNamespaceHealth>
       namespace,
       apps: health.apps.map(appToJson),
       appProblems: health.findings,
+      memory: { apps: memory.report.memory.apps },
       releaseProblems,
       sourceProblems,
       ...(updates.length > 0 && { updates }),
@@ -118,6 +133,7 @@ function reportOf(parts: readonly Awaited<ReturnType<typeof readNamespaceHealth>
       ...(namespace === undefined ? [] : [`Namespace:\t${namespace}`]),
       `Apps:\t${formatApps(health.apps)}`,
       ...findingLines([...health.findings, ...releaseProblems, ...sourceProblems]),
+      ...memory.lines,
       ...updateLines(updates),
       ...findingLines(updateProblems),
       ...recoveryLines(continuousBackups),

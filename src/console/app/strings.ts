@@ -96,6 +96,7 @@ export const strings = {
     address: "Address",
     cpu: "CPU",
     memory: "Memory",
+    swap: (size: string) => `+ ${size} swap`,
     age: "Age",
     emptyTitle: "Deploy your first app",
     emptyHint: "Start from a template such as WordPress, or from your own image, Compose file or Git repository.",

@@ -7,6 +7,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
+import { legacyForecastPath } from "../../wherry_api/metrics/forecast.ts";
 import { volumeSizesOperation } from "../volumes/listing/volume_sizes.ts";
 import { readyNodes } from "../volumes/restore/group_node.ts";
 import { prepareForFork } from "../volumes/restore/operations.ts";
@@ -80,7 +81,7 @@ export async function checkDiskSpace(context: ForkContext, needs: readonly { nod
 
 /**
  * Expects the fork to use and request what the original's `pods` do now. Those in `tiedPods` have volumes, so their
- * copies run on the same nodes.
+ * copies run on the same nodes. Usage includes swap, and free swap on disk is room for it, but not for requests.
  */
 export async function checkMemory(
   context: ForkContext,
@@ -93,10 +94,21 @@ export async function checkMemory(
   const usageOf = async (path: string) => {
     const list = await api.json({ method: "GET", path: `/apis/metrics.k8s.io/v1beta1/${path}` }).catch(() => undefined);
     const bytes = (item: unknown) =>
-      sum([item, ...listAt(item, "containers")].map((one) => bytesOf(fieldOf(one, "usage", "memory"))));
+      sum(
+        [item, ...listAt(item, "containers")].flatMap((one) =>
+          ["memory", "swap"].map((key) => bytesOf(fieldOf(one, "usage", key))),
+        ),
+      );
     return new Map(listAt(list, "items").map((item) => [fieldOf(item, "metadata", "name"), bytes(item)]));
   };
   const [nodeUsage, podUsage] = [await usageOf("nodes"), await usageOf(`namespaces/${namespace}/pods`)];
+  const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);
+  const swapRoom = new Map(
+    listAt(forecast, "nodes").map((one) => [
+      fieldOf(one, "name"),
+      Number(fieldOf(one, "memory", "swapRoomBytes") ?? 0),
+    ]),
+  );
   const ready = await readyNodes(context);
   const nodes = (await client.listAll(nodeKind)).items.filter(({ metadata }) => ready.includes(metadata.name));
   const running = (await client.listAll(podKind)).items
@@ -117,7 +129,7 @@ export async function checkMemory(
     const copied = present.filter(({ name }) => (scope === nodes ? pods : tiedPods).includes(name));
     const allocatable = sum(scope.map(({ status }) => bytesOf(status.allocatable?.memory)));
     const taken = {
-      used: sum(names.map((name) => nodeUsage.get(name) ?? 0)),
+      used: sum(names.map((name) => (nodeUsage.get(name) ?? 0) - (swapRoom.get(name) ?? 0))),
       requested: sum(present.map((pod) => pod.requested)),
     };
     for (const measured of ["used", "requested"] as const) {

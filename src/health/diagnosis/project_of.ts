@@ -21,3 +21,7 @@ export function projectOf(workload: Pick<ClusterApp, "metadata" | "labels" | "na
   const [origin, name] = candidates.find(([, value]) => value) ?? [];
   return origin && name ? { origin, name } : { origin: "namespace", name: namespace };
 }
+
+/** The project's name, after its namespace if that differs. */
+export const qualifiedProjectOf = (workload: Parameters<typeof projectOf>[0]): string =>
+  [...new Set([workload.namespace, projectOf(workload).name])].join("/");

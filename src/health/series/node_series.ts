@@ -4,7 +4,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { ContainerSample } from "../../node/metrics/usage_history.ts";
-import type { RequestCounts } from "../../proxy/request_counts.ts";
+import { durationBucketOf, type RequestCounts } from "../../proxy/request_counts.ts";
 import { composeProjectLabel, oneOffLabel, scheduledForLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { workloadNameOf } from "../logs/origin.ts";
 import { recentMs, type SeriesSelection } from "./operations.ts";
@@ -25,6 +25,7 @@ const idleWriteIntervalMs = 5 * minuteMs;
 /** Limits the memory while the disk is full. */
 const maxUnwrittenRows = 20_000;
 const proxyTimeoutMs = 500;
+const firstSlowBucket = durationBucketOf(500);
 
 export class NodeSeries {
   readonly #options: NodeSeriesOptions;
@@ -112,9 +113,14 @@ export class NodeSeries {
     await this.collect();
     return this.#recent
       .filter((row) => namespace === undefined || row.namespace === namespace)
-      .map(({ totals: { requests = 0, serverErrors = 0, scanErrors = 0 }, ...key }) => ({
+      .map(({ totals: { requests = 0, serverErrors = 0, scanErrors = 0, durations = {} }, ...key }) => ({
         ...key,
-        totals: { requests: requests - scanErrors, serverErrors: serverErrors - scanErrors, scanErrors },
+        totals: {
+          requests: requests - scanErrors,
+          serverErrors: serverErrors - scanErrors,
+          scanErrors,
+          slowRequests: slowRequestsOf(durations),
+        },
       }));
   }
 
@@ -183,6 +189,9 @@ export class NodeSeries {
     return result;
   }
 }
+
+const slowRequestsOf = (durations: Readonly<Record<string, number>>) =>
+  Object.entries(durations).reduce((sum, [bucket, count]) => sum + (Number(bucket) >= firstSlowBucket ? count : 0), 0);
 
 export function restartCountOf({ status }: Observed<Pod>): number {
   const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];

@@ -9,6 +9,8 @@ export const Totals = z
     serverErrors: z.number(),
     /** The `serverErrors` that a scanner has caused. */
     scanErrors: z.number(),
+    /** Only in the answer about recent requests: those that took half a second or more. */
+    slowRequests: z.number(),
     /** The number of requests by `durationBucketOf`. */
     durations: z.record(z.string(), z.number()),
     restarts: z.number(),

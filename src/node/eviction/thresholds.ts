@@ -41,6 +41,11 @@ export function absoluteAmount(amount: Amount, capacity: number): number {
   return Math.min(Math.floor((capacity * amount.percent) / 100), amount.maxQuantity ?? Number.POSITIVE_INFINITY);
 }
 
+export function highestThreshold(thresholds: readonly Threshold[], signal: Signal, capacity: number): number {
+  const matching = thresholds.filter((threshold) => threshold.signal === signal);
+  return Math.max(0, ...matching.map(({ minAvailable }) => absoluteAmount(minAvailable, capacity)));
+}
+
 export interface ThresholdFlags {
   /** For example "memory.available<100Mi,nodefs.available<10%". */
   readonly hard: string;

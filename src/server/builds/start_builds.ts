@@ -30,13 +30,13 @@ const operationNames = [
 ] as const;
 
 /**
- * Registers the operations. Returns a callback that the eviction manager calls to stop builds and delete their caches.
+ * Registers the operations. The eviction manager calls `reclaimBuilds` to stop builds and delete their caches.
  */
 export function startBuilds(
   { handlers, images, ...dependencies }: BuildDependencies,
   config: Config,
   env: ServerEnv,
-): NonNullable<EvictionOptions["reclaimBuilds"]> {
+): { readonly reclaimBuilds: NonNullable<EvictionOptions["reclaimBuilds"]>; readonly isBuilding: () => boolean } {
   const cacheDirectory = `${config.dataDir}/build-cache`;
   let builds: Promise<NodeBuilds> | undefined;
   const load = () => {
@@ -55,13 +55,23 @@ export function startBuilds(
     result: anyValueSchema,
     progress: anyValueSchema,
   } as const;
+  let buildCount = 0;
   for (const name of operationNames)
-    handlers.handle({ ...definition, name }, async (body, context) => (await load()).operations[name](body, context));
+    handlers.handle({ ...definition, name }, async (body, context) => {
+      const { operations } = await load();
+      if (name === "build-run") buildCount++;
+      try {
+        return await operations[name](body, context);
+      } finally {
+        if (name === "build-run") buildCount--;
+      }
+    });
   handlers.serve({ ...definition, name: "build-image-archive" }, async (body, signal) =>
     (await load()).archive(body, signal),
   );
-  return async (resource) => {
+  const reclaimBuilds = async (resource: "memory" | "disk") => {
     const hasNothingToReclaim = builds === undefined && (await env.podFiles.list(cacheDirectory)).length === 0;
     return !hasNothingToReclaim && (await load()).reclaim(resource);
   };
+  return { reclaimBuilds, isBuilding: () => buildCount > 0 };
 }

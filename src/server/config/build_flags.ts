@@ -9,8 +9,8 @@ export const buildFlags: readonly Setting[] = [
   {
     name: "build-memory",
     value: "AMOUNT",
-    help: "Memory limit of a build, such as 2Gi. It is lowered to the memory that is free",
-    defaultDescription: "half of the host's memory",
+    help: "Limit of a build's memory and swap, such as 2Gi. It is lowered to what is free",
+    defaultDescription: "half of the host's memory, and as much swap",
   },
   { name: "build-timeout", value: "DURATION", help: "Time limit of a build", default: "30m" },
   { name: "build-cache-size", value: "AMOUNT", help: "Disk space for the build caches; 0 keeps none", default: "5Gi" },

@@ -9,9 +9,16 @@ import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { readAppSeries } from "../../health/series/cluster_series.ts";
+import { largestAppsIfVisitorsWait } from "../../health/series/memory_waits.ts";
 import { findClosedRoutes } from "../../ingress/closed_routes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { formatTimeSeriesQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../wherry_api/metrics/forecast.ts";
+import {
+  type Forecast,
+  formatTimeSeriesQuery,
+  legacyForecastPath,
+  legacyTimeSeriesPath,
+} from "../../wherry_api/metrics/forecast.ts";
+import { UsageReport, usageReportPath } from "../../wherry_api/metrics/usage_report.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { readClusterCertificates } from "../alerts/alert_findings.ts";
 import { authorizingReader } from "./checked_reader.ts";
@@ -36,6 +43,17 @@ const NodeForecastResponse = z.object({
       growthBytesPerDay: z.number().optional(),
     }),
   ),
+  memory: z
+    .object({
+      totalBytes: z.number(),
+      availableBytes: z.number(),
+      swapBytes: z.number(),
+      freeSwapBytes: z.number(),
+      swapRoomBytes: z.number(),
+      thresholdBytes: z.number(),
+      isStalling: z.boolean(),
+    })
+    .optional(),
   /** The bytes that the Wherry process wrote to disk. */
   ownWrittenBytes: z.number(),
   /** The bytes that the whole host wrote to disk. */
@@ -74,7 +92,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
        */
       const aheadMs = (nodeTimeMs: number) => nodeTimeMs - Math.min(endMs, Math.max(startMs, nodeTimeMs));
       const nodes = reports.map(({ name, report }) => ({ name, ...report, clockAheadMs: aheadMs(report.nowMs) }));
-      return { nodes, silent, certificates };
+      return { nodes: await withLargestApps(options, nodes), silent, certificates };
     },
     async timeSeries(query) {
       const { reports, silent } = await queryNodes(
@@ -89,6 +107,18 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
     // "Closed routes" are Ingresses that return 503 because their access control cannot be enforced.
     closedRoutes: (check) => findClosedRoutes(authorizingReader(options.client, check), undefined, options.clock.now()),
   };
+}
+
+async function withLargestApps(options: ClusterStatsOptions, nodes: Forecast["nodes"]): Promise<Forecast["nodes"]> {
+  if (!nodes.some(({ memory }) => memory?.isStalling)) return nodes;
+  const { reports } = await queryNodes(options, usageReportPath, UsageReport);
+  const names = nodes.map(({ name }) => name);
+  const complete = async (node: Forecast["nodes"][number]) => {
+    const usage = reports.find(({ name }) => name === node.name)?.report;
+    if (!node.memory?.isStalling || usage === undefined) return node;
+    return { ...node, memory: { ...node.memory, largestApps: await largestAppsIfVisitorsWait(options, names, usage) } };
+  };
+  return Promise.all(nodes.map(complete));
 }
 
 /** Sends a GET request to every node. In the result, `silent` lists the nodes that returned no report. */

@@ -48,6 +48,8 @@ function setUpNode() {
     pods: () => [pod("shop"), pod("other")] as unknown as Observed<Pod>[],
     rows: async ({ fromMs }) => readings.requests.filter(({ atMs }) => atMs >= fromMs),
     revision: () => 42,
+    thresholds: [],
+    isBuilding: () => false,
   });
   const { signal } = new AbortController();
   void stats.run(signal);

@@ -7,8 +7,12 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { type NodeSeries, restartCountOf } from "../../health/series/node_series.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { swapRoomBytes } from "../../node/eviction/swap_room.ts";
+import { highestThreshold, type Threshold } from "../../node/eviction/thresholds.ts";
 import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
+import { hostMemory } from "../../node/metrics/host_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
+import { MemoryStalls } from "../../node/metrics/memory_stalls.ts";
 import {
   formatTimeSeriesQuery,
   legacyForecastPath,
@@ -18,6 +22,7 @@ import {
   parseTimeSeriesQuery,
   type TimeSeriesQuery,
 } from "../../wherry_api/metrics/forecast.ts";
+import type { NodeMemory } from "../../wherry_api/metrics/node_memory.ts";
 import { type UsageTimeSeries, usageTimeSeriesPath } from "../../wherry_api/metrics/usage_report.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { DayCounts, minutesPerDay } from "./day_counts.ts";
@@ -35,6 +40,8 @@ export interface NodeStatsRecorderOptions {
   readonly rows: NodeSeries["rows"];
   /** Returns the store's current revision. */
   readonly revision: () => number;
+  readonly thresholds: readonly Threshold[];
+  readonly isBuilding: () => boolean;
 }
 
 const minuteMs = 60_000;
@@ -47,6 +54,7 @@ const minSampleIntervalMs = 2000;
 export class NodeStatsRecorder {
   readonly #options: NodeStatsRecorderOptions;
   readonly #startedMs: number;
+  readonly #stalls: MemoryStalls;
   readonly #restarts = new DayCounts();
   readonly #bytesWritten = new DayCounts();
   /** The usage growth of each file system. File systems are identified by their total size in bytes. */
@@ -57,6 +65,7 @@ export class NodeStatsRecorder {
 
   constructor(options: NodeStatsRecorderOptions) {
     this.#options = options;
+    this.#stalls = new MemoryStalls(options.kernelFiles);
     this.#startedMs = options.clock.monotonicMs();
   }
 
@@ -64,6 +73,7 @@ export class NodeStatsRecorder {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       void this.#sample();
+      this.#stalls.sample(this.#options.clock.monotonicMs(), this.#options.isBuilding());
       await sleep(this.#options.clock, minuteMs, signal);
     }
   }
@@ -100,6 +110,7 @@ export class NodeStatsRecorder {
         ...disk,
         growthBytesPerDay: this.#growthByDiskSize.get(disk.sizeBytes)?.bytesPerDay(),
       })),
+      memory: this.#memory(),
       ownWrittenBytes: this.#bytesWritten.sum("own"),
       machineWrittenBytes: this.#bytesWritten.sum("machine"),
       revision: revision(),
@@ -136,6 +147,18 @@ export class NodeStatsRecorder {
       pods,
       restarts: this.#restarts.timeSeries(`${namespace}/`, this.#currentMinute(), stepMinutes, stepCount),
       requests: [...requests].map(([name, counts]) => ({ name, counts })),
+    };
+  }
+
+  #memory(): NodeMemory | undefined {
+    const { kernelFiles, thresholds } = this.#options;
+    const { MemTotal: totalBytes, MemAvailable = 0, SwapTotal = 0, SwapFree = 0 } = hostMemory(kernelFiles);
+    if (totalBytes === undefined) return undefined;
+    return {
+      ...{ totalBytes, availableBytes: MemAvailable, swapBytes: SwapTotal, freeSwapBytes: SwapFree },
+      swapRoomBytes: swapRoomBytes(thresholds, kernelFiles),
+      thresholdBytes: highestThreshold(thresholds, "memory.available", totalBytes),
+      isStalling: this.#stalls.isStalling,
     };
   }
 

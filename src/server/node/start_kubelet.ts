@@ -67,6 +67,7 @@ interface KubeletDependencies {
   readonly shrinkPool: () => Promise<void>;
   /** Stops image builds and deletes their caches. The eviction manager calls it. */
   readonly reclaimBuilds: EvictionOptions["reclaimBuilds"];
+  readonly isBuilding: () => boolean;
   readonly storagePlugins: readonly StoragePlugin[];
   readonly access: NodeAccess;
   readonly pods: Informer<Pod>;
@@ -231,8 +232,8 @@ export function startNodeStats(
     link: kubelet,
     forgetUsage: forgetNamespaceUsage,
   }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },
-  { access, pods, namespaces, runtime, series }: KubeletDependencies,
-  { dataDir, localStoragePath }: Config,
+  { access, pods, namespaces, runtime, series, isBuilding }: KubeletDependencies,
+  { dataDir, localStoragePath, node }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): KubeletLink {
@@ -252,6 +253,8 @@ export function startNodeStats(
       return series.rows({ ...selection, fromMs: Math.max(fromMs, createdMs ?? selection.toMs) }, signal);
     },
     revision: () => access.storeRevision(),
+    thresholds: node.eviction.thresholds,
+    isBuilding,
   });
   namespaces.on({ delete: ({ metadata }) => stats.forget(metadata.name) });
   lifecycle.trackTask("node statistics", stats.run(lifecycle.stopSignal));

@@ -160,7 +160,7 @@ export async function startNode(
   );
   let exchange: ImageExchange | undefined;
   // Under memory or disk pressure, the kubelet calls `reclaimBuilds` to stop an image build or delete build caches.
-  const reclaimBuilds = startBuilds(
+  const { reclaimBuilds, isBuilding } = startBuilds(
     { handlers, nodeRpc, runtime, origins: imageOrigins, images: () => exchange },
     config,
     env,
@@ -190,6 +190,7 @@ export async function startNode(
     httpRoutes: () => httpRoutes,
     series,
     reclaimBuilds,
+    isBuilding,
     savedFiles,
     podsToDrain: () => shutdown.podsToDrain(),
     ...volumes,

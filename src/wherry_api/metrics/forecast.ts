@@ -2,6 +2,7 @@
  * The API types for forecasts (of disk usage and certificate expiry) and for time series of an application's metrics.
  * Includes both the per-node reports and the aggregated responses.
  */
+import type { NodeMemory } from "./node_memory.ts";
 import type { UsageTimeSeries } from "./usage_report.ts";
 
 /** The API's documented paths. */
@@ -29,6 +30,8 @@ export interface NodeForecast {
   /** How long this node has been collecting samples, up to one day. */
   readonly watchedMinutes: number;
   readonly disks: readonly DiskForecast[];
+  /** Absent if the node runs an earlier release. */
+  readonly memory?: NodeMemory | undefined;
   /** The bytes that the Wherry process wrote to disk during `watchedMinutes`. */
   readonly ownWrittenBytes: number;
   /** The bytes that all processes on the host wrote to disk during `watchedMinutes`. */

@@ -23,7 +23,14 @@ test("a server stops copying an image that would fill its disk", async () => {
   nodes.node("agent").serve(downloadBuiltImage, async () => archive());
   // The node must keep 512 MiB free. That leaves room for the 60 MiB archive, but not for its unpacked layers as well.
   const disk = { sizeBytes: 20e9, freeBytes: 0, availableBytes: 590 * mebibyte, inodes: 0, freeInodes: 0 };
-  const node = { thresholds: [], memoryBytes: 0, availableMemoryBytes: 0, nodefs: undefined, imagefs: disk };
+  const node = {
+    thresholds: [],
+    memoryBytes: 0,
+    availableMemoryBytes: 0,
+    swapRoomBytes: 0,
+    nodefs: undefined,
+    imagefs: disk,
+  };
   const runtime = {
     imageStatus: async () => undefined,
     saveImage: async () => archive(),

@@ -18,8 +18,11 @@ const nodeWith = (availableMebibytes: number): NodeResources => ({
 });
 
 test("the memory limit is half of the node's memory, or the free memory if that is less", () => {
-  expect(memoryLimitOf(nodeWith(900), undefined)).toEqual({ bytes: 512 * mebibyte, isCappedByFreeMemory: false });
-  expect(memoryLimitOf(nodeWith(500), 2048 * mebibyte)).toEqual({ bytes: 336 * mebibyte, isCappedByFreeMemory: true });
+  expect(memoryLimitOf(nodeWith(900), undefined)).toMatchObject({ bytes: 512 * mebibyte, isCappedByFreeMemory: false });
+  expect(memoryLimitOf(nodeWith(500), 2048 * mebibyte)).toMatchObject({
+    bytes: 336 * mebibyte,
+    isCappedByFreeMemory: true,
+  });
 });
 
 test("does not suggest a higher limit if the node has no more memory", () => {

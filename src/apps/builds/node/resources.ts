@@ -1,6 +1,6 @@
 /** Decides how much memory a build may use, and when it must stop to protect the node's pods. Pure. */
 import { formatBytes, wholeMebibytes } from "../../../lib/byte_size.ts";
-import { absoluteAmount, type Signal, type Threshold } from "../../../node/eviction/thresholds.ts";
+import { highestThreshold, type Threshold } from "../../../node/eviction/thresholds.ts";
 import type { FileSystemStats } from "../../../node/metrics/disk_stats.ts";
 import { type BuildFailed, buildFailedError } from "../protocol.ts";
 
@@ -27,18 +27,13 @@ export interface NodeResources {
   readonly imagefs: FileSystemStats | undefined;
 }
 
-function thresholdOf({ thresholds }: NodeResources, signal: Signal, capacity: number): number {
-  const matching = thresholds.filter((threshold) => threshold.signal === signal);
-  return Math.max(0, ...matching.map(({ minAvailable }) => absoluteAmount(minAvailable, capacity)));
-}
-
 /**
  * The memory and swap that a build can use before it must stop. Negative if the node is already too close to its eviction
  * threshold.
  */
 export function memoryHeadroomBytes(node: NodeResources): number {
   const roomBytes = node.availableMemoryBytes + node.swapRoomBytes;
-  return roomBytes - thresholdOf(node, "memory.available", node.memoryBytes) - memoryMarginBytes;
+  return roomBytes - highestThreshold(node.thresholds, "memory.available", node.memoryBytes) - memoryMarginBytes;
 }
 
 /** The headroom by which nodes are ranked. Swap makes a node eligible, but never better than one with free memory. */
@@ -103,10 +98,13 @@ export function diskShortageError(nodeName: string, node: NodeResources, pending
   for (const name of ["nodefs", "imagefs"] as const) {
     const disk = node[name];
     if (disk === undefined) continue;
-    const neededBytes = thresholdOf(node, `${name}.available`, disk.sizeBytes) + diskMarginBytes;
+    const neededBytes = highestThreshold(node.thresholds, `${name}.available`, disk.sizeBytes) + diskMarginBytes;
     if (disk.availableBytes - (name === imageDisk ? pendingBytes : 0) < neededBytes)
       return lowDiskError(nodeName, `: builds must leave ${formatBytes(neededBytes)} free for pods`);
-    if (disk.inodes > 0 && disk.freeInodes < thresholdOf(node, `${name}.inodesFree`, disk.inodes) + inodeMargin)
+    if (
+      disk.inodes > 0 &&
+      disk.freeInodes < highestThreshold(node.thresholds, `${name}.inodesFree`, disk.inodes) + inodeMargin
+    )
       return lowDiskError(nodeName, `: only ${disk.freeInodes} inodes are free`);
   }
   return undefined;

@@ -16,10 +16,12 @@ import {
   requestedHostPorts,
 } from "../../../health/diagnosis/findings/cluster_findings.ts";
 import { dockerHeapFindings } from "../../../health/diagnosis/findings/docker_heap.ts";
+import { diskForecastFindings } from "../../../health/diagnosis/findings/forecast_findings.ts";
 import { isPodFinding } from "../../../health/diagnosis/findings/health_findings.ts";
 import { hostFindings } from "../../../health/diagnosis/findings/host_findings.ts";
 import { ipv6Findings } from "../../../health/diagnosis/findings/ipv6_findings.ts";
 import { manifestFindings } from "../../../health/diagnosis/findings/manifest_findings.ts";
+import { memoryWaitFindings } from "../../../health/diagnosis/findings/memory_findings.ts";
 import { nodeCheckFindings } from "../../../health/diagnosis/findings/node_check_findings.ts";
 import { plainHttpFindings } from "../../../health/diagnosis/findings/plain_http_findings.ts";
 import { firewallFindings, preflightFindings, rangeFindings } from "../../../health/diagnosis/findings/preflight.ts";
@@ -47,7 +49,7 @@ import { textWidth, wrapText } from "../../output/word_wrap.ts";
 import { absolutePath } from "../../path.ts";
 import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { inspectAgentIfNoKubeconfig } from "../../status/agents.ts";
-import { readApps, readDiskFindings } from "../../status/apps.ts";
+import { readApps, readNodeForecasts } from "../../status/apps.ts";
 import { readManifestsReports } from "../../status/manifests.ts";
 
 export function define(cli: Cli) {
@@ -104,8 +106,8 @@ export function define(cli: Cli) {
       // access control.
       const closedRoutes = canListObjects ? await readClosedRoutes(cli) : [];
       const namespaces = canListObjects ? clusterOrError.backupObjects?.namespaces : undefined;
-      const [appsResult, diskFindings] = canListObjects
-        ? await Promise.all([readApps(cli, { ...clusterOrError, closedRoutes, namespaces }), readDiskFindings(cli)])
+      const [appsResult, forecasts] = canListObjects
+        ? await Promise.all([readApps(cli, { ...clusterOrError, closedRoutes, namespaces }), readNodeForecasts(cli)])
         : [undefined, []];
       const sources = canListObjects ? await listSourcesOrEmpty(cli) : [];
       const manifestsReports = canListObjects
@@ -135,7 +137,8 @@ export function define(cli: Cli) {
         ...(appsResult instanceof StatusError ? [appsNotCheckedFinding(appsResult)] : []),
         // If the host was inspected, its checks already report the current disk usage. In that case, keep only the
         // forecasts that a disk will fill up ("DiskFills").
-        ...diskFindings.filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
+        ...diskForecastFindings(forecasts).filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
+        ...memoryWaitFindings(forecasts),
         ...outsideForks([...unfinishedRollbackFindings(records), ...closedRouteFindings(closedRoutes)], namespaces),
         ...outsideForks(await readTemplateFindings(cli, records), namespaces),
         ...(canListObjects ? await readAlertSetupFindings((await cli.session()).api) : []),

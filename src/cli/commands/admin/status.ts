@@ -6,6 +6,7 @@ import { readList } from "../../../client/rest/object.ts";
 import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
 import { markCovered } from "../../../health/diagnosis/by_app.ts";
+import { diskForecastFindings } from "../../../health/diagnosis/findings/forecast_findings.ts";
 import { imageCopyFindings } from "../../../health/diagnosis/findings/image_copy_findings.ts";
 import { manifestFindings } from "../../../health/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
@@ -40,10 +41,11 @@ import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { sourceCounts } from "../../sources/source_details.ts";
 import { agentsText, inspectAgentIfNoKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
-import { appToJson, findingLines, formatApps, readApps, readDiskFindings } from "../../status/apps.ts";
+import { appToJson, findingLines, formatApps, readApps, readNodeForecasts } from "../../status/apps.ts";
 import { cloneReports } from "../../status/clones.ts";
 import { manifestCounts, readManifestsReports } from "../../status/manifests.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
+import { memorySection, readUsage } from "../../status/memory.ts";
 import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
 import { outsideDataLines, outsideDataReport, readOutsideData } from "../../status/outside_data.ts";
 import { readOwnApps } from "../../status/own_apps.ts";
@@ -62,7 +64,7 @@ export function define(cli: Cli) {
 function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }) {
   return new Command()
     .description(
-      "Show the health of an app, or of the cluster: API, quorum, nodes, apps, sources, disks, backups, volumes and alerts",
+      "Show the health of an app, or of the cluster: API, quorum, nodes, apps, memory, sources, disks, backups, volumes and alerts",
     )
     .argument("[app]", "Name of the app, or APP/SERVICE (default: the whole cluster)")
     .option("-w, --watch", "Show a live view that also lists failing pods and recent warnings; press q to quit")
@@ -159,7 +161,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         return printReport(false);
       }
       // The nodes take longest, so they are asked first. The calls below get the same responses.
-      void Promise.allSettled([readChecks(api, undefined, checkOptions), readDiskFindings(cli)]);
+      void Promise.allSettled([readChecks(api, undefined, checkOptions), readNodeForecasts(cli)]);
       const outsideData = readOutsideData(cli, {}, checkOptions);
       const addOutsideData = async () => {
         lines.push(...outsideDataLines(await outsideData));
@@ -257,12 +259,13 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         `Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`,
         `Workloads:\t${pluralize(outsideForks(deployments, namespaces).length, "deployment")}, ${pluralize(outsideForks(services, namespaces).length, "service")}`,
       );
-      const [apps, diskFindings, sources, survival, manifestsReports, nodeStorage] = await Promise.all([
+      const [apps, forecasts, usageOf, sources, survival, manifestsReports, nodeStorage] = await Promise.all([
         // "Closed routes" are the routes that the ingress proxy refuses to serve.
         readClosedRoutes(cli).then((closedRoutes) =>
           readApps(cli, { pods, services, closedRoutes, namespaces }, checkOptions),
         ),
-        readDiskFindings(cli),
+        readNodeForecasts(cli),
+        readUsage(cli, [undefined]),
         listSourcesOrEmpty(cli),
         nodes.length > 1 ? readSurvivalSection(api, checkOptions.isFresh) : undefined,
         readManifestsReports(api, membership?.members),
@@ -294,6 +297,9 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         report.appProblems = apps.findings;
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
       }
+      const memory = memorySection(apps instanceof StatusError ? [] : apps.apps, usageOf, forecasts);
+      lines.push(...memory.lines);
+      Object.assign(report, memory.report);
       await addOutsideData();
       lines.push(...(survival?.lines ?? []));
       Object.assign(report, survival?.report);
@@ -316,6 +322,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         report.manifestProblems = findings;
         isClusterHealthy = isClusterHealthy && !findings.some(({ severity }) => severity === "high");
       }
+      const diskFindings = diskForecastFindings(forecasts);
       const imageProblems = imageCopyFindings(nodes);
       if (imageProblems.length > 0) Object.assign(report, { imageProblems });
       lines.push(...findingLines(imageProblems), ...findingLines(diskFindings));

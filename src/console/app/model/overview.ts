@@ -33,7 +33,8 @@ export interface OverviewInput {
   /** The Git repositories that apps are deployed from. */
   readonly sources: readonly Source[];
   readonly forecast: Pick<Forecast, "nodes"> | undefined;
-  readonly drillProblems?: readonly Finding[] | undefined;
+  /** The findings whose code is loaded on demand. */
+  readonly lazyFindings?: readonly Finding[] | undefined;
 }
 
 export interface OverviewFinding extends Finding {
@@ -72,7 +73,7 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
     ),
     ...(forecast ? forecastFindings(forecast) : []),
     ...sourceFindings(sources),
-    ...(input.drillProblems ?? []),
+    ...(input.lazyFindings ?? []),
     ...clusterFindings(snapshot).filter((finding) => apps === undefined || !isPodFinding(finding)),
   ];
   return onceForEachApp(findings, snapshot)

@@ -11,7 +11,7 @@ import { linkTo } from "../hooks.ts";
 import type { Address } from "../model/addresses.ts";
 import type { App } from "../model/apps.ts";
 import { type ListedApp, listedApps } from "../model/listed_apps.ts";
-import { cpuPercentText } from "../model/metrics/usage.ts";
+import { cpuPercentText, type Usage } from "../model/metrics/usage.ts";
 import { type OriginCandidates, originOf } from "../model/origins.ts";
 import { verdictOf } from "../model/verdict.ts";
 import { useDeletedApps, useOrigins } from "../origins.ts";
@@ -163,13 +163,19 @@ function DetailedRows({
         return (
           <Row key={app.key} app={app} origins={origins}>
             <td class="number">{usage && cpuPercentText(usage.cpuMilli)}</td>
-            <td class="number">{usage && formatBytes(usage.memoryBytes)}</td>
+            <td class="number">{usage && <Memory {...usage} />}</td>
           </Row>
         );
       })}
     </>
   );
 }
+
+export const Memory = ({ memoryBytes, swapBytes }: Usage) => (
+  <>
+    {formatBytes(memoryBytes)} {swapBytes > 0 && <small>{texts.swap(formatBytes(swapBytes))}</small>}
+  </>
+);
 
 const verdictStyles = {
   down: ["bad", "bad"],

@@ -1,10 +1,15 @@
+/** What the overview shows of the forecast: room, disks and certificates. It is loaded on demand. */
 import { certificateLabel } from "../../../health/diagnosis/findings/certificate_findings.ts";
 import { daysUntilFull } from "../../../health/diagnosis/findings/forecast_findings.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { Forecast } from "../../../wherry_api/metrics/forecast.ts";
+import { roomOf } from "../../../wherry_api/metrics/node_memory.ts";
 import { Card, Stat, TableHead, useShowMore } from "../components.tsx";
+import { linkTo } from "../hooks.ts";
 import { daysUntil } from "../model/metrics/forecast.ts";
 import { strings } from "../strings.ts";
+
+export { memoryWaitFindings } from "../../../health/diagnosis/findings/memory_findings.ts";
 
 interface ForecastProps {
   readonly forecast: Forecast;
@@ -19,6 +24,19 @@ const timeUntilFullText = (days: number | undefined) =>
     : days === Number.POSITIVE_INFINITY
       ? texts.notGrowing
       : texts.inDuration(strings.days(days));
+
+const roomTexts = { name: "Room for more apps", none: "None" };
+
+export function RoomStat({ nodes }: Pick<Forecast, "nodes">) {
+  const rooms = nodes.flatMap(({ memory }) => (memory ? [roomOf(memory)] : []));
+  if (rooms.length === 0) return null;
+  const bytes = rooms.reduce((sum, { hasRoom, roomBytes }) => sum + (hasRoom ? roomBytes : 0), 0);
+  return (
+    <Stat name={roomTexts.name}>
+      <a href={linkTo("servers")}>{bytes > 0 ? formatBytes(bytes) : roomTexts.none}</a>
+    </Stat>
+  );
+}
 
 /** Shows the time until the next certificate expires, and the time until the first disk is full. */
 export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: ForecastProps) {

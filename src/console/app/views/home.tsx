@@ -30,7 +30,6 @@ import { Empty } from "../ui/index.ts";
 import type { ViewProps } from "../view_props.ts";
 import { AppSummary, NoApps } from "./apps.tsx";
 import { Findings, HealthBanner } from "./findings.tsx";
-import { ForecastStats, ForecastTables } from "./forecast.tsx";
 
 const { home: texts } = strings;
 const SurvivalNotice = lazyView(async () => (await import("./survival.tsx")).SurvivalNotice);
@@ -49,6 +48,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const namespaces = useNamespaces();
   const drillProblems = useDrillFindings(namespaces.items, cluster.objects.pods);
   const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
+  const [forecastView, setForecastView] = useState<typeof import("./forecast.tsx")>();
+  useEffect(() => void import("./forecast.tsx").then(setForecastView), []);
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 30_000);
   const alerts = usePolled<AlertSetup>(alertsPath, 60_000);
   const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
@@ -93,7 +94,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     closedRoutes: cluster.reachability.closedRoutes ?? [],
     sources: sources.value?.items ?? [],
     forecast,
-    drillProblems,
+    lazyFindings: [...(drillProblems ?? []), ...(forecastView?.memoryWaitFindings(forecast?.nodes ?? []) ?? [])],
   });
   const areChecksComplete =
     [
@@ -102,6 +103,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       sources.value ?? sources.failure,
       nodeStorage,
       drillProblems,
+      forecastView,
     ].every((one) => one !== undefined) &&
     [claims, volumes, namespaces].every(({ loaded, failure }) => loaded || failure !== undefined) &&
     (!backsUpVolumes || (itemStatusPoll.value ?? itemStatusPoll.failure) !== undefined) &&
@@ -138,6 +140,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
           {readyNodeCount}/{nodes.items.length}
         </Stat>
         {nodes.items.length > 1 && <Stat name={texts.failuresTolerated}>{members.value?.tolerates ?? "?"}</Stat>}
+        {forecast && forecastView && <forecastView.RoomStat nodes={forecast.nodes} />}
         <Stat name={texts.lastBackup}>
           {backupState?.last !== undefined ? (
             <>
@@ -161,13 +164,13 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       </dl>
       {apps.length > 0 && <AppSummary apps={apps} />}
       {nodes.items.length > 1 && <SurvivalNotice />}
-      {forecast && (
+      {forecast && forecastView && (
         <details class="forecast">
           <summary>{texts.forecast}</summary>
           <dl class="facts">
-            <ForecastStats forecast={forecast} nowMs={nowMs} />
+            <forecastView.ForecastStats forecast={forecast} nowMs={nowMs} />
           </dl>
-          <ForecastTables forecast={forecast} nowMs={nowMs} />
+          <forecastView.ForecastTables forecast={forecast} nowMs={nowMs} />
         </details>
       )}
     </>

@@ -91,6 +91,7 @@ const cluster = {
   DiskFills: withoutAlert("medium; high under 3 days", "A disk will be full within 14 days. In a node's first two hours, only less than a day counts", "Find what grows"),
   NoInodes: withAlert("medium; high below 5%", "A disk has less than 10% free inodes", "`wherry images prune`"),
   DiskPressure: withAlert("high", "A node's disk is nearly full", "`wherry why node/NAME`"),
+  VisitorsWaitForMemory: withoutAlert("medium", "A node has waited for memory in 10 of the last 15 minutes, outside builds, and requests to its apps take over half a second", "Stop or [limit](../guides/memory.md#limit-an-app) one of the apps that it names, or add memory"),
   MemoryPressure: withAlert("high", "A node is low on memory", "`wherry top pods -A --sort-by=memory`"),
   CertificateEnds: withAlert("medium", "A certificate in a Secret, or the cluster's CA, is in the last quarter of its lifetime, at most 21 days before it expires. One that you renew yourself is reported at least a week ahead", "[Renew it](../guides/tls.md)"),
   CertificateInvalid: withAlert("high", "Such a certificate has expired or is not yet valid", "Renew it, or correct the clock"),

@@ -1,29 +1,34 @@
 /** Resource usage of pods and nodes, from metrics.k8s.io. */
 import { integerValue, milliValue, parseQuantity } from "../../../../kinds/machinery/quantity.ts";
 
+type Quantities = { readonly cpu: string; readonly memory: string; readonly swap?: string };
+
 export interface PodUsageSample {
   readonly metadata: { readonly name: string; readonly namespace: string };
-  readonly containers: readonly { readonly usage: { readonly cpu: string; readonly memory: string } }[];
+  readonly containers: readonly { readonly usage: Quantities }[];
 }
 
 export interface NodeUsageSample {
   readonly metadata: { readonly name: string };
-  readonly usage: { readonly cpu: string; readonly memory: string };
+  readonly usage: Quantities;
 }
 
 export interface Usage {
   readonly cpuMilli: number;
   readonly memoryBytes: number;
+  readonly swapBytes: number;
 }
 
-export function usageOf(quantities: readonly { readonly cpu: string; readonly memory: string }[]): Usage {
+export function usageOf(quantities: readonly Quantities[]): Usage {
   let cpuMilli = 0;
   let memoryBytes = 0;
-  for (const { cpu, memory } of quantities) {
+  let swapBytes = 0;
+  for (const { cpu, memory, swap = "0" } of quantities) {
     cpuMilli += milliValue(parseQuantity(cpu));
     memoryBytes += integerValue(parseQuantity(memory));
+    swapBytes += integerValue(parseQuantity(swap));
   }
-  return { cpuMilli, memoryBytes };
+  return { cpuMilli, memoryBytes, swapBytes };
 }
 
 /** Formats CPU usage, such as "120m" or "1.2 cores". */

@@ -1,10 +1,9 @@
 import { podSummary } from "../../../../kinds/core/pod/summary.ts";
-import { formatBytes } from "../../../../lib/byte_size.ts";
 import { Age, Card, Stat } from "../../components.tsx";
 import { cpuPercentText } from "../../model/metrics/usage.ts";
 import { useAppUsage } from "../../pod_usage.ts";
 import { strings } from "../../strings.ts";
-import { AddressLink, linkToApp } from "../apps.tsx";
+import { AddressLink, linkToApp, Memory } from "../apps.tsx";
 import { AttachedResources } from "./attached_resources.tsx";
 import { Pods } from "./pods.tsx";
 import type { AppTabProps } from "./tab_props.ts";
@@ -23,7 +22,11 @@ export function OverviewTab({ app, claims, revisions: [latestRevision], nowMs }:
         </Stat>
         <Stat name={texts.restarts}>{restarts}</Stat>
         {usage && <Stat name={strings.apps.cpu}>{cpuPercentText(usage.cpuMilli)}</Stat>}
-        {usage && <Stat name={strings.apps.memory}>{formatBytes(usage.memoryBytes)}</Stat>}
+        {usage && (
+          <Stat name={strings.apps.memory}>
+            <Memory {...usage} />
+          </Stat>
+        )}
         <Stat name={latestRevision ? texts.revision(latestRevision.number) : texts.created}>
           <Age since={latestRevision?.createdAt ?? app.createdAt} nowMs={nowMs} /> {strings.ago}
         </Stat>

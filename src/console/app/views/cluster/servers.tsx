@@ -6,6 +6,7 @@ import { integerValue, milliValue, parseQuantity } from "../../../../kinds/machi
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { wherryVersionFromKubeletVersion } from "../../../../lib/version.ts";
 import { type Forecast, legacyForecastPath } from "../../../../wherry_api/metrics/forecast.ts";
+import { type NodeMemory, roomText } from "../../../../wherry_api/metrics/node_memory.ts";
 import { isNodeReady } from "../../../../wherry_api/node/node_ready.ts";
 import type { Cluster } from "../../cluster.ts";
 import { Failure } from "../../components.tsx";
@@ -91,6 +92,7 @@ export function Servers({ cluster, members }: ServersProps) {
                   />
                 </>
               )}
+              <Room memory={forecast?.nodes.find((one) => one.name === name)?.memory} />
               <p>{text.servers.pods(pods.length)}</p>
               <Pods apps={apps} node={name} selectedAppKey={selectedAppKey} selectApp={selectApp} />
             </section>
@@ -165,6 +167,23 @@ function RaftRole({ members, name, lag }: RaftRoleProps) {
       {connected && !isLeader && lag !== undefined && `, ${text.servers.lag(lag)}`}
       {roundTripText}
     </p>
+  );
+}
+
+function Room({ memory }: { readonly memory: NodeMemory | undefined }) {
+  if (memory === undefined) return null;
+  const usedBytes = memory.swapBytes - memory.freeSwapBytes;
+  return (
+    <>
+      {memory.swapBytes > 0 && (
+        <Meter
+          name={text.servers.swap}
+          fraction={usedBytes / memory.swapBytes}
+          text={`${formatBytes(usedBytes)} / ${formatBytes(memory.swapBytes)}`}
+        />
+      )}
+      <p>{text.servers.room(roomText(memory))}</p>
+    </>
   );
 }
 

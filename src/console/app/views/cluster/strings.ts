@@ -17,6 +17,8 @@ export const strings = {
     pods: (pods: number) => pluralize(pods, "pod"),
     cpu: "CPU",
     memory: "Memory",
+    swap: "Swap",
+    room: (room: string) => `It has ${room}.`,
     membersForbidden: "You do not have permission to list the cluster's members.",
   },
   add: {

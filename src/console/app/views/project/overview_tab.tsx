@@ -1,6 +1,5 @@
 import { appliedReleases, recentFailure } from "../../../../apps/deploy/releases/release.ts";
 import type { AppOrigin } from "../../../../health/diagnosis/redeploy_advice.ts";
-import { formatBytes } from "../../../../lib/byte_size.ts";
 import { imageOfApp } from "../../../../wherry_api/deploy/image_app.ts";
 import { AppStatus, Card, useShowMore } from "../../components.tsx";
 import { cpuPercentText } from "../../model/metrics/usage.ts";
@@ -11,7 +10,7 @@ import { Badge, Icon, Notice } from "../../ui/index.ts";
 import { DiagnosisCard } from "../app/diagnosis_card.tsx";
 import { useEvidence } from "../app/use_evidence.ts";
 import { UptimeLine } from "../app/use_incidents.tsx";
-import { AddressLink, linkToApp } from "../apps.tsx";
+import { AddressLink, linkToApp, Memory } from "../apps.tsx";
 import { ReleaseTitle } from "../releases/releases.tsx";
 import { CertificateNotices, useDomainStatuses } from "../settings/certificates.tsx";
 import { StateNotice } from "../sources/source_parts.tsx";
@@ -160,7 +159,7 @@ function Services({ project }: Pick<ProjectTabProps, "project">) {
                   {originOf(project.origins, app).isOrphan && <Badge tone="warning">{texts.notInFiles}</Badge>}
                 </td>
                 <td class="number">{usage && cpuPercentText(usage.cpuMilli)}</td>
-                <td class="number">{usage && formatBytes(usage.memoryBytes)}</td>
+                <td class="number">{usage && <Memory {...usage} />}</td>
               </tr>
             );
           })}
