@@ -276,3 +276,24 @@ scenario("a variable that fails a Git app is taken back, so that the next commit
   await shop.mustRun("source sync shop");
   expect(await shop.levelEnvByService()).toEqual({ web: "2" });
 });
+
+for (const [change, expected] of [
+  ["LEVEL=2", /LEVEL +web +2/],
+  ["ADDED=1", /ADDED +web +1/],
+  ["LEVEL-", /^(?![\s\S]*LEVEL)/],
+] as const)
+  scenario(`a deploy does not undo "env ${change}" that ran during its build`, async (shop, cluster) => {
+    const write = (step: string) =>
+      cluster.writeProjectFiles(projectDir, {
+        Dockerfile: `FROM scratch\nRUN ${step}\nCMD ["sim", "sleep", "99999999"]`,
+      });
+    await write("sleep 1");
+    await shop.mustRun("deploy -e LEVEL=1 -e OTHER=1");
+    await write("sleep 40");
+    const deploying = cluster.wherry(projectDir, ["deploy"], 900_000);
+    while (cluster.node.builder.builds.length < 2) await cluster.sleep(1000);
+    await shop.mustRun(`env shop ${change}`);
+    expect(await deploying).toMatchObject(failure(change.replace(/[=-].*/, "")));
+    expect(await cluster.wherry(projectDir, ["deploy"], 900_000)).toMatchObject({ code: 0 });
+    expect(await shop.mustRun("env shop --values")).toMatch(expected);
+  });
