@@ -4,8 +4,8 @@ import { z } from "zod";
 import type { PolicyChange } from "../apps/deploy/route/protocol.ts";
 import { parseDatabaseText, parseScheduleText } from "../apps/deploy/settings/added_service_text.ts";
 import type { SettingsChange } from "../apps/deploy/settings/schema.ts";
+import { parseServiceEntryText } from "../apps/deploy/settings/service_entry_text.ts";
 import { policyTable, type SettingDefinition, settingTable, Values } from "../apps/deploy/settings/table.ts";
-import { parseUpdateOrderText } from "../apps/deploy/settings/update_order_text.ts";
 import { parseVolumeText } from "../apps/deploy/settings/volume_text.ts";
 import { checkPolicyValues } from "../apps/deploy/updates/policy.ts";
 import { fieldOf } from "../lib/record.ts";
@@ -95,7 +95,7 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     volumes: flags.volume && parseVolumes(flags.volume),
     databases: flags.with && entriesOnce("--with", flags.with, parseDatabaseText),
     scale: flags.scale && entriesOnce("--scale", flags.scale, parseScale),
-    updateOrder: flags.updateOrder && entriesOnce("--update-order", flags.updateOrder, parseUpdateOrderText),
+    updateOrder: flags.updateOrder && entriesOnce("--update-order", flags.updateOrder, parseServiceEntryText),
     schedules: flags.schedule && entriesOnce("--schedule", flags.schedule, parseSchedule),
   };
   checkSizes(settingTable, change);

@@ -21,7 +21,7 @@ import type { Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf, replicasOf } from "../record/workloads.ts";
-import { everyService } from "../settings/update_order_text.ts";
+import { everyService } from "../settings/service_entry_text.ts";
 import { serviceChanges } from "./comparison.ts";
 import { withImageVolumeMounts } from "./image_volume_mounts.ts";
 import { withNamedPort, withNamedTargets } from "./named_ports.ts";

@@ -16,8 +16,8 @@ import { projectOf } from "../record/workloads.ts";
 import { isFailoverOn, withFailoverMark } from "../settings/failover_mark.ts";
 import { parseSettingsSecret, readSettings, settingsLabel, settingsSecret } from "../settings/saved.ts";
 import type { SavedSettings } from "../settings/schema.ts";
+import { everyService } from "../settings/service_entry_text.ts";
 import { isSyncWritesOn, withSyncWritesMark } from "../settings/sync_writes_mark.ts";
-import { everyService } from "../settings/update_order_text.ts";
 
 export async function withKeptSettings(
   api: RestClient,

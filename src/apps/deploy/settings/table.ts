@@ -6,7 +6,7 @@ import { z } from "zod";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { entryText, parseDomainText, perDomainText, usersOf } from "../../compose/domain_text.ts";
 import { databaseText } from "./added_service_text.ts";
-import { updateOrderText } from "./update_order_text.ts";
+import { serviceEntryText } from "./service_entry_text.ts";
 import { volumeText } from "./volume_text.ts";
 
 export type AppKind = "compose" | "dockerfile" | "manifests";
@@ -237,7 +237,7 @@ export const settingTable = {
     flag: "--update-order",
     argument: "[service=]order",
     help: 'Whether the old version stops before the new one starts: stop-first or start-first. A Compose service with a volume starts first only if it is named. SERVICE- or "" resets it',
-    showEntry: updateOrderText,
+    showEntry: serviceEntryText,
     composeKey: "deploy.update_config.order",
     reachesPreviews: true,
   }),

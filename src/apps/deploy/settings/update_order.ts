@@ -8,13 +8,13 @@ import { type ServiceInfo, startFirstOnVolumes } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
 import type { ConvertedProject } from "../../compose/objects.ts";
 import type { Project } from "../../compose/project.ts";
-import { everyService, updateOrderText } from "./update_order_text.ts";
+import { everyService, serviceEntryText } from "./service_entry_text.ts";
 
 type Orders = Readonly<Record<string, string>>;
 
 export function updateOrderProblem(orders: Orders = {}): string | undefined {
   const invalid = Object.entries(orders).find(([, order]) => order !== "stop-first" && order !== "start-first");
-  return invalid && `--update-order ${JSON.stringify(updateOrderText(invalid))} must be stop-first or start-first`;
+  return invalid && `--update-order ${JSON.stringify(serviceEntryText(invalid))} must be stop-first or start-first`;
 }
 
 /** In a Dockerfile app, an order without a service is that of web, because the other services are databases. */

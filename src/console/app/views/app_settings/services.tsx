@@ -1,5 +1,5 @@
 /** A row for each service, with its number of copies and its update order. */
-import { everyService } from "../../../../apps/deploy/settings/update_order_text.ts";
+import { everyService } from "../../../../apps/deploy/settings/service_entry_text.ts";
 import { Card } from "../../components.tsx";
 import { hasAddedDatabase, listOf, withEntry } from "../../model/deploy/settings_form.ts";
 import { editRow, isSameService, Select, Text } from "./controls.tsx";
