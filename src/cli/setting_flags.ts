@@ -4,7 +4,7 @@ import { z } from "zod";
 import type { PolicyChange } from "../apps/deploy/route/protocol.ts";
 import { parseDatabaseText, parseScheduleText } from "../apps/deploy/settings/added_service_text.ts";
 import type { SettingsChange } from "../apps/deploy/settings/schema.ts";
-import { parseServiceEntryText } from "../apps/deploy/settings/service_entry_text.ts";
+import { everyService, parseServiceEntryText } from "../apps/deploy/settings/service_entry_text.ts";
 import { policyTable, type SettingDefinition, settingTable, Values } from "../apps/deploy/settings/table.ts";
 import { parseVolumeText } from "../apps/deploy/settings/volume_text.ts";
 import { checkPolicyValues } from "../apps/deploy/updates/policy.ts";
@@ -31,6 +31,8 @@ interface SettingFlags extends DomainFlags {
   schedule?: string[];
   scale?: string[];
   updateOrder?: string[];
+  memory?: string[] | false;
+  cpus?: string[] | false;
 }
 
 /** Adds the flags to the command, whose type does not change. */
@@ -96,6 +98,8 @@ export async function settingsChangeOf(cli: Cli, parsedFlags: object): Promise<S
     databases: flags.with && entriesOnce("--with", flags.with, parseDatabaseText),
     scale: flags.scale && entriesOnce("--scale", flags.scale, parseScale),
     updateOrder: flags.updateOrder && entriesOnce("--update-order", flags.updateOrder, parseServiceEntryText),
+    memory: limitEntries("--memory", flags.memory),
+    cpus: limitEntries("--cpus", flags.cpus),
     schedules: flags.schedule && entriesOnce("--schedule", flags.schedule, parseSchedule),
   };
   checkSizes(settingTable, change);
@@ -130,9 +134,13 @@ export const hasPolicyFlags = ({ autoUpdate, allowEgress }: PolicyChange = {}): 
 
 function entriesOnce(flag: string, texts: readonly string[], parse: (text: string) => [string, string | null]) {
   for (const [name, same] of Map.groupBy(new Set(texts), (text) => parse(text)[0]))
-    if (same.length > 1) throw new UsageError(`${flag} is given twice for ${name}: give it once`);
+    if (same.length > 1)
+      throw new UsageError(`${flag} is given twice for ${name === everyService ? "all services" : name}: give it once`);
   return Object.fromEntries(texts.map(parse));
 }
+
+const limitEntries = (flag: string, texts: readonly string[] | false | undefined) =>
+  texts === false ? null : texts && entriesOnce(flag, texts, parseServiceEntryText);
 
 function parseSchedule(text: string): [string, string | null] {
   const entry = parseScheduleText(text);

@@ -72,6 +72,7 @@ export const registeredKeys: readonly Key[] = [
   ...group("annotation", "Pod", "editor", [
     ["wherry.io/release-command", "object", "Marks a one-shot service that `compose start` and `restart` do not run again", "true"],
     ["wherry.io/release-timeout", "object", "Sets how long a release command may run", "1h"],
+    ["wherry.io/memory-setting", "object", "Names the containers whose memory limit comes from `--memory`, and allows swap", "web"],
     ["wherry.io/backup-pre-command", "object", "Runs a command in the pod before its volumes are saved", ...commands],
     ["wherry.io/backup-post-command", "object", "Runs a command in the pod after its volumes are saved", ...commands],
     ["wherry.io/backup-dump-command", "object", "Runs a command in the pod, and saves its output", ...commands],

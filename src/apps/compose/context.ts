@@ -70,6 +70,8 @@ export interface EarlierChoices {
   readonly copiedMounts: readonly string[];
   /** The images that wrote the data of the databases of `--with`, by service. */
   readonly databaseImages?: Readonly<Record<string, string>> | undefined;
+  /** The images of the services whose stored descriptions say that they are database servers, by service. */
+  readonly serverImages?: Readonly<Record<string, string>> | undefined;
   /** What the image of the service postgres was built on. */
   readonly postgresDistribution?: string | undefined;
   /** The hosts with a certificate for which no redirect to HTTPS was decided. They keep serving HTTP. */

@@ -25,6 +25,7 @@ import {
 } from "./source_code/generated_dockerfile.ts";
 import { withApache } from "./source_code/php_server.ts";
 import { parseProcfile, processArguments } from "./source_code/procfile.ts";
+import { runtimeVariables } from "./source_code/runtime_limits.ts";
 
 export interface DockerfileApp extends DomainOptions {
   readonly name: string;
@@ -47,6 +48,9 @@ export interface DockerfileApp extends DomainOptions {
   readonly scale?: Values | undefined;
   /** "stop-first" or "start-first", by service or by "*". */
   readonly updateOrder?: Values | undefined;
+  /** The limits, by service or by "*". */
+  readonly memory?: Values | undefined;
+  readonly cpus?: Values | undefined;
   /** Lines of a crontab, by name. */
   readonly schedules?: Values | undefined;
   readonly setsPortVariable?: boolean | undefined;
@@ -113,6 +117,7 @@ export function dockerfileComposeFile(app: DockerfileApp) {
   });
   const tagOf = (service: string) => new Map(added).get(service)?.image.replace(/.*:(pg)?/, "") ?? "";
   const environment = environmentOf(app, port, providedVariables(app, tagOf));
+  const environmentFor = (service: string) => ({ ...environment, ...runtimeVariables(app, service) });
   const healthy = Object.fromEntries(databases.map(([service]) => [service, { condition: "service_healthy" }]));
   const afterDatabases = databases.length > 0 && { depends_on: healthy };
   const build = escaped({
@@ -134,7 +139,7 @@ export function dockerfileComposeFile(app: DockerfileApp) {
     ...(image === undefined ? { build } : { image }),
     ...runSettings(app, "web", webCommandOf(app, processes)),
     expose: port === undefined ? [] : [port],
-    ...{ environment, ...volumes, ...afterDatabases, ...afterRelease },
+    ...{ environment: environmentFor("web"), ...volumes, ...afterDatabases, ...afterRelease },
     ...(schedules && { [schedulesKey]: escaped(schedules) }),
   };
   const release = releaseCommand && {
@@ -145,7 +150,7 @@ export function dockerfileComposeFile(app: DockerfileApp) {
       [releaseCommandAnnotation]: "true",
       ...(app.releaseTimeout && { [releaseTimeoutAnnotation]: app.releaseTimeout }),
     },
-    ...{ environment, ...afterDatabases, ...sameVolumes },
+    ...{ environment: environmentFor(releaseService), ...afterDatabases, ...sameVolumes },
   };
   const workers = [...processes]
     .filter(([service]) => service !== "web" && service !== releaseService)
@@ -154,7 +159,7 @@ export function dockerfileComposeFile(app: DockerfileApp) {
       {
         image: sameImage,
         ...runSettings(app, service, command),
-        environment,
+        environment: environmentFor(service),
         ...sameVolumes,
         ...afterDatabases,
         ...afterRelease,

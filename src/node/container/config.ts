@@ -7,6 +7,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRootUser } from "../../wherry_api/deploy/compose_settings.ts";
+import { hasMemorySetting } from "../../wherry_api/deploy/memory_setting.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
 import { resourcesLabel } from "../pod/resize.ts";
 import { unsupportedFieldMessage } from "../pod_spec/unsupported_fields.ts";
@@ -114,6 +115,7 @@ export function resourcesOf(container: AnyContainer, pod: Observed<Pod>, nodeMem
     cpuShares: Math.min(262_144, Math.max(2, Math.floor((cpuRequestMillis * 1024) / 1000))),
     ...(quota === undefined ? {} : { cpuQuotaMicros: quota }),
     ...(memoryLimit === undefined ? {} : { memoryLimitBytes: integerValue(parseQuantity(memoryLimit)) }),
+    ...(hasMemorySetting(pod, container.name) && { maySwap: true }),
     // The kernel kills a fork before anything else.
     oomScoreAdjust: isFork(pod) ? 1000 : oomScore(container, pod.status.qosClass, nodeMemoryBytes),
   };

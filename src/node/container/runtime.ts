@@ -257,6 +257,8 @@ export interface ContainerResources {
   /** Microseconds of CPU time per 100 ms period. */
   readonly cpuQuotaMicros?: number;
   readonly memoryLimitBytes?: number;
+  /** If set, the limit bounds memory and swap together in cgroups v1, and each in v2. Otherwise, it forbids swap. */
+  readonly maySwap?: boolean;
   readonly oomScoreAdjust: number;
 }
 

@@ -44,6 +44,7 @@ export interface HostRestrictions {
   readonly devices?: readonly string[];
   /** True if the kernel supports IPv6. Otherwise, the IPv6 sysctls do not exist. */
   readonly hasIpv6: boolean;
+  readonly hasCgroupsV2?: boolean;
 }
 
 /**
@@ -150,12 +151,13 @@ function deviceRequestsBody({ cdiDevices = [], deviceRequests = [] }: ContainerC
 }
 
 /** The resource fields of HostConfig, which are also the complete body of an update request. */
-export function limitsBody(resources: ContainerResources): Record<string, number> {
-  const { cpuShares, cpuQuotaMicros, memoryLimitBytes } = resources;
+export function limitsBody(resources: ContainerResources, { hasCgroupsV2 }: HostRestrictions): Record<string, number> {
+  const { cpuShares, cpuQuotaMicros, memoryLimitBytes: memory, maySwap } = resources;
   return {
     ...(cpuShares === undefined ? {} : { CpuShares: cpuShares }),
     ...(cpuQuotaMicros === undefined ? {} : { CpuPeriod: 100_000, CpuQuota: cpuQuotaMicros }),
-    ...(memoryLimitBytes === undefined ? {} : { Memory: memoryLimitBytes, MemorySwap: memoryLimitBytes }),
+    // In cgroups v2, runc sets memory.swap.max to MemorySwap less Memory.
+    ...(memory === undefined ? {} : { Memory: memory, MemorySwap: maySwap && hasCgroupsV2 ? 2 * memory : memory }),
   };
 }
 
@@ -264,7 +266,7 @@ export function containerBody(
       ...(tmpfs.length > 0 ? { Tmpfs: Object.fromEntries(tmpfs) } : {}),
       ...(config.pidsLimit === undefined ? {} : { PidsLimit: config.pidsLimit }),
       ...(config.init ? { Init: true } : {}),
-      ...limitsBody(resources),
+      ...limitsBody(resources, hostRestrictions),
       ...(sandboxSettings.cgroupParent === undefined ? {} : { CgroupParent: sandboxSettings.cgroupParent }),
       OomScoreAdj: Math.max(resources.oomScoreAdjust, hostRestrictions.lowestOomScore),
       ReadonlyRootfs: security.readOnlyRootFilesystem,

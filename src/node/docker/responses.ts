@@ -23,6 +23,7 @@ export const Info = z.object({
   KernelVersion: z.string(),
   LiveRestoreEnabled: z.boolean().default(false),
   CgroupDriver: z.string().default("cgroupfs"),
+  CgroupVersion: z.string().default("1"),
   ContainerdCommit: z.object({ ID: z.string().default("") }).nullish(),
   /** Empty unless the Container Device Interface is enabled. */
   CDISpecDirs: z.array(z.string()).nullish(),

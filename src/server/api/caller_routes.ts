@@ -9,6 +9,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { alertsPath } from "../../wherry_api/cluster/alerts.ts";
+import { limitBoundsPath } from "../../wherry_api/deploy/limit_values.ts";
 import { appsDomainPath } from "../../wherry_api/networking/apps_domain.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { ApiServer } from "./api_server.ts";
@@ -43,6 +44,14 @@ export function createCallerRoutes(
   clientAs: IdentityClientFactory,
 ): CallerRoute[] {
   let deployHandler: Promise<CallerRoute["handle"]> | undefined;
+  // The exceptions: every user may know these facts, although few may read the nodes that they derive from.
+  const publicFact = (path: string, find: (api: RestClient) => Promise<unknown>): CallerRoute => ({
+    path,
+    handle: async ({ method }) => {
+      if (method !== "GET") throw methodNotAllowed();
+      return jsonResponse(200, await find(clientAs(componentIdentity("system:wherry", "system:masters"))));
+    },
+  });
   return [
     {
       path: `${deployPath}/:action`,
@@ -61,15 +70,12 @@ export function createCallerRoutes(
       handle: async (request, { api }) =>
         (await import("../alerts/alert_route.ts")).serveAlerts(env.clock, request, api),
     },
-    {
-      // The one exception: every user may know the domain, although few may read the nodes that it can derive from.
-      path: appsDomainPath,
-      handle: async ({ method }) => {
-        if (method !== "GET") throw methodNotAllowed();
-        const { findAppsDomain } = await import("../../apps/deploy/settings/auto_host.ts");
-        return jsonResponse(200, await findAppsDomain(clientAs(componentIdentity("system:wherry", "system:masters"))));
-      },
-    },
+    publicFact(appsDomainPath, async (api) =>
+      (await import("../../apps/deploy/settings/auto_host.ts")).findAppsDomain(api),
+    ),
+    publicFact(limitBoundsPath, async (api) =>
+      (await import("../../apps/deploy/settings/limit_bounds.ts")).findLimitBounds(api),
+    ),
   ];
 }
 

@@ -1,8 +1,8 @@
-/** An app's setting `--memory`, as its pods show it. See "Limits on memory and CPU" in apps/deploy/settings/DESIGN.md. */
+/** An app's setting `--memory`, as its pods show it. See "Memory and CPU" in apps/deploy/settings/DESIGN.md. */
 
 /**
- * On a pod: the containers, separated by commas, whose `resources.limits.memory` comes from `--memory`. Such a container
- * may swap: the limit bounds its memory and swap together in cgroups v1, and each of them in cgroups v2.
+ * On a pod: the containers, separated by commas, whose `resources.limits.memory` comes from `--memory`. They may swap:
+ * the limit bounds memory and swap together in cgroups v1, and each of them in cgroups v2.
  */
 export const memorySettingAnnotation = "wherry.io/memory-setting";
 

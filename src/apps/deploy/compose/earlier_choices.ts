@@ -7,6 +7,7 @@ import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { undecidedHttpsHosts } from "../../../wherry_api/networking/https_redirect.ts";
@@ -47,7 +48,8 @@ export async function findEarlierChoices(
   const hasRefusedLabels = services.some(({ labelError }) => labelError);
   const hasRoutes = hasRefusedLabels || objects.some(({ kind }) => kind === "Ingress");
   const hasDatabase = services.some(({ name, variables }) => isAddedDatabase(name, Object.keys(variables)));
-  if (!hasRoutes && binds.length === 0 && !hasDatabase) return undefined;
+  const limited = objects.flatMap(containersOf).filter((one) => fieldOf(one, "resources", "limits"));
+  if (!hasRoutes && binds.length === 0 && !hasDatabase && limited.length === 0) return undefined;
   const { name, namespace } = await findProject();
   const live = new LiveObjects(api);
   const labelSelector = `${composeProjectLabel}=${objectName(name)}`;
@@ -83,6 +85,9 @@ export async function findEarlierChoices(
   const changesVersion = objects
     .flatMap(containersOf)
     .some(({ name = "", image }) => Object.hasOwn(databaseImages, name) && databaseImages[name] !== image);
+  const servers = (record?.services ?? []).filter(({ description }) => description?.isServer);
+  const serverImages = Object.fromEntries(servers.map(({ name, image }) => [name, image]));
+  const changesDatabase = changesVersion || limited.some(({ name = "" }) => Object.hasOwn(serverImages, name));
   const plainHttpHosts = live.objects.flatMap(({ object }) => undecidedHttpsHosts(object));
   const hasRouters = objects.some(({ metadata }) => metadata?.annotations?.[routersAnnotation] !== undefined);
   const ownRoutes = live.objects.flatMap(({ object }) => routesOf(object));
@@ -90,7 +95,7 @@ export async function findEarlierChoices(
   const addsRoute = objects.flatMap(routesOf).some((route) => !openRoutes.includes(route));
   const otherRoutes =
     hasRouters || hasRefusedLabels || addsRoute ? await readOtherRoutes(api, namespace, openRoutes) : [];
-  if (!changesPort && !changesKind && !changesVersion && plainHttpHosts.length + otherRoutes.length === 0)
+  if (!changesPort && !changesKind && !changesDatabase && plainHttpHosts.length + otherRoutes.length === 0)
     return undefined;
   // A port from --port was no guess, and --no-port asks for one.
   const settings = changesPort ? await readSettings(api, { name, namespace }) : undefined;
@@ -98,7 +103,7 @@ export async function findEarlierChoices(
   const [postgresDistribution] = live.objects.flatMap(
     ({ object }) => exactImageOf(object, databaseImages.postgres)?.postgres?.distribution ?? [],
   );
-  const databases = { databaseImages, postgresDistribution };
+  const databases = { databaseImages, serverImages, postgresDistribution };
   return { routes, dataSources, copiedMounts, ...databases, plainHttpHosts, otherRoutes, ownRoutes };
 }
 

@@ -120,6 +120,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...tooLargeProblems(comparison),
     ...updateOrderProblems(observed, bundle, options),
     ...takenRouteProblems(comparison),
+    ...(observed.limitProblems ?? []),
     ...labelProblems(comparison, deleted),
   ];
   const lasting = newNotes(observed, bundle, [

@@ -51,6 +51,8 @@ export interface ClusterSnapshot {
   readonly objectsInOtherNamespaces?: readonly LiveObject[] | undefined;
   /** For each new route that the project cannot get, the message that says why. */
   readonly takenRoutes?: ReadonlyMap<string, string> | undefined;
+  /** Why the cluster cannot honour a new value of `--memory` or `--cpus`. */
+  readonly limitProblems?: readonly string[] | undefined;
   /** Set if the namespace is a copy. Read only for a new writable host path, port or domain. */
   readonly original?: Original | undefined;
   /** Set if the namespace does not exist, and was a fork until recently. */

@@ -17,6 +17,7 @@ import { inactiveGuests } from "../../compose/selection.ts";
 import { externalPortsOf } from "../record/exposure.ts";
 import { hostsOf } from "../settings/domains.ts";
 import { withFailoverMark } from "../settings/failover_mark.ts";
+import { withLimits } from "../settings/resource_limits.ts";
 import { type ConversionSettings, isSet } from "../settings/schema.ts";
 import { withDeclaredServices } from "../settings/service_names.ts";
 import { checkScalable, withReleaseTimeout, withScale } from "../settings/service_settings.ts";
@@ -58,7 +59,8 @@ export async function convertApp(
   // A template and a Dockerfile app take their domain from the settings alone.
   const mayHaveLabels = previewOf !== undefined && !project.mainDomain && !project.dockerfile;
   const onLabelDomain = mayHaveLabels ? await convertOnLabelDomain(convert, settings, previewOf) : undefined;
-  const converted = withUpdateOrder(onLabelDomain ?? (await convert(domainOptions)), project, settings.updateOrder);
+  const ordered = withUpdateOrder(onLabelDomain ?? (await convert(domainOptions)), project, settings.updateOrder);
+  const converted = withLimits(ordered, settings, options.earlier);
   checkScalable(converted, settings.scale);
   const idleHosts = hostsOf(settings).filter((host) => !hostsOf(domainOptions).includes(host));
   const objects = withDomainSettings(converted.objects, settings, {

@@ -43,6 +43,7 @@ import type { ClusterSnapshot, LiveObject, PlanOptions, RemovalRequest } from ".
 import type { RunRequest } from "../plan/run_state.ts";
 import { podTemplateOf } from "../plan/usage.ts";
 import { savedFilesLabel } from "../route/protocol.ts";
+import { readLimitProblems } from "../settings/limit_bounds.ts";
 import { currentRecord } from "./derive.ts";
 import { deriveSourceRecords } from "./derived_records.ts";
 import { type ListRequest, LiveObjects } from "./live_objects.ts";
@@ -130,6 +131,7 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
     unreadable,
     ...(await readOtherNamespaces(api, bundle, objects, record)),
     takenRoutes: await readTakenRoutes(api, bundle, objects),
+    limitProblems: await readLimitProblems(api, bundle, objects),
   };
 }
 

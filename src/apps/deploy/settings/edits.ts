@@ -88,6 +88,8 @@ const titles: Partial<Record<SettingName, string>> = {
   httpsRedirect: "Redirect to HTTPS",
   variables: "Variable",
   databases: "Database",
+  memory: "Memory limit",
+  cpus: "CPU limit",
 };
 
 /** Spells out no default, so that the same settings from two entry points give the same lines. */

@@ -9,6 +9,8 @@ type SettingName = keyof typeof settingTable;
 const serviceInKey: Partial<Record<SettingName, RegExp>> = {
   scale: /^[a-z\d].*/i,
   updateOrder: /^[a-z\d].*/i,
+  memory: /^[a-z\d].*/i,
+  cpus: /^[a-z\d].*/i,
   schedules: /^[a-z\d][^/]*(?=\/)/i,
 };
 

@@ -10,6 +10,7 @@ import { DeployError } from "../context.ts";
 import { commandsProblem, databasesProblem } from "./added_services.ts";
 import { domainSettingsProblem, withDomainEdits } from "./domains.ts";
 import { hasEntry } from "./entry_keys.ts";
+import { limitsProblem } from "./resource_limits.ts";
 import { scaleProblem } from "./service_settings.ts";
 import { type AppKind, policyTable, type SettingDefinition, settingTable, Text, Values } from "./table.ts";
 import { updateOrderProblem, withNamedWeb } from "./update_order.ts";
@@ -206,6 +207,7 @@ function settingsProblem(settings: Settings, kind: AppKind): string | undefined 
     databasesProblem(settings) ??
     scaleProblem(settings.scale) ??
     updateOrderProblem(settings.updateOrder) ??
+    limitsProblem(settings) ??
     commandsProblem(settings, kind === "compose")
   );
 }

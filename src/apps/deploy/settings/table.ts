@@ -273,6 +273,27 @@ export const settingTable = {
     help: "Send PostgreSQL's log to the backup destination, so that any second of the last week can be restored; restarts it once (default: for a new --with postgres)",
     offHelp: "Back PostgreSQL up only on the schedule",
   }),
+  /** A size by service, or by "*" for the services that have no entry and are not databases. */
+  memory: setting(Values, {
+    flag: "--memory",
+    argument: "[service=]size",
+    help: "Limit the memory of each service but the databases, or of one, to a size such as 512M. It reserves nothing. SERVICE- removes a limit",
+    offHelp: "Remove all limits of --memory",
+    showEntry: serviceEntryText,
+    composeKey: "mem_limit",
+    reachesPreviews: true,
+  }),
+  /** A number of cores, with the keys of `memory`. */
+  cpus: setting(Values, {
+    flag: "--cpus",
+    argument: "[service=]number",
+    help: "Limit the CPU of each service but the databases, or of one, to a number of cores such as 0.5. It reserves nothing. SERVICE- removes a limit",
+    offHelp: "Remove all limits of --cpus",
+    title: "CPUs",
+    showEntry: serviceEntryText,
+    composeKey: "cpus",
+    reachesPreviews: true,
+  }),
 };
 
 /**

@@ -259,7 +259,8 @@ class DockerRuntime implements ContainerRuntime {
       this.#options.log.debug("cannot read this process's capabilities", { error: describeError(error) });
     }
     const hasIpv6 = existsSync("/proc/sys/net/ipv6/conf/all/disable_ipv6");
-    this.#cachedHostRestrictions = { lowestOomScore, missingCapabilities, hasIpv6 };
+    const hasCgroupsV2 = (await this.#info()).CgroupVersion === "2";
+    this.#cachedHostRestrictions = { lowestOomScore, missingCapabilities, hasIpv6, hasCgroupsV2 };
     return this.#cachedHostRestrictions;
   }
 
@@ -474,7 +475,8 @@ class DockerRuntime implements ContainerRuntime {
           // Kubernetes' e2e tests match the text from "memory limit" onwards.
           `Cannot ${action}: attempting to set memory limit (${limit}) below current usage (${usedBytes})`,
         );
-      await this.#connection.request("POST", `/containers/${containerId}/update`, { body: limitsBody(resources) });
+      const body = limitsBody(resources, await this.#hostRestrictions());
+      await this.#connection.request("POST", `/containers/${containerId}/update`, { body });
     } catch (error) {
       throw dockerError(action, error);
     }

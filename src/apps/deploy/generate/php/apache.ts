@@ -1,8 +1,10 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are variables of Apache and the shell
 /** Configures Apache and PHP for production behind Wherry's proxy, and finds the command that starts them. */
+
 import { posix } from "node:path";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import { withApache } from "../../../compose/source_code/php_server.ts";
+import { defaultApacheWorkers } from "../../../compose/source_code/runtime_limits.ts";
 import { DeployError } from "../../context.ts";
 import { chooseStart, isPlainPath, type Lines, NothingToStartError, type Project, writeFile } from "../recipe.ts";
 
@@ -112,7 +114,7 @@ export function apacheLines(hasFrontController: boolean, isFramework: boolean): 
       "wait $!",
     ])} && chmod +x /usr/local/bin/start-apache`,
     "STOPSIGNAL SIGTERM",
-    "ENV WEB_CONCURRENCY=16 LANG=C.UTF-8",
+    `ENV WEB_CONCURRENCY=${defaultApacheWorkers} LANG=C.UTF-8`,
   ];
 }
 

@@ -21,6 +21,7 @@ const shapes: { readonly [One in Name]-?: One extends ListName ? "list" : "value
   ...{ startCommand: "value", procfile: "value", releaseTimeout: "value", releaseCommand: "value" },
   ...{ buildContext: "value", target: "value", syncWrites: "value", failover: "value", continuousBackup: "value" },
   ...{ buildArgs: "list", volumes: "list", databases: "list", schedules: "list", scale: "list", updateOrder: "list" },
+  ...{ memory: "list", cpus: "list" },
   ...{ redirects: "list", passwords: "list", allowFrom: "list", host: "value", domains: "list" },
 };
 // Safe cast: these are the table's keys.

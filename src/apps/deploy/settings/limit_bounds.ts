@@ -1,0 +1,54 @@
+/** Finds out before a deploy that the cluster cannot honour `--memory` or `--cpus`. */
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { readList } from "../../../client/rest/object.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { isOlderRelease, wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
+import { type LimitBounds, limitBoundsPath } from "../../../wherry_api/deploy/limit_values.ts";
+import type { Bundle } from "../bundle.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { containersOf, isServiceOf } from "../record/workloads.ts";
+import { limitKinds } from "./resource_limits.ts";
+import { serviceEntryText } from "./service_entry_text.ts";
+
+const firstRelease = "0.6.0";
+
+/** Needs an administrator's rights. Servers answer `limitBoundsPath` with it. */
+export async function findLimitBounds(api: RestClient): Promise<LimitBounds> {
+  const nodes = await readList(api, nodeKind, undefined);
+  const largest = (resource: string) =>
+    Math.max(0, ...nodes.map(({ status }) => milliValue(parseQuantity(status?.capacity?.[resource] ?? "0")) / 1000));
+  return {
+    largest: { memory: Math.floor(largest("memory") / 2 ** 20), cpus: largest("cpu") },
+    outdatedVersion: nodes
+      .flatMap(({ status }) => wherryVersionFromKubeletVersion(status?.nodeInfo?.kubeletVersion) ?? [])
+      .find((version) => isOlderRelease(version, firstRelease)),
+  };
+}
+
+/** Checks only the limits that do not run yet, so that a move to a smaller server stops no push and no rollback. */
+export async function readLimitProblems(api: RestClient, bundle: Bundle, live: readonly LiveObject[]) {
+  const running = live.filter((one) => isServiceOf(bundle.project, one)).flatMap(({ object }) => containersOf(object));
+  const added = limitKinds.flatMap((kind) =>
+    Object.entries(bundle.definition?.settings[kind.setting] ?? {})
+      .filter(
+        ([, text]) =>
+          !running.some((one) => fieldOf(one, "resources", "limits", kind.resource) === kind.quantityOf(text)),
+      )
+      .map((entry) => ({ kind, text: entry[1], flag: `--${kind.setting} ${serviceEntryText(entry)}` })),
+  );
+  if (added.length === 0 || bundle.copyOf) return [];
+  // Safe cast: the route responds with this type.
+  const bounds = (await api.json({ method: "GET", path: limitBoundsPath }).catch(ignoreNotFound)) as
+    | LimitBounds
+    | undefined;
+  return added.flatMap(({ kind, text, flag }) => {
+    if (bounds === undefined || bounds.outdatedVersion)
+      return `${flag} needs Wherry ${firstRelease} on every server, but one runs ${bounds?.outdatedVersion ?? "an earlier release"}. Upgrade it, or deploy with --no-${kind.setting}`;
+    const largest = bounds.largest[kind.setting];
+    if (largest === 0 || (kind.amountOf(text) ?? 0) <= largest) return [];
+    return `${flag} is more than any server has, so it would limit nothing. Use at most ${largest}${kind.setting === "memory" ? "M" : ""}, or --no-${kind.setting}`;
+  });
+}

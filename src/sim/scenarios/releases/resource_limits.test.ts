@@ -1,0 +1,70 @@
+/** Tests `deploy --memory` and `--cpus`. */
+import { expect } from "bun:test";
+import { projectDir, type Shop, savedRequest, scenario } from "../shop.test_support.ts";
+
+const dockerfile = (command = '["sim","listen","0.0.0.0:80","200"]') => ({
+  Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web\nEXPOSE 80\nCMD ${command}\n`,
+});
+
+async function deploy({ cluster }: Shop, flags: string, files: Record<string, string> = dockerfile()) {
+  cluster.node.docker.addRegistryImage("postgres:17-trixie");
+  for (const check of ["pg_isready", "/bin/sh"]) cluster.node.docker.programs.set(check, () => ["sim", "exit", "0"]);
+  await cluster.writeProjectFiles(projectDir, files);
+  const { code, stdout, stderr } = await cluster.wherry(projectDir, `deploy ${flags}`.trim().split(" "), 900_000);
+  return { code, output: stdout + stderr };
+}
+
+/** The limits that Docker was given, by service. */
+const limitsOf = ({ cluster }: Shop) =>
+  Object.fromEntries(
+    [...cluster.node.docker.containers.values()]
+      .filter(({ state, config }) => state === "running" && config.pod.namespace === "shop")
+      .map(({ config: { name, resources } }) => [
+        name,
+        [
+          (resources.memoryLimitBytes ?? 0) / 2 ** 20,
+          (resources.cpuQuotaMicros ?? 0) / 1e5,
+          resources.maySwap === true,
+        ],
+      ]),
+  );
+const none = [0, 0, false];
+
+scenario("limits skip the database, are remembered, and are rolled back and removed", async (shop) => {
+  const first = await deploy(shop, "--host shop.test --with postgres --memory 512M --cpus 0.5");
+  expect(first).toMatchObject({ code: 0, output: expect.stringContaining("--memory postgres=512M") });
+  expect(limitsOf(shop)).toEqual({ web: [512, 0.5, true], postgres: none });
+  expect((await deploy(shop, "")).output).toMatch(/--memory 512M.*up to date/s);
+  await deploy(shop, "--memory postgres=1g --no-cpus");
+  expect(await savedRequest(shop.cluster)).toMatchObject({ memory: { "*": "512M", postgres: "1g" } });
+  expect(limitsOf(shop)).toEqual({ web: [512, 0, true], postgres: [1024, 0, true] });
+  await shop.mustRun("rollback shop");
+  expect(limitsOf(shop)).toEqual({ web: [512, 0.5, true], postgres: none });
+  await deploy(shop, "--no-memory --no-cpus");
+  expect(limitsOf(shop)).toEqual({ web: none, postgres: none });
+});
+
+scenario("limits reserve nothing, so more replicas run and update than the server could hold", async (shop) => {
+  expect(await deploy(shop, "--host shop.test --scale web=9 --memory 1G --cpus 1")).toMatchObject({ code: 0 });
+  expect(await deploy(shop, "-e LEVEL=2")).toMatchObject({ code: 0 });
+});
+
+scenario("a limit that cannot apply is rejected before anything is created", async (shop) => {
+  const rejections = {
+    "--memory 512": "with the unit M or G",
+    "--memory 0": "at least 16M",
+    "--memory web=4M": "at least 16M",
+    "--memory 9000G": "is more than any server has",
+    "--memory api=1G": "no such service, only web",
+    "--memory 1G --memory 2G": "twice for all services",
+    "--memory 1G --no-memory": "contradict each other",
+    "--cpus 0": "at least 0.01",
+    "--cpus 500m": "a number of cores",
+    "--cpus 999": "is more than any server has",
+  };
+  for (const [flags, text] of Object.entries(rejections)) {
+    const { code, output } = await deploy(shop, flags);
+    expect([flags, code > 0, output]).toEqual([flags, true, expect.stringContaining(text)]);
+  }
+  expect(limitsOf(shop)).toEqual({});
+});
