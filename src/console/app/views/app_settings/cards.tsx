@@ -48,10 +48,10 @@ interface AllSettingsProps extends EditorProps, BuildProps {
 export function AllSettings({ domainVariable, ...props }: AllSettingsProps) {
   const { editor } = props;
   const noDomains = domainVariable ? strings.domains.generated(domainVariable) : strings.domains.none;
-  const { passwords, allowFrom, scale, updateOrder, schedules } = settingsOfForm(editor.values);
+  const { passwords, allowFrom, scale, updateOrder, memory, cpus, schedules } = settingsOfForm(editor.values);
   const changed = [
     (passwords ?? allowFrom) !== undefined && strings.access.title,
-    (scale ?? updateOrder) !== undefined && strings.services.title,
+    (scale ?? updateOrder ?? memory ?? cpus) !== undefined && strings.services.title,
     schedules !== undefined && strings.schedules.title,
   ];
   return (

@@ -1,5 +1,6 @@
-/** A row for each service, with its number of copies and its update order. */
+/** A row for each service, with its number of copies, its update order and its limits. */
 import { everyService } from "../../../../apps/deploy/settings/service_entry_text.ts";
+import { isCpuLimit, isMemoryLimit } from "../../../../wherry_api/deploy/limit_values.ts";
 import { Card } from "../../components.tsx";
 import { hasAddedDatabase, listOf, withEntry } from "../../model/deploy/settings_form.ts";
 import { editRow, isSameService, Select, Text } from "./controls.tsx";
@@ -9,52 +10,70 @@ import { strings } from "./strings.ts";
 
 const { services: texts } = strings;
 
-function rowOf(editor: Editor, name: string): Row {
+const lists = ["scale", "updateOrder", "memory", "cpus"] as const;
+type List = (typeof lists)[number];
+
+/** `hasLimitsOnly` is for a database, a one-shot service and `everyService`. */
+function rowOf(editor: Editor, name: string, hasLimitsOnly: boolean): Row {
   const { values, before = {}, services, onChange } = editor;
-  const keyIn = (list: "scale" | "updateOrder") =>
-    [...listOf(values, list).keys(), ...listOf(before, list).keys()].find((key) => isSameService(key, name)) ?? name;
-  const [scaleKey, orderKey] = [keyIn("scale"), keyIn("updateOrder")];
-  const copies = listOf(values, "scale").get(scaleKey) ?? "";
-  const order = listOf(values, "updateOrder").get(orderKey) ?? "";
-  const running = listOf(before, "scale").has(scaleKey) ? undefined : services.find((one) => one.name === name)?.copies;
+  const isOwn = (key: string) => (key === everyService || name === everyService ? key === name : isSameService(key, name));
+  const keyIn = (list: List) => [...listOf(values, list).keys(), ...listOf(before, list).keys()].find(isOwn) ?? name;
+  const valueIn = (list: List) => listOf(values, list).get(keyIn(list)) ?? "";
+  const initial = { scale: valueIn("scale"), updateOrder: valueIn("updateOrder"), memory: valueIn("memory"), cpus: valueIn("cpus") };
+  const edited = hasLimitsOnly ? lists.slice(2) : lists;
+  const title = name === everyService ? texts.all : name;
+  const running = listOf(before, "scale").has(keyIn("scale")) ? undefined : services.find((one) => one.name === name)?.copies;
   const edit = async () => {
     const draft = await editRow({
-      ...{ title: name, isNew: false, initial: { copies, order } },
-      problemsOf: (draft) => ({ copies: !/^(\d{0,3}|1000)$/.test(draft.copies) && texts.badCopies }),
+      ...{ title, isNew: false, initial },
+      problemsOf: ({ scale, memory, cpus }) => ({
+        scale: !/^(\d{0,3}|1000)$/.test(scale) && texts.badCopies,
+        memory: memory.trim() !== "" && !isMemoryLimit(memory.trim()) && texts.badMemory,
+        cpus: cpus !== "" && !isCpuLimit(cpus) && texts.badCpus,
+      }),
       fields: (bind) => (
         <>
-          <Text label={texts.copies} hint={texts.copiesHint} type="number" {...bind("copies")} />
-          <Select label={texts.order} options={Object.entries(texts.orders)} {...bind("order")} />
+          {!hasLimitsOnly && (
+            <>
+              <Text label={texts.copies} hint={texts.copiesHint} type="number" {...bind("scale")} />
+              <Select label={texts.order} options={Object.entries(texts.orders)} {...bind("updateOrder")} />
+            </>
+          )}
+          <Text {...texts.memory} {...bind("memory")} />
+          <Text {...texts.cpus} type="number" {...bind("cpus")} />
         </>
       ),
     });
     if (draft === undefined) return;
-    const scaled = withEntry(values, "scale", scaleKey, draft.copies || undefined);
-    onChange(withEntry(scaled, "updateOrder", orderKey, draft.order || undefined));
+    onChange(edited.reduce((form, list) => withEntry(form, list, keyIn(list), draft[list].trim() || undefined), values));
   };
+  const details = [
+    !hasLimitsOnly && texts.count(initial.scale || running),
+    !hasLimitsOnly && initial.updateOrder && texts.orders[initial.updateOrder],
+    initial.memory && texts.memoryLimit(initial.memory),
+    initial.cpus && texts.cpuLimit(initial.cpus),
+  ];
   return {
-    ...{ name, edit },
-    detail: [texts.count(copies || running), order && texts.orders[order]].filter(Boolean).join(" · "),
-    entries: [
-      ["scale", scaleKey],
-      ["updateOrder", orderKey],
-    ],
+    ...{ name: title, edit },
+    detail: details.filter(Boolean).join(" · ") || texts.noLimits,
+    entries: edited.map((list) => [list, keyIn(list)]),
   };
 }
 
 export function ServicesCard({ editor }: EditorProps) {
   const { values, before = {}, services } = editor;
-  const isDatabase = (name: string) => [before, values].some((form) => hasAddedDatabase(form, name));
-  const known = services.flatMap(({ name, isOneShot }) => (isOneShot || isDatabase(name) ? [] : name));
-  // A setting for a service that is gone has a row too, so that it can be cleared.
-  const others = [before, values]
-    .flatMap(({ scale, updateOrder }) => Object.keys({ ...scale, ...updateOrder }))
-    .filter((key) => key !== everyService && !known.some((name) => isSameService(key, name)));
-  const rows = [...new Set([...known, ...others])].map((name) => rowOf(editor, name));
-  if (rows.length === 0) return null;
+  const keysIn = (names: readonly List[]) =>
+    [before, values].flatMap((form) => names.flatMap((list) => [...listOf(form, list).keys()])).filter((key) => key !== everyService);
+  // A setting that cannot apply, as for a service that is gone, has a control too, so that it can be cleared.
+  const others = keysIn(lists).filter((key) => !services.some(({ name }) => isSameService(key, name)));
+  const hasLimitsOnly = (name: string) =>
+    !keysIn(["scale", "updateOrder"]).some((key) => isSameService(key, name)) &&
+    (services.some((one) => one.name === name && one.isOneShot) || [before, values].some((form) => hasAddedDatabase(form, name)));
+  const names = new Set([...services.map(({ name }) => name), ...others]);
+  const rows = [...names].map((name) => rowOf(editor, name, hasLimitsOnly(name)));
   return (
     <Card title={texts.title}>
-      <Rows rows={rows} editor={editor} />
+      <Rows rows={[...rows, rowOf(editor, everyService, true)]} editor={editor} />
     </Card>
   );
 }

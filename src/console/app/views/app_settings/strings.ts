@@ -78,6 +78,14 @@ export const strings = {
     badCopies: "Enter a whole number from 0 to 1000.",
     count: (copies: string | number | undefined) =>
       copies === undefined ? "Default number of copies" : `${copies} ${Number(copies) === 1 ? "copy" : "copies"}`,
+    all: "Each service but the databases",
+    memory: { label: "Memory limit", hint: "Such as 512M or 1.5G. A service that needs more is restarted." },
+    badMemory: "Enter at least 16M, with the unit M or G.",
+    memoryLimit: (size: string) => `At most ${size} of memory`,
+    cpus: { label: "CPU limit", hint: "A number of cores, such as 0.5. A service that needs more is slowed down." },
+    badCpus: "Enter a number of cores of at least 0.01.",
+    cpuLimit: (cores: string) => `At most ${cores} ${Number(cores) === 1 ? "core" : "cores"}`,
+    noLimits: "No limit is set here",
     order: "During an update",
     orders: {
       "": automatic,

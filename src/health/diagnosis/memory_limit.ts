@@ -1,0 +1,26 @@
+/** Names the limit of `--memory` in messages about a container that has ended at it. */
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { hasMemorySetting } from "../../wherry_api/deploy/memory_setting.ts";
+import { lastTermination, type ReadonlyContainerStatus } from "./pod_view.ts";
+
+/** A runtime that follows the limit exits with these words before the kernel kills it. */
+export const fullHeapWords = /JavaScript heap out of memory|java\.lang\.OutOfMemoryError/;
+/** Those of Node.js and of Java with a full heap. Other failures have them too. */
+const fullHeapExitCodes = [134, 3];
+
+/** Returns the limit as the flag takes it, such as "512M". Undefined unless it comes from the flag. */
+export function memorySettingOf(pod: Observed<Pod>, name: string): string | undefined {
+  const container = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name);
+  return hasMemorySetting(pod, name) ? container?.resources?.limits?.memory?.replace(/i$/, "") : undefined;
+}
+
+/** For a caller that has no log. Undefined if the container's last exit has nothing to do with the limit. */
+export function limitExitText(pod: Observed<Pod>, status: ReadonlyContainerStatus): string | undefined {
+  const size = memorySettingOf(pod, status.name);
+  const { reason, exitCode = 0 } = lastTermination(status) ?? {};
+  if (size === undefined) return undefined;
+  if (reason === "OOMKilled") return `it ran out of memory at its limit of ${size}, which --memory sets`;
+  if (!fullHeapExitCodes.includes(exitCode)) return undefined;
+  return `it exited with code ${exitCode}, perhaps at its limit of ${size}, which --memory sets`;
+}
