@@ -19,11 +19,13 @@ import { serviceProblems } from "./causes/service_causes.ts";
 import { awaitedPort, hasStartedWithin, portGraceMs } from "./closed_ports.ts";
 import { closedRouteCauses } from "./closed_routes.ts";
 import type { Cause, HealthState } from "./diagnosis.ts";
+import { limitExitText } from "./memory_limit.ts";
 import type { RolloutStatus } from "./observation.ts";
 import {
   containerStatusesOf,
   hasCrashed,
   isBetweenRuns,
+  isContainerFailing,
   isOnLostNode,
   isPodFailing,
   isRateLimitError,
@@ -275,6 +277,8 @@ function podProblem(pod: Observed<Pod>, { nowMs, portChecks, terms }: HealthInpu
   if (statuses.some(({ state }) => isRateLimitError(state?.waiting?.message ?? "")))
     return "the registry is rate-limiting image pulls";
   const { status } = podSummary(pod);
+  const [atLimit] = statuses.flatMap((one) => (isContainerFailing(one, nowMs) && limitExitText(pod, one)) || []);
+  if (atLimit !== undefined) return atLimit;
   const restarted = statuses.find(
     (one) =>
       !wasInterrupted(pod, one) && isWithinGracePeriod(one.lastState?.terminated?.finishedAt, nowMs, recentRestartMs),

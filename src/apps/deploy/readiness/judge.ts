@@ -5,6 +5,7 @@
 
 import { describeOverrun } from "../../../health/diagnosis/causes/release_command.ts";
 import { hasProblem } from "../../../health/diagnosis/diagnosis.ts";
+import { limitExitText } from "../../../health/diagnosis/memory_limit.ts";
 import {
   containerStatusesOf,
   endsByDesign,
@@ -264,13 +265,18 @@ function mayBeSlow(pod: Observed<Pod>): boolean {
 /** The status of a Job that has used up its attempts does not say how they ended. */
 function lastFailedRun(job: LiveWorkload["object"], pods: readonly Observed<Pod>[]) {
   if (!listAt(job, "status", "conditions").some((one) => fieldOf(one, "reason") === "BackoffLimitExceeded")) return {};
-  const exits = pods.flatMap(containerStatusesOf).flatMap((status) => lastTermination(status) ?? []);
+  const exits = pods.flatMap((pod) =>
+    containerStatusesOf(pod).flatMap((status) => {
+      const exit = lastTermination(status);
+      return exit ? { ...exit, atLimit: exit.reason === "OOMKilled" ? limitExitText(pod, status) : undefined } : [];
+    }),
+  );
   const last = exits
     .filter(({ exitCode }) => exitCode)
     .toSorted((a, b) => (timeMs(b.finishedAt) ?? 0) - (timeMs(a.finishedAt) ?? 0))[0];
   if (last === undefined || describeOverrun(pods) !== undefined) return {};
   const { exitCode } = last;
-  const cause = causeOfExit(last);
+  const cause = last.atLimit ?? causeOfExit(last);
   return { exitCode, message: `it failed with exit code ${exitCode}${cause ? `, because ${cause}` : ""}` };
 }
 
@@ -297,7 +303,7 @@ function lastCrash(pods: readonly Observed<Pod>[], nowMs: number): Failure | und
     const { exitCode, finishedAt } = lastTermination(status) ?? {};
     const running = status.state?.running;
     if (running && nowMs - pastTimeMs(running.startedAt, nowMs) >= stableAfterCrashMs) return [];
-    const cause = causeOfExit(lastTermination(status)) ?? `exit code ${exitCode}`;
+    const cause = limitExitText(pod, status) ?? causeOfExit(lastTermination(status)) ?? `exit code ${exitCode}`;
     const message = `it ${status.restartCount > 1 ? "keeps crashing" : "has crashed"} (${cause})${mountAdvice(pod, status.name)}`;
     const crashedAtMs = pastTimeMs(finishedAt, nowMs);
     return [{ type: "exited", exitCode, message, crashedAtMs, atMs: running ? crashedAtMs : nowMs }];

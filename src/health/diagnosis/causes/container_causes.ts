@@ -6,6 +6,7 @@ import { ceilingOf } from "../../../wherry_api/node/memory_ceiling.ts";
 import { appCommand, memoryCommand, quoted, resourceArgument, wherryCommand } from "../command_text.ts";
 import type { Cause, Remedy } from "../diagnosis.ts";
 import { ceilingKillText, noSpaceWords, terminationText } from "../exit_code.ts";
+import { fullHeapWords, memorySettingOf } from "../memory_limit.ts";
 import type { Observation, WorkloadView } from "../observation.ts";
 import {
   containerStatusesOf,
@@ -59,6 +60,7 @@ function causeOf(observation: Observation, pod: Observed<Pod>, status: ReadonlyC
   }
   return (
     missingObjectCause(observation, pod, status) ??
+    memorySettingCause(observation, pod, status) ??
     memoryCause(observation, pod, status) ??
     fullDiskCause(observation, pod, status) ??
     probeCause(observation, pod, status) ??
@@ -237,6 +239,28 @@ function startFailureCause(
     summary: `the ${observation.terms.node} ${pod.spec.nodeName} cannot start the container ${status.name}`,
     evidence,
     remedy: podRemedy(pod, ["describe", `pod/${pod.metadata.name}`], "Check the pod's settings and events"),
+  };
+}
+
+function memorySettingCause(
+  { lastLogLines }: Observation,
+  pod: Observed<Pod>,
+  status: ReadonlyContainerStatus,
+): Cause | undefined {
+  const size = memorySettingOf(pod, status.name);
+  const termination = lastTermination(status);
+  if (size === undefined || termination === undefined) return undefined;
+  const logs = lastLogLines.find((one) => one.pod === pod.metadata.name && one.container === status.name);
+  const evidence =
+    termination.reason === "OOMKilled"
+      ? terminationText(termination)
+      : logs?.lines.find((line) => fullHeapWords.test(line));
+  if (evidence === undefined) return undefined;
+  return {
+    id: "OutOfMemory",
+    summary: `the container ${status.name} ran out of memory at its limit of ${size}, which --memory sets`,
+    evidence,
+    remedy: { text: "Look for a leak, or raise the limit", command: memoryCommand(status.name) },
   };
 }
 

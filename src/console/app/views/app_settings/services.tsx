@@ -16,13 +16,21 @@ type List = (typeof lists)[number];
 /** `hasLimitsOnly` is for a database, a one-shot service and `everyService`. */
 function rowOf(editor: Editor, name: string, hasLimitsOnly: boolean): Row {
   const { values, before = {}, services, onChange } = editor;
-  const isOwn = (key: string) => (key === everyService || name === everyService ? key === name : isSameService(key, name));
+  const isOwn = (key: string) =>
+    key === everyService || name === everyService ? key === name : isSameService(key, name);
   const keyIn = (list: List) => [...listOf(values, list).keys(), ...listOf(before, list).keys()].find(isOwn) ?? name;
   const valueIn = (list: List) => listOf(values, list).get(keyIn(list)) ?? "";
-  const initial = { scale: valueIn("scale"), updateOrder: valueIn("updateOrder"), memory: valueIn("memory"), cpus: valueIn("cpus") };
+  const initial = {
+    scale: valueIn("scale"),
+    updateOrder: valueIn("updateOrder"),
+    memory: valueIn("memory"),
+    cpus: valueIn("cpus"),
+  };
   const edited = hasLimitsOnly ? lists.slice(2) : lists;
   const title = name === everyService ? texts.all : name;
-  const running = listOf(before, "scale").has(keyIn("scale")) ? undefined : services.find((one) => one.name === name)?.copies;
+  const running = listOf(before, "scale").has(keyIn("scale"))
+    ? undefined
+    : services.find((one) => one.name === name)?.copies;
   const edit = async () => {
     const draft = await editRow({
       ...{ title, isNew: false, initial },
@@ -45,7 +53,9 @@ function rowOf(editor: Editor, name: string, hasLimitsOnly: boolean): Row {
       ),
     });
     if (draft === undefined) return;
-    onChange(edited.reduce((form, list) => withEntry(form, list, keyIn(list), draft[list].trim() || undefined), values));
+    onChange(
+      edited.reduce((form, list) => withEntry(form, list, keyIn(list), draft[list].trim() || undefined), values),
+    );
   };
   const details = [
     !hasLimitsOnly && texts.count(initial.scale || running),
@@ -63,12 +73,15 @@ function rowOf(editor: Editor, name: string, hasLimitsOnly: boolean): Row {
 export function ServicesCard({ editor }: EditorProps) {
   const { values, before = {}, services } = editor;
   const keysIn = (names: readonly List[]) =>
-    [before, values].flatMap((form) => names.flatMap((list) => [...listOf(form, list).keys()])).filter((key) => key !== everyService);
+    [before, values]
+      .flatMap((form) => names.flatMap((list) => [...listOf(form, list).keys()]))
+      .filter((key) => key !== everyService);
   // A setting that cannot apply, as for a service that is gone, has a control too, so that it can be cleared.
   const others = keysIn(lists).filter((key) => !services.some(({ name }) => isSameService(key, name)));
   const hasLimitsOnly = (name: string) =>
     !keysIn(["scale", "updateOrder"]).some((key) => isSameService(key, name)) &&
-    (services.some((one) => one.name === name && one.isOneShot) || [before, values].some((form) => hasAddedDatabase(form, name)));
+    (services.some((one) => one.name === name && one.isOneShot) ||
+      [before, values].some((form) => hasAddedDatabase(form, name)));
   const names = new Set([...services.map(({ name }) => name), ...others]);
   const rows = [...names].map((name) => rowOf(editor, name, hasLimitsOnly(name)));
   return (
