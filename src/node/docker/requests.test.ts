@@ -3,7 +3,7 @@ import type { ContainerConfig } from "../container/runtime.ts";
 import { parseMissingCapabilities } from "./capabilities.ts";
 import { pullError } from "./errors.ts";
 import { listHostDevices } from "./real/host_devices.ts";
-import { containerBody } from "./requests.ts";
+import { containerBody, limitsBody } from "./requests.ts";
 import { Info } from "./responses.ts";
 import { runtimeHandlers } from "./runtime_handlers.ts";
 
@@ -116,4 +116,13 @@ test("CDI devices become a device request", () => {
     undefined,
   );
   expect(body.HostConfig).toMatchObject({ DeviceRequests: [{ Driver: "cdi", DeviceIDs: ["a.com/b=0"] }] });
+});
+
+test("only a limit of --memory gets swap of its own, and only in cgroups v2", () => {
+  const totalOf = (maySwap: boolean, hasCgroupsV2: boolean) =>
+    limitsBody(
+      { memoryLimitBytes: 100, maySwap, oomScoreAdjust: 0 },
+      { lowestOomScore: 0, missingCapabilities: [], hasIpv6: true, hasCgroupsV2 },
+    ).MemorySwap;
+  expect([totalOf(true, true), totalOf(true, false), totalOf(false, true)]).toEqual([200, 100, 100]);
 });
