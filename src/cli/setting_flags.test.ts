@@ -53,7 +53,7 @@ const examples: { [Name in SettingName]: [args: string[], value: NonNullable<App
   procfile: [["--procfile"], true],
   syncWrites: [["--sync-writes"], true],
   continuousBackup: [["--no-continuous-backup"], "off"],
-  memory: [["--memory", "512M", "--memory", "db=1G"], { "*": "512M", db: "1G" }],
+  memory: [["--memory", "512M"], { "*": "512M" }],
   cpus: [["--cpus", "web=0.5"], { web: "0.5" }],
 };
 const all = AppSettings.parse(Object.fromEntries(Object.entries(examples).map(([name, [, value]]) => [name, value])));

@@ -103,6 +103,8 @@ export const tools: Readonly<Record<string, Tool>> = {
         .describe("Absolute path of the app's source code, Dockerfile or Compose file"),
       file: z.string().optional().describe("Compose file or Dockerfile in it, if not the usual one"),
       port: z.int().min(1).max(65_535).optional().describe("Change the port on which the app listens"),
+      memory: z.string().optional().describe("Memory limit: 512M, SERVICE=1G, or SERVICE- to remove one"),
+      cpus: z.string().optional().describe("CPU limit in cores, written like memory"),
       add_domain: z
         .string()
         .regex(/^[a-z0-9][a-z0-9.-]*[a-z0-9]$/)
