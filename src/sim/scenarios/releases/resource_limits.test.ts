@@ -70,13 +70,13 @@ scenario("a limit that cannot apply is rejected before anything is created", asy
 });
 
 scenario("status and why name the limit at which a service was killed", async (shop) => {
-  await deploy(shop, "--host shop.test --memory 128M");
+  await deploy(shop, "--memory 128M");
   const { docker } = shop.cluster.node;
   for (const { id, config, state } of docker.containers.values())
     if (config.name === "web" && state === "running") docker.kill(id, 137, true);
   await shop.cluster.sleep(5000);
   for (const command of ["status", "why"]) {
     const { stdout } = await shop.cluster.wherry(projectDir, [command, "shop"], 60_000);
-    expect(stdout).toContain("at its limit of 128M, which --memory sets");
+    expect(stdout.replace(/\s+/g, " ")).toContain("at its limit of 128M, which --memory sets");
   }
 });
