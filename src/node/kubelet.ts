@@ -41,7 +41,8 @@ import { RuntimeCache } from "./pod/runtime_cache.ts";
 import type { PodFailure } from "./pod/status.ts";
 import { PodWorkers } from "./pod/workers.ts";
 import { PortChecker, type PortRequest } from "./port_checks.ts";
-import { memoryAndSwapOf, ShortMemoryRecord } from "./short_memory/record.ts";
+import { podsMemoryAndSwap, ShortMemoryRecord } from "./short_memory/record.ts";
+import { RestartQueue } from "./short_memory/restart_queue.ts";
 import { NodeRegistration } from "./status/node_registration.ts";
 import { hostPathStorage } from "./volumes/host_path.ts";
 import { localStorage } from "./volumes/local_storage.ts";
@@ -151,12 +152,24 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     ...options,
     log,
     totalBytes: hostInfo.memoryBytes,
-    usedBytes: () => (runtimeCache.isDown ? undefined : memoryAndSwapOf(stats.usage.report())),
+    usedBytes: () =>
+      runtimeCache.isDown || restartQueue.isActive ? undefined : podsMemoryAndSwap(options.kernelFiles, stats.usage),
     onChanged: triggerNodeStatusUpdate,
+  });
+  const isMemoryShort = () => shortMemory.isShort;
+  const restartQueue: RestartQueue = new RestartQueue({
+    clock,
+    cpus: hostInfo.cpus,
+    isMemoryShort,
+    isRuntimeDown: () => runtimeCache.isDown,
+    cpuMicros: (uid) =>
+      runtimeCache
+        .forPod(uid)
+        .containers.reduce((sum, { id, state }) => sum + ((state === "running" && cgroups.cpuUsageMicros(id)) || 0), 0),
   });
   const context = createWorkerContext(options, {
     ...{ runtime, runtimeCache, imageExchange, origins: imageOrigins, storage, devices, policies },
-    ...{ metrics, events, log, kubeletRoot, assignedPods },
+    ...{ metrics, events, log, kubeletRoot, assignedPods, isMemoryShort, restartQueue },
     pressures: () => pressures().filter((condition) => blocksNewPods(condition, settings.eviction.thresholds)),
     isShuttingDown: () => shutdown.notReadyReason !== undefined,
     networkReady: () => network.ready,
@@ -219,7 +232,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     networkProblems: () => [...networkRepair.problems, ...pathMonitor.problems],
     networkFix: () => networkRepair.fixCommand ?? pathMonitor.fixCommand,
     devices: (capacity) => devices.refreshDeviceCounts(capacity),
-    isMemoryShort: () => shortMemory.isShort,
+    isMemoryShort,
     onReady: () => ready.resolve(),
   });
   const requestHandler = new KubeletRequestHandler({
@@ -231,7 +244,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     localUid: (uid) => workers.localUid(uid),
     pod: (uid) => workers.pod(uid),
   });
-  const portChecker = new PortChecker(options);
+  const portChecker = new PortChecker({ ...options, isMemoryShort });
 
   function setRuntimeAvailability(reachable: boolean, why: string): void {
     runtimeProblem = reachable ? undefined : `container runtime is down: ${why}`;
@@ -299,7 +312,7 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     },
     imageExchange,
     isRuntimeDown: () => runtimeCache.isDown,
-    isMemoryShort: () => shortMemory.isShort,
+    isMemoryShort,
     ready: ready.promise,
     forgetNamespaceUsage(namespace) {
       stats.usage.forgetNamespace(namespace);

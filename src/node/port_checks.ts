@@ -15,12 +15,13 @@ export interface PortCheckOptions {
   readonly kernelFiles: KernelFiles;
   readonly dialer: Dialer;
   readonly clock: Clock;
+  isMemoryShort?(): boolean;
 }
 
 const connectTimeoutMs = 2000;
 
 /** How long a result is reused, because reading a table blocks the process for several milliseconds. */
-const maxAgeMs = { closed: 10_000, open: 55_000 };
+const maxAgeMs = { closed: 10_000, open: 55_000, openIfShort: 300_000 };
 
 export interface PortRequest {
   readonly ports: readonly number[];
@@ -49,7 +50,8 @@ export class PortChecker {
     await sleep(clock, 0);
     const checks = await checkPorts(pod, sandboxPid, request, this.#options);
     const isOpen = checks.every(({ result }) => result === "open");
-    this.#cache.set(key, { expiresMs: nowMs + maxAgeMs[isOpen ? "open" : "closed"], checks });
+    const kind = !isOpen ? "closed" : this.#options.isMemoryShort?.() ? "openIfShort" : "open";
+    this.#cache.set(key, { expiresMs: nowMs + maxAgeMs[kind], checks });
     return checks;
   }
 }

@@ -31,6 +31,8 @@ export interface KubeletComponents
     | "kubeletRoot"
     | "networkReady"
     | "terminatingPods"
+    | "isMemoryShort"
+    | "restartQueue"
   > {
   readonly imageExchange: ImageExchange;
   /** Records which images Wherry pulled from a registry. */

@@ -9,6 +9,9 @@ import { describeForwardedPort } from "./port_holder.ts";
 import { type Probe, type ProbeResult, probeTimeoutMs, type RouteProbe } from "./probe.ts";
 import type { ProxyLink, ProxyState } from "./state.ts";
 
+/** The recent visits of the Services whose memory is short, by "NAMESPACE/NAME". */
+export type Visits = Readonly<Record<string, "none" | "some" | "errors">>;
+
 export interface DomainQuery {
   /** If absent, all namespaces are checked. */
   readonly namespace?: string | undefined;
@@ -19,6 +22,7 @@ export interface DomainQuery {
   readonly seesAllNamespaces: boolean;
   /** A pod to check in place of the endpoints of its Services. Other routes are left out. */
   readonly candidate?: Candidate | undefined;
+  readonly visits?: Visits | undefined;
 }
 
 export interface Candidate {
@@ -47,9 +51,9 @@ interface DomainCheckerOptions {
 }
 
 /** How long a result is reused. An answer is kept for just under two passes of the alert loop. */
-const maxAgeMs = { fresh: 1000, failure: 10_000, answer: 55_000 };
+const maxAgeMs = { fresh: 1000, failure: 10_000, answer: 55_000, unvisited: 595_000 };
 /** How long a result is remembered, so that an answer that repeats it needs no further requests. */
-const memoryMs = 600_000;
+const memoryMs = 720_000;
 const maxProbesPerNamespace = 50;
 const concurrency = 32;
 /** No request starts after this time, so that apps that hang cannot delay the others' results for long. */
@@ -179,6 +183,7 @@ export class DomainChecker {
       },
       query.candidate?.pod ?? JSON.stringify(backend.endpoints),
       query,
+      query.visits?.[`${domain.service?.namespace}/${domain.service?.name}`],
     );
     if (outcome === "unknown" && candidate)
       return { result: "unreachable", cause: "timeout", reason: `the proxy cannot check ${name} now` } as const;
@@ -216,13 +221,16 @@ export class DomainChecker {
   }
 
   /** Sends the probe, unless the same one is in flight or recent. `version` separates the results of different pods. */
-  #probe(probe: Probe, version: string, { isFresh }: DomainQuery): Promise<ProbeResult> {
+  #probe(probe: Probe, version: string, { isFresh }: DomainQuery, visits?: Visits[string]): Promise<ProbeResult> {
     const { clock, link } = this.#options;
     const key = JSON.stringify([probe, version]);
     const cached = this.#cache.get(key);
     const ageMs = clock.monotonicMs() - (cached?.finished?.atMs ?? clock.monotonicMs());
-    if (cached !== undefined && ageMs < maxAgeMs[isFresh ? "fresh" : cached.finished?.isFailure ? "failure" : "answer"])
-      return cached.result;
+    const { isFailure, result: last } = cached?.finished ?? {};
+    // A result with visitors' failures must not outlast them.
+    const answer = visits === "none" && !last?.traffic?.failures ? "unvisited" : "answer";
+    const kind = isFresh ? "fresh" : isFailure || visits === "errors" ? "failure" : answer;
+    if (cached !== undefined && ageMs < maxAgeMs[kind]) return cached.result;
     const unknown: ProbeResult = { outcome: "unknown" };
     const send = () => link.probe?.(probe).catch(() => unknown) ?? Promise.resolve(unknown);
     const entry: CachedProbe = {

@@ -31,6 +31,7 @@ import type { IdentityClientFactory } from "./api/identity_client.ts";
 import { componentIdentity, inProcessTransport } from "./api/in_process_transport.ts";
 import type { RequestFilters } from "./api/request_filters.ts";
 import { runBuildCleanUp } from "./builds/start_clean_up.ts";
+import { QuietServices } from "./checks/quiet_services.ts";
 import type { Config } from "./config/config.ts";
 import { streamBackupArchive } from "./datastore/backup_archive.ts";
 import { reportUnsupportedSchedule } from "./datastore/unsupported_schedule.ts";
@@ -121,7 +122,9 @@ export function startAlerts(
   const log = env.log.with({ area: "alerts" });
   const recording = { incidents: new IncidentStore(store, env.clock, cluster), client, clock: env.clock };
   const record: AlertOptions["record"] = history.maxDays === 0 ? undefined : recordFindings.bind(undefined, recording);
-  const options = { ...env, client, log, nodeName, record, findings: () => collectAlertFindings(sources) };
+  const quiet = new QuietServices(sources);
+  const isUrgent = () => quiet.haveNewErrors();
+  const options = { ...env, client, log, nodeName, record, isUrgent, findings: () => collectAlertFindings(sources) };
   lifecycle.trackTask(
     "alerts",
     runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runAlerts(options, signal)),

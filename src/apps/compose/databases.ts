@@ -4,6 +4,8 @@
  * in every app, and the names of its volume and its password identify stored data. Only `defaultVersion` may change.
  */
 
+import { addedHealthTests, addedHealthTiming } from "../../wherry_api/deploy/added_health_checks.ts";
+
 export interface Database {
   readonly defaultVersion: string;
   /** The generated variable (see coolify.ts). */
@@ -30,8 +32,7 @@ const databases = new Map<string, Database>([
       // The image's VOLUME moved in version 18.
       dataPath: (version) => (Number.parseInt(version, 10) < 18 ? "/var/lib/postgresql/data" : "/var/lib/postgresql"),
       settings: { environment: { POSTGRES_USER: "app", POSTGRES_PASSWORD: "${SERVICE_PASSWORD_POSTGRES}" } },
-      // The server that initializes a new database listens only on a Unix socket.
-      healthTest: ["CMD", "pg_isready", "-h", "127.0.0.1", "-U", "app"],
+      healthTest: addedHealthTests.postgres,
       dumpCommand: "pg_dump -U app --clean --if-exists app",
     },
   ],
@@ -53,7 +54,7 @@ const databases = new Map<string, Database>([
           MARIADB_AUTO_UPGRADE: "1",
         },
       },
-      healthTest: ["CMD", "healthcheck.sh", "--connect", "--innodb_initialized"],
+      healthTest: addedHealthTests.mariadb,
       dumpCommand:
         'MYSQL_PWD="$$MARIADB_ROOT_PASSWORD" mariadb-dump -u root --single-transaction --routines --events app',
     },
@@ -70,7 +71,7 @@ const databases = new Map<string, Database>([
         command: ["redis-server", ...redisOptions, "${SERVICE_PASSWORD_REDIS}"],
         environment: { REDISCLI_AUTH: "${SERVICE_PASSWORD_REDIS}" },
       },
-      healthTest: ["CMD-SHELL", "redis-cli ping | grep -q PONG"],
+      healthTest: addedHealthTests.redis,
       dumpCommand: "redis-cli --rdb -",
     },
   ],
@@ -137,7 +138,7 @@ export function databaseService(name: string, database: Database, version: strin
     restart: "unless-stopped",
     ...database.settings,
     volumes: [`${databaseVolume(name)}:${database.dataPath(tag)}`],
-    healthcheck: { test: database.healthTest, interval: "10s", start_period: "5m", start_interval: "1s" },
+    healthcheck: { test: database.healthTest, ...addedHealthTiming },
     labels: { "wherry.io/backup-dump-command": database.dumpCommand },
   };
 }

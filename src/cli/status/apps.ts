@@ -30,6 +30,7 @@ import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Forecast, legacyForecastPath } from "../../wherry_api/metrics/forecast.ts";
+import { waitingToStart } from "../../wherry_api/node/memory_short.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { readChecks, readIngressEvidence, readServedIngressRoutes } from "../why/route_checks.ts";
@@ -156,7 +157,11 @@ export function appStateOf(workloads: readonly ClusterApp[]): string {
 /** Groups workloads into apps as the console does, and names them by state, such as "1 down (a), 2 healthy (b, c)". */
 export function formatApps(workloads: readonly ClusterApp[]): string {
   const apps = Map.groupBy(worstFirst(workloads), qualifiedProjectOf);
-  const byState = Map.groupBy(apps, ([, members]) => appStateOf(members));
+  const byState = Map.groupBy(apps, ([, members]) => {
+    const state = appStateOf(members);
+    const waits = members.some(({ status }) => status.reason === waitingToStart.message);
+    return state === "starting" && waits ? "waiting to start because memory is short" : state;
+  });
   const texts = [...byState].map(([state, group]) => {
     const names = group.length > maxNamesShown ? "" : ` (${group.map(([name]) => name).join(", ")})`;
     return `${group.length} ${state}${names}`;

@@ -12,6 +12,7 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { hasUnfinishedSetup, unfinishedSetupText } from "../../wherry_api/deploy/database_setup.ts";
 import { gateRefusalOf, gateRefusalText } from "../../wherry_api/deploy/gate.ts";
 import { isFailedCheck } from "../../wherry_api/networking/checks.ts";
+import { waitingToStart } from "../../wherry_api/node/memory_short.ts";
 import { checksOfApp, domainProblems, isSite } from "./causes/domain_causes.ts";
 import { ingressProblems } from "./causes/ingress_causes.ts";
 import { describeOverrun } from "./causes/release_command.ts";
@@ -32,6 +33,7 @@ import {
   isReady,
   isRejected,
   isSucceededOrDeleting,
+  isWaitingToStart,
   isWithinGracePeriod,
   lastTermination,
   ranToCompletion,
@@ -62,8 +64,8 @@ export interface Health {
   /** The desired number of ready pods. */
   readonly wanted: number;
   /**
-   * Why the app is degraded, down or failed. The text never quotes logs, probe output or configuration, which may
-   * contain secrets.
+   * Why the app is degraded, down, failed, or waiting to start. The text never quotes logs, probe output or
+   * configuration, which may contain secrets.
    */
   readonly reason: string | undefined;
   /** The part of `reason` that names the fault, without the count of ready pods. */
@@ -159,6 +161,7 @@ export function appHealth(input: HealthInput): Health {
   if (hasPodProblem) return withPodProblem("degraded");
   const partialOutage = problems.find(({ impact }) => impact === "degraded");
   if (partialOutage !== undefined) return healthOf("degraded", partialOutage.cause.summary, partialOutage.cause);
+  if (active.some((pod) => isWaitingToStart(pod, nowMs))) return healthOf("starting", waitingToStart.message);
   return healthOf(ready < wanted || failingOrStartingPods.length > 0 || problems.length > 0 ? "starting" : "healthy");
 }
 
@@ -237,6 +240,7 @@ const fitsNoNode = ({ status, metadata }: Observed<Pod>, nowMs: number) =>
     true;
 
 function isStarting(pod: Observed<Pod>, { nowMs, portChecks }: HealthInput): boolean {
+  if (isWaitingToStart(pod, nowMs)) return true;
   const statuses = containerStatusesOf(pod);
   const hasError = statuses.some(
     (one) =>

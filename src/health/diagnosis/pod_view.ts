@@ -3,6 +3,7 @@ import type { ContainerStatus, Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { maxWaitToStartMs, waitingToStart } from "../../wherry_api/node/memory_short.ts";
 import type { Termination } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
 
@@ -43,6 +44,13 @@ export function containerStatusesOf({ status }: Observed<Pod>): readonly Readonl
   return [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
 }
 
+/** Whether the pod waits for its turn after a reboot. That expires, because a lost node leaves its last status. */
+export function isWaitingToStart(pod: Observed<Pod>, nowMs: number): boolean {
+  if (!containerStatusesOf(pod).some(({ state }) => state?.waiting?.reason === waitingToStart.reason)) return false;
+  const sandbox = pod.status.conditions?.find(({ type }) => type === "PodReadyToStartContainers");
+  return isWithinGracePeriod(sandbox?.lastTransitionTime, nowMs, maxWaitToStartMs + 60_000);
+}
+
 /** The container's last termination, if any. */
 export function lastTermination({ state, lastState }: ReadonlyContainerStatus): Termination | undefined {
   return state?.terminated ?? lastState?.terminated;
@@ -76,7 +84,9 @@ export function wasInterrupted({ status }: Observed<Pod>, container: ReadonlyCon
   if (termination === undefined || endedMs === undefined || sandboxMs === undefined) return false;
   // The condition gets its time when the status is written, and a new pod's first run may have failed by then.
   const ranBefore = (timeMs(termination.startedAt) ?? sandboxMs) < sandboxMs - 5000;
-  return status.phase !== "Failed" && termination.reason !== "OOMKilled" && ranBefore && endedMs <= sandboxMs;
+  // A container can outlast its sandbox while Docker stops.
+  const lostSandbox = endedMs <= sandboxMs || container.state?.waiting?.reason === waitingToStart.reason;
+  return status.phase !== "Failed" && termination.reason !== "OOMKilled" && ranBefore && lostSandbox;
 }
 
 function lastRunMsOf(status: ReadonlyContainerStatus): number {

@@ -9,8 +9,10 @@ import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
+import { hasAddedHealthCheck } from "../../wherry_api/deploy/added_health_checks.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
+import { waitingToStart } from "../../wherry_api/node/memory_short.ts";
 import { BackOff, dockerBackOff } from "../container/back_off.ts";
 import { DatabaseSetupWatch } from "../container/database_setup.ts";
 import type { PodIdentity } from "../container/names.ts";
@@ -21,6 +23,7 @@ import { stopContainer, stopContainers } from "../container/stop.ts";
 import { TerminationMessages } from "../container/termination_messages.ts";
 import { waitForEndpointRemoval } from "../network/endpoint_withdrawal.ts";
 import { Prober } from "../probes/prober.ts";
+import type { Turn } from "../short_memory/restart_queue.ts";
 import {
   ephemeralContainers,
   instancesOf,
@@ -90,6 +93,8 @@ export class PodWorker {
   #isSyncBackingOff = false;
   /** The delay until the pod's volumes must be refreshed, or undefined if they need no refresh. */
   #volumeRefreshDelayMs: number | undefined;
+  /** The pod's turn to get a sandbox, for as long as it needs one. */
+  #turn: Turn | undefined;
   #wake: () => void = () => undefined;
 
   /** `pod` is undefined for an orphan, which has containers but no pod object. */
@@ -129,6 +134,7 @@ export class PodWorker {
       effects: context.probeEffects,
       isAwaited: () => this.#isComposeService && context.endpointGate.isHolding?.(identity.namespace) === true,
       probesPortEagerly: () => this.#isComposeService,
+      maySlowDown: (container) => context.isMemoryShort() && this.#isComposeService && hasAddedHealthCheck(container),
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
       onAttempt: (container, probe, passed) => context.metrics.recordProbe(identity, container, probe, passed),
       onStateChanged: () => {
@@ -304,6 +310,7 @@ export class PodWorker {
     const plan = this.#plan(pod);
     this.#crashLoopingContainers = plan.backingOff;
     this.#reportBackOff(pod, plan);
+    const isWaitingForTurn = this.#takeTurn(pod, plan);
     this.#publishStatus(signal);
     let retryMs = soonest(plan.retryMs, msUntilDeadline);
     for (const { id, name, message, mustRestart, graceSeconds } of plan.kill) {
@@ -336,7 +343,8 @@ export class PodWorker {
     for (const id of plan.sandboxIdsToRemove) await this.#context.runtime.removePodSandbox(id);
     const current = runningSandbox(this.#podContext.observation());
     const needsNetworkAttach = current !== undefined && !this.#sandboxes.isAttached(current.id);
-    if (plan.newSandboxAttempt !== undefined || plan.start.length > 0 || needsNetworkAttach) {
+    const mustStart = plan.newSandboxAttempt !== undefined || plan.start.length > 0 || needsNetworkAttach;
+    if (mustStart && !isWaitingForTurn) {
       const startRetryMs = await this.#start(pod, plan, signal);
       retryMs = soonest(retryMs, startRetryMs);
     }
@@ -351,14 +359,14 @@ export class PodWorker {
     retryMs = soonest(retryMs, await this.#resizer.apply(pod, plan.resize));
     const steps = [
       plan.kill,
-      plan.start,
+      isWaitingForTurn ? plan.sandboxIdsToStop : plan.start,
       plan.unstartedIdsToRemove,
       plan.containerIdsToRemove,
       plan.sandboxIdsToRemove,
     ];
     await this.#refreshAndPublishStatus(
       signal,
-      plan.newSandboxAttempt !== undefined || steps.some(({ length }) => length > 0),
+      (plan.newSandboxAttempt !== undefined && !isWaitingForTurn) || steps.some(({ length }) => length > 0),
     );
     return retryMs;
   }
@@ -493,6 +501,7 @@ export class PodWorker {
     const podIp = this.#podContext.podIp(pod);
     const observed = this.#podContext.observation();
     const grant = this.#grantResources(pod, observed);
+    const isQueued = (this.#turn?.state ?? "over") !== "over" && runningSandbox(observed) === undefined;
     return podStatus({
       pod: grant.pod,
       observed,
@@ -500,13 +509,14 @@ export class PodWorker {
       appliedResources: (container) => this.#resizer.appliedResources(container),
       resize: { pending: grant.pending, errorMessage: this.#resizer.errorMessage },
       nowMs: this.#context.clock.now(),
-      waitingState: (name) => this.#containerStarter.waitingState(name),
+      waitingState: (name) => this.#containerStarter.waitingState(name) ?? (isQueued ? waitingToStart : undefined),
       crashLoopDelayMs: (name) =>
         this.#crashLoopingContainers.includes(name) ? this.#restartBackOff.delayMs(name) : undefined,
       terminationMessage: (id) => this.#terminationMessages.get(id),
       postgresImages: this.#postgresImages.message,
       databaseSetup: this.#databaseSetup.status,
-      podIp,
+      // Another pod may get its last IP while it waits.
+      podIp: isQueued ? undefined : podIp,
       nodeIp: this.#context.nodeIp,
       isTerminating: pod.metadata.deletionTimestamp !== undefined || this.#failure !== undefined,
       hasStopped: this.#hasStopped,
@@ -519,6 +529,28 @@ export class PodWorker {
   }
 
   // Starting
+
+  /** Returns true while the pod must wait for its turn. A start that fails is repeated without another wait. */
+  #takeTurn(pod: Observed<Pod>, plan: PodPlan): boolean {
+    const { restartQueue, runtimeCache } = this.#context;
+    const needsSandbox = plan.newSandboxAttempt !== undefined;
+    if (!needsSandbox) this.#turn = undefined;
+    else
+      this.#turn ??= restartQueue.request(pod, this.#podContext.observation().containers.length > 0, {
+        progress: () => this.#startProgress(),
+        wake: () => this.requestImmediateSync(),
+      });
+    const isWaiting = this.#turn?.state === "waiting";
+    if (runtimeCache.isDown) this.#turn = undefined;
+    return isWaiting;
+  }
+
+  #startProgress(): "starting" | "ready" | "over" {
+    if (this.isTerminating || this.#crashLoopingContainers.length > 0) return "over";
+    const { phase, containerStatuses = [] } = this.#status();
+    if (phase === "Succeeded" || phase === "Failed") return "over";
+    return containerStatuses.every(({ ready }) => ready) ? "ready" : "starting";
+  }
 
   /** Starts the planned sandbox and containers. Returns a retry delay if a container could not be started. */
   async #start(pod: Observed<Pod>, plan: PodPlan, signal: AbortSignal): Promise<number | undefined> {

@@ -27,6 +27,7 @@ import type { PodNetwork } from "../network/pod_network_link.ts";
 import type { PolicyGate } from "../network/policy_gate.ts";
 import type { NodeSettings } from "../node_settings.ts";
 import type { ProbeEffects } from "../probes/handlers.ts";
+import type { RestartQueue } from "../short_memory/restart_queue.ts";
 import type { PodStorage } from "../volumes/pod_storage.ts";
 import type { UnpackedImages } from "../volumes/unpacked_images.ts";
 import { ephemeralContainers, type PodObservation, runningSandbox } from "./actions.ts";
@@ -74,6 +75,8 @@ export interface WorkerContext extends SourcesOptions {
   readonly allocations: ResourceAllocations;
   readonly settings: NodeSettings;
   readonly startQueue: StartQueue;
+  readonly restartQueue: RestartQueue;
+  isMemoryShort(): boolean;
   /** Delays the start of a one-off container until its client has attached. */
   readonly attachGate: AttachGate;
   readonly dns: DnsSettings;

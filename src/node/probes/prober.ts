@@ -28,6 +28,8 @@ export interface ProberOptions {
   isAwaited?(): boolean;
   /** Whether a startup probe of a TCP port gets extra attempts at first, so that a deploy does not wait for it. */
   probesPortEagerly?(): boolean;
+  /** Whether the container's readiness probe may pause for `slowPeriodMs` after it has passed. */
+  maySlowDown?(container: AnyContainer): boolean;
   /** Called after every probe attempt. */
   onAttempt(container: string, probe: string, passed: boolean): void;
   /** Called when a container's probe state has changed. */
@@ -56,6 +58,8 @@ const stateWithoutProbes: ProbeState = { started: true, ready: true };
 const eagerProbing = { tcpPauseMs: 100, execPauseMs: 300, pauseFactor: 4 };
 /** Most servers listen within this time. Later, a second's delay hardly matters. */
 const eagerPortProbingMs = 10_000;
+
+const slowPeriodMs = 300_000;
 
 type ProbeName = "startup" | "readiness" | "liveness";
 
@@ -207,7 +211,8 @@ export class Prober {
         onStateChanged();
         if (next === "stop") return;
       }
-      await sleep(clock, pauseMs, signal);
+      const isSlow = name === "readiness" && ok && this.#options.maySlowDown?.(target.container);
+      await sleep(clock, isSlow ? slowPeriodMs : pauseMs, signal);
     }
   }
 }

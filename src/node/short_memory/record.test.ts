@@ -7,6 +7,8 @@ const minuteMs = 60_000;
 
 async function nodeWithTwoApps() {
   const node = new TestNode();
+  const totalBytes = simHostInfo.memoryBytes;
+  node.kernelFiles.setHostMemory({ totalBytes, availableBytes: totalBytes / 2, disk: { totalBytes, freeBytes: 0 } });
   node.start();
   const use = (share: number) => {
     for (const name of ["a", "b"])

@@ -1,8 +1,10 @@
 /** The node's record that memory is short. See DESIGN.md. */
 import { type Clock, sleepUntilNextTick } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import type { UsageReport } from "../../wherry_api/metrics/usage_report.ts";
 import type { PodFiles } from "../host.ts";
+import { hostMemory } from "../metrics/host_stats.ts";
+import type { KernelFiles } from "../metrics/kernel_files.ts";
+import type { UsageTracker } from "../metrics/usage_tracker.ts";
 
 export interface ShortMemoryOptions {
   readonly files: Pick<PodFiles, "kindOf" | "writeDurably" | "removeTree">;
@@ -19,8 +21,14 @@ const sampleIntervalMs = 60_000;
 /** Apps that have just started take less than they will, so a low usage must last this many samples. */
 const samplesToClear = 30;
 
-export const memoryAndSwapOf = ({ pods }: UsageReport): number =>
-  pods.flatMap(({ containers }) => containers).reduce((sum, { memoryBytes }) => sum + memoryBytes, 0);
+/** Without swap the pods cannot exceed the memory, so their cgroups are not read. */
+export function podsMemoryAndSwap(files: KernelFiles, usage: UsageTracker): number {
+  if (!hostMemory(files).SwapTotal) return 0;
+  const containers: { memoryBytes: number; swapBytes?: number | undefined }[] = usage
+    .report()
+    .pods.flatMap((pod) => pod.containers);
+  return containers.reduce((sum, { memoryBytes, swapBytes = 0 }) => sum + memoryBytes + swapBytes, 0);
+}
 
 export class ShortMemoryRecord {
   readonly #options: ShortMemoryOptions;

@@ -30,6 +30,8 @@ export interface AlertOptions extends DeliveryContext {
   readonly nodeName: string;
   /** Returns the current problems. Throws if the cluster cannot be read. */
   readonly findings: () => Promise<readonly Finding[]>;
+  /** Whether the next pass must not wait for its time. */
+  readonly isUrgent?: () => Promise<boolean>;
   /** Gets the findings of each pass, with or without alert settings. */
   readonly record?: ((findings: readonly Finding[], isSettling: boolean) => Promise<void>) | undefined;
 }
@@ -92,6 +94,10 @@ class AlertLoop {
     const { client, clock } = this.#options;
     const secret = await client.get(secretKind, alertsObjectRef).catch(ignoreNotFound);
     if (this.#storedJson === undefined) await this.#loadReport();
+    if (await this.#options.isUrgent?.()) {
+      this.#lastEvaluationMs = Number.NEGATIVE_INFINITY;
+      this.#nextRecordingMs = Number.NEGATIVE_INFINITY;
+    }
     const settings = secret && this.#parseSettingsOrWarn(secret);
     if (secret === undefined || settings === undefined) {
       await (secret === undefined ? this.#deleteState() : this.#saveReport());

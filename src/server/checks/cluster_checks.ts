@@ -19,6 +19,7 @@ import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
 import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { checkDomainsOperation, checkPortsOperation } from "./operations.ts";
+import { QuietServices } from "./quiet_services.ts";
 
 export interface ClusterCheckOptions {
   readonly client: Client;
@@ -35,10 +36,16 @@ const maxNodesAsked = 3;
 
 export function clusterChecks({ client, nodeRpc, nodeName, clock }: ClusterCheckOptions): CheckService {
   const visitorErrors = new VisitorErrors({ client, nodeRpc, clock, apps: appDates({ client, clock }) });
+  const quiet = new QuietServices({ client, nodeRpc, clock });
   return {
     /** One node sends the requests. Another is asked only if a port is taken, because it may be free there. */
     async domains({ pod, ...given }) {
-      const query = { ...given, candidate: pod ? await readCandidate(client, given.namespace, pod) : undefined };
+      const visits = pod || given.isFresh || given.skipsApps ? undefined : await quiet.visits();
+      const query = {
+        ...given,
+        visits,
+        candidate: pod ? await readCandidate(client, given.namespace, pod) : undefined,
+      };
       let checks: DomainCheck[] | undefined;
       let answers = 0;
       const readyNodes = await readyNodeNames(client);

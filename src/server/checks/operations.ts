@@ -12,6 +12,7 @@ export const checkDomainsOperation = {
     isFresh: z.boolean(),
     skipsApps: z.boolean(),
     seesAllNamespaces: z.boolean(),
+    visits: z.record(z.string(), z.enum(["none", "some", "errors"])).optional(),
     candidate: z
       .object({
         pod: z.string(),

@@ -125,9 +125,11 @@ export async function startNode(
   const { client } = access;
   const imageOrigins = new ImageOrigins(env.podFiles, config.dataDir, runtime, env.clock);
   let isDockerDown = () => false;
+  let isMemoryShort = () => false;
   const savedFiles = startFiles({ client, handlers, pods, config, env, lifecycle }, namespaces);
   const volumes = await startVolumes({
     isDockerDown: () => isDockerDown(),
+    isMemoryShort: () => isMemoryShort(),
     imageOrigins,
     client,
     handlers,
@@ -216,6 +218,7 @@ export async function startNode(
   );
   ({ checkPorts, closeConnections } = started);
   isDockerDown = started.isRuntimeDown;
+  isMemoryShort = started.isMemoryShort;
   const kubelet = startNodeStats(
     { link: requestHandler, forgetUsage: forgetNamespaceUsage },
     kubeletDependencies,

@@ -31,6 +31,7 @@ export function registerBackupHandlers(context: VolumeContext, { beginBase, with
     return new NodeBackup({
       ...{ nodeName, dataDir, client, clock, disk, files, runtime, imageOrigins, restic, freezer, pool, beginBase },
       withAdvice,
+      isMemoryShort: context.isMemoryShort,
       pods: () => pods.list(),
     });
   };

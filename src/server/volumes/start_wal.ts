@@ -13,13 +13,13 @@ import {
 import type { ReplayEffects, StagedBase } from "../../data/volumes/wal/replay/replay.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export function startWal({ handlers, config, env, runtime, imageOrigins, lifecycle }: VolumeContext) {
+export function startWal({ handlers, config, env, runtime, imageOrigins, isMemoryShort, lifecycle }: VolumeContext) {
   const room = (volume: VolumeLocation) => roomOf({ ...env, thresholds: config.node.eviction.thresholds }, volume);
   let shipping: NodeShipping | undefined;
   const loadShipping = async () => {
     const { NodeShipping } = await import("../../data/volumes/wal/node_shipping.ts");
     const log = env.log.with({ area: "backup" });
-    shipping ??= new NodeShipping({ ...env, log, runtime, roomOf: room }, lifecycle.stopSignal);
+    shipping ??= new NodeShipping({ ...env, log, runtime, isMemoryShort, roomOf: room }, lifecycle.stopSignal);
     return shipping;
   };
   handlers.handle(volumeRoomOperation, async (volume) => ({ roomBytes: await room(volume) }));

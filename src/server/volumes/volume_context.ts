@@ -28,6 +28,7 @@ export interface VolumeContext {
   readonly runtime: ContainerRuntime;
   /** Whether the kubelet's last request to Docker has failed. */
   readonly isDockerDown: () => boolean;
+  readonly isMemoryShort: () => boolean;
   readonly imageOrigins: ImageOrigins;
   /**
    * Self-fencing for replicated volumes. If a volume is "armed", this node stops writes to it when the node's lease on

@@ -102,6 +102,7 @@ export class SimPostgres {
       } else if (command === "install") changeBuffer({ isInstalled: true });
       else if (command === "stored")
         changeBuffer({ ...(b && { head: b }), segments: buffer()?.segments.filter(({ file }) => file !== a) ?? [] });
+      else if (command === "changed") answer = seen === this.read(directory).commits.length ? "no\n" : "yes\n";
       else if (command === "read") {
         if (seen === undefined) this.commit(directory);
         if (seen !== this.read(directory).commits.length) answer = `${this.closeSegment(directory)}\n`;

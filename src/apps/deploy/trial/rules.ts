@@ -1,10 +1,12 @@
 /** How a trial opens, and how it is decided. See DESIGN.md. */
 
 import { hasProblem } from "../../../health/diagnosis/diagnosis.ts";
+import { isWaitingToStart } from "../../../health/diagnosis/pod_view.ts";
 import { unfinishedSetupFailure } from "../../../health/diagnosis/unfinished_setup.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { databaseSetupOf, hasUnfinishedSetup } from "../../../wherry_api/deploy/database_setup.ts";
+import { waitingToStart } from "../../../wherry_api/node/memory_short.ts";
 import { isStopped } from "../execute/stopped.ts";
 import type { FailureCode } from "../failure_code.ts";
 import { keyOf, type ObjectRef } from "../manifest.ts";
@@ -225,6 +227,8 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     if (obstacle?.isNodeLost) found.lost.push({ object, isFailing: false, message: obstacle.problem });
     else if ((isStarting || stage === "ready") && includesRef(observation.onLostNodes, object))
       found.lost.push({ object, isFailing: false, message: "its server is not responding" });
+    else if (workload.currentPods?.some((pod) => isWaitingToStart(pod, nowMs)))
+      found.lost.push({ object, isFailing: false, code: "NotReady", message: waitingToStart.message });
 
     const issues = isWatched(object) ? found.own : found.others;
     const setup = observation.acceptsData ? undefined : workload.currentPods?.find(databaseSetupOf);

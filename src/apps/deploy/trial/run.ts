@@ -157,7 +157,9 @@ class TrialRun {
     const inactive = current?.outcome === "unfinished" || isIncomplete ? undefined : findInactive(trial, workloads);
     if (inactive !== undefined) return failed("Conflict", `${inactive.name} was stopped or removed in the meantime`);
     if (lostNode !== undefined) {
-      if (!isIncomplete && elapsedMs < timeoutMs) return this.#loop.reportWait(lostNode);
+      // A wait for its turn to start has a limit of its own.
+      if (lostNode.code === "NotReady" || (!isIncomplete && elapsedMs < timeoutMs))
+        return this.#loop.reportWait(lostNode);
       const noRollbackReason = "a lost server says nothing about the release";
       const message = [...new Set(own.slice(0, 2).map((one) => failureText(one, id)))].join(". ");
       return { conclusion: { outcome: "failed", code: "NodeLost", message, logLines: [], noRollbackReason } };

@@ -43,6 +43,7 @@ export interface NodeBackupEffects extends GroupEffects {
   readonly imageOrigins: Pick<ImageOrigins, "policy" | "policyWithSourceLookup" | "imageIdForName" | "digestOf">;
   readonly disk: Pick<Disk, "exists">;
   readonly restic: Restic | undefined;
+  readonly isMemoryShort?: () => boolean;
   readonly withAdvice?: (error: unknown, repository: Repository, signal: AbortSignal) => Promise<unknown>;
 }
 
@@ -54,6 +55,8 @@ export class NodeBackup {
    */
   readonly #resticLock = new Mutex();
   readonly #slowDumpLock = new Mutex();
+  /** Held for a whole dump while memory is short, because each dump pages its database in. */
+  readonly #onlyDumpLock = new Mutex();
   /** One lock per namespace, so that two backups never freeze its pods or run its backup commands at the same time. */
   readonly #namespaceLocks = new Map<string, Mutex>();
   readonly #runningRequests = new Set<SaveRequest>();
@@ -236,8 +239,10 @@ export class NodeBackup {
     await awaitAll(
       namespaceRuns.map(async ({ namespace, runJob, savingGroups }) => {
         await awaitAll([savingGroups, allGroupsDoneOrSlow]);
-        for (const dump of dumps.filter((job) => job.namespace === namespace))
-          await runJob(async (jobContext) => [await saveDump(effects, jobContext, dump, options)]);
+        for (const dump of dumps.filter((job) => job.namespace === namespace)) {
+          const save = () => runJob(async (jobContext) => [await saveDump(effects, jobContext, dump, options)]);
+          await (effects.isMemoryShort?.() ? this.#onlyDumpLock.run(context.signal, save) : save());
+        }
       }),
     );
     // Images come last, so that a slow export delays no data.

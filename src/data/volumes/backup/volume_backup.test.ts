@@ -101,6 +101,7 @@ class TestCluster {
   snapshots: Snapshot[] = [];
   hasRestic = true;
   isDamaged = false;
+  isMemoryShort = false;
   nestedSubvolumes: string[] = [];
   onResticPass = async (_consistency: string) => {};
   /** The highest number of restic commands that have run at the same time. */
@@ -113,6 +114,7 @@ class TestCluster {
     const { client, clock, steps, files } = this;
     const node = new NodeBackup({
       ...{ nodeName, client, clock, disk, dataDir: "/srv/wherry" },
+      isMemoryShort: () => this.isMemoryShort,
       pods: () => this.pods.filter(({ spec }) => spec.nodeName === nodeName),
       files: {
         resolve: async (path) => this.symlinks.get(path) ?? path,
@@ -745,6 +747,27 @@ scenario("reports an invalid image name as a warning", async (cluster) => {
     ["data unused"],
   ]);
 });
+
+for (const isShort of [false, true])
+  scenario(`a slow dump ${isShort ? "runs alone if memory is short" : "lets the next one start"}`, async (cluster) => {
+    cluster.isMemoryShort = isShort;
+    await cluster.client.create(namespaceKind, { metadata: { name: "early" } });
+    for (const namespace of ["early", "shop"]) await cluster.addPod([], { "dump-command": "hang" }, { namespace });
+    let isDone = false;
+    const startsMs: number[] = [];
+    const backup = cluster.backUp({ commandLimitMs: 120_000 }).finally(() => {
+      isDone = true;
+    });
+    while (!isDone) {
+      await new Promise((resolve) => setTimeout(resolve, 1));
+      if (cluster.steps.filter((step) => step === "run hang").length > startsMs.length)
+        startsMs.push(cluster.clock.now());
+      if (startsMs.length > 0) cluster.clock.advance(1000);
+    }
+    await backup;
+    const [first = 0, second = 0] = startsMs;
+    expect([startsMs.length, second - first > 100_000]).toEqual([2, isShort]);
+  });
 
 for (const node of ["n1", "n2"])
   for (const [command, text] of [

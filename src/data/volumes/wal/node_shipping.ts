@@ -28,6 +28,7 @@ import { Shipper } from "./shipper.ts";
 export interface NodeShippingEffects extends ArchiveEffects, Pick<Env, "random" | "log"> {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec">;
   roomOf(location: VolumeLocation): Promise<number | undefined>;
+  readonly isMemoryShort?: () => boolean;
 }
 
 /** Call it after a consistent capture. It gives undefined if the copy is no base after all. */

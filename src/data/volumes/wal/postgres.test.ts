@@ -22,10 +22,12 @@ import { realRandom as random } from "../../../env/real/random.ts";
 import type { ObservedContainer } from "../../../node/container/runtime.ts";
 import { repositoryName } from "../backup/repository.ts";
 import { describeProgress } from "../restore/progress.ts";
+import { Conversation } from "./conversation.ts";
 import { NodeShipping, type NodeShippingEffects } from "./node_shipping.ts";
 import type { Assignment, Replay, WalBase } from "./operations.ts";
 import { asOwner, hasPostgres, run, startProcess, TestPostgres } from "./postgres.test_support.ts";
 import { type ReplayContainers, replayLog } from "./replay/replay.ts";
+import { feederCommand } from "./scripts.ts";
 
 describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL)", () => {
   let root = "";
@@ -138,6 +140,17 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL)", (
     await server.stop();
     rmSync(root, { recursive: true, force: true });
   }, 600_000);
+
+  test("the feeder sees without a query whether the log has changed", async () => {
+    const stream = startProcess(feederCommand, server.directory);
+    const feeder = new Conversation(stream, clock, stopped.signal);
+    for (let line = 0; line < 4; line++) await feeder.line();
+    await feeder.ask("reset none");
+    await until(async () => (await feeder.ask("changed")) === "no");
+    await server.sql("create table written (n int)");
+    expect(await feeder.ask("changed")).toBe("yes");
+    feeder.close();
+  });
 
   test("a frozen copy becomes a base, and the log after it is stored without holes", async () => {
     await server.sql("create table orders (n int)", "create index on orders (n)", "create database other");

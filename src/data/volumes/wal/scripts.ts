@@ -83,6 +83,10 @@ while read -r command a b; do
     reset) rm -rf wherry_wal && mkdir -m 700 wherry_wal && sync . && put head "$a" || exit 1 ;;
     blank) (end=$((SECONDS + a)) && blank) >/dev/null 2>&1 ;;
     install) put allowance "$allowance" && put archive "$1" ;;
+    changed)
+      answer=no
+      for file in pg_wal/????????????????????????; do [ wherry_wal/.looked -nt "$file" ] || answer=yes; done
+      [ $answer = no ] || : > wherry_wal/.looked ;;
     read)
       [ -n "$seen" ] || ${commit}
       row=$(sql "select s, case when s <> '$seen' then ${closeSegment} end from (select txid_current_snapshot()::text as s) t") || exit 1

@@ -28,9 +28,12 @@ export interface ShipperEffects extends ArchiveEffects, Pick<Env, "random" | "lo
   checkRoom(location: VolumeLocation): Promise<void>;
   /** Held while a segment is in memory. */
   readonly turns: Mutex;
+  readonly isMemoryShort?: () => boolean;
 }
 
 const readingIntervalMs = 50_000;
+/** While memory is short, a log that has not changed is read only after this time. It is behind after five minutes. */
+const restMs = 180_000;
 const maxSegmentBytes = 80e6;
 /** PostgreSQL archives a closed segment at once, so after this time the script is missing. */
 const archiveLimitMs = 120_000;
@@ -106,7 +109,7 @@ export class Shipper {
     await feeder.ask("install");
     /** The readings whose segments are not stored yet, oldest first. */
     const readings: { readonly atMs: number; readonly closed: string }[] = [];
-    let [isProven, closed, dueMs] = [isContinued, "", 0];
+    let [isProven, closed, dueMs, readMs] = [isContinued, "", 0, Number.NEGATIVE_INFINITY];
     for (;;) {
       const waitS = Math.max(0, Math.ceil((dueMs - clock.monotonicMs()) / 1000));
       const offer = await feeder.ask(`next ${waitS}`, waitS * 1000 + 60_000);
@@ -115,8 +118,11 @@ export class Shipper {
       else if (!isProven) throw new SeriesEnded("its data is older than its log");
       else if (clock.now() - (readings[0]?.atMs ?? Infinity) > archiveLimitMs)
         throw new BackupError(`PostgreSQL has not archived the segment ${readings[0]?.closed}: see its logs`);
-      if (isProven && clock.monotonicMs() >= dueMs) {
-        dueMs = clock.monotonicMs() + readingIntervalMs;
+      const isDue = isProven && clock.monotonicMs() >= dueMs;
+      if (isDue) dueMs = clock.monotonicMs() + readingIntervalMs;
+      const mayRest = isDue && this.#effects.isMemoryShort?.() && clock.monotonicMs() < readMs + restMs;
+      if (isDue && !(mayRest && (await feeder.ask("changed")) === "no")) {
+        readMs = clock.monotonicMs();
         const [atMs, answer] = [clock.now(), await feeder.ask("read")];
         if (answer !== "" && !/^[0-9A-F]{24}$/.test(answer))
           throw new BackupError("its feeder printed no segment name");

@@ -18,6 +18,7 @@ import {
   isRateLimitError,
   isRejected,
   isSucceededOrDeleting,
+  isWaitingToStart,
   lastTermination,
   type ReadonlyContainerStatus,
   wasInterrupted,
@@ -34,6 +35,7 @@ export function containerCauses(observation: Observation): Cause[] {
   for (const pod of observation.pods) {
     if (!isPodFailing(pod, observation.nowMs, hasVisitors) || isSucceededOrDeleting(pod) || !pod.spec.nodeName)
       continue;
+    if (isWaitingToStart(pod, observation.nowMs)) continue;
     if (isRejected(pod) || pod.status.reason === "Evicted") {
       const cause = isRejected(pod) ? rejectedPodCause(observation, pod) : evictedPodCause(observation, pod);
       causes.set(cause.id, cause);

@@ -183,7 +183,8 @@ function fallbackCause(
       remedy: { text: "Wait. If that deploy was interrupted, repeat it for the new version", command: "wherry deploy" },
     };
   const name = worstPod?.metadata.name;
-  const state = health?.state === "starting" ? "is still starting" : "is not ready; cause unknown";
+  const starting = `is still starting${health?.reason ? `: ${health.reason}` : ""}`;
+  const state = health?.state === "starting" ? starting : "is not ready; cause unknown";
   return {
     id: "Unknown",
     summary:

@@ -15,7 +15,7 @@ import { networkFixAnnotation } from "../../../wherry_api/node/pod_network.ts";
 import { quoted, wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import { outsideForks } from "../outside_forks.ts";
-import { isPodFailing, isReady, isSucceededOrDeleting } from "../pod_view.ts";
+import { isPodFailing, isReady, isSucceededOrDeleting, isWaitingToStart } from "../pod_view.ts";
 import { heldVolumeFindings } from "../storage/held_volumes.ts";
 import { type KeptData, keptDataFindings } from "../storage/kept_data_findings.ts";
 import type { NodeStorage } from "../storage/node_storage_findings.ts";
@@ -289,7 +289,11 @@ const maxPodFindings = 5;
 
 function podFindings({ pods, podsToCheck = pods, nowMs }: ClusterSnapshot): Finding[] {
   const failing = podsToCheck.filter(
-    (pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs) && !isRecentlyCreated(pod.metadata, nowMs),
+    (pod) =>
+      !isSucceededOrDeleting(pod) &&
+      isPodFailing(pod, nowMs) &&
+      !isRecentlyCreated(pod.metadata, nowMs) &&
+      !isWaitingToStart(pod, nowMs),
   );
   const findings = failing.slice(0, maxPodFindings).map((pod): Finding => {
     const { status, restarts } = podSummary(pod);
