@@ -42,6 +42,7 @@ import { busyDeploys } from "./under_load/busy_deploys.ts";
 import { goodDeploys } from "./under_load/good_deploys.ts";
 import { matrices } from "./under_load/matrix.ts";
 import { Visitor } from "./visitor.ts";
+import { walSegments } from "./wal_segments.ts";
 import { windowsClient } from "./windows/check.ts";
 
 const journeys = [wagtailJourney, wordpressJourney, wordpressIpv6Journey, templatesJourney, updatesJourney];
@@ -57,9 +58,12 @@ const groups = {
   frameworks: [...frameworks, ...phpProjects, ...javaProjects],
 };
 const all = [...groups.apps, ...groups.load, ...groups.journeys, ...groups.clients, ...groups.frameworks];
+/** These run only by their names. */
+const byName = [walSegments];
+const known = [...all, ...byName];
 
 function exitWithUsage(problem: string): never {
-  const names = [...Object.keys(groups), "database", ...all.map(({ name }) => name)];
+  const names = [...Object.keys(groups), "database", ...known.map(({ name }) => name)];
   console.error(`${problem}\nUsage: bun run real-apps [${names.join("|")}]...`);
   process.exit(2);
 }
@@ -114,20 +118,20 @@ async function onNewServer({ images, run, createHost, dockerd, flags = [] }: Ser
   }
 }
 
-function check(one: Exclude<(typeof all)[number], Framework>): Promise<boolean> {
+function check(one: Exclude<(typeof known)[number], Framework>): Promise<boolean> {
   if ("steps" in one) return runJourney(one);
   if ("run" in one) return onNewServer(one);
   const { app, appSteps } = "app" in one ? one : { app: one, appSteps: steps };
   return onNewServer({ images: app.images, run: (host) => runSteps(host, app, appSteps) });
 }
 
-function named(name: string): Readonly<typeof all> {
+function named(name: string): Readonly<typeof known> {
   const group = Object.entries(groups).find(([groupName]) => groupName === name)?.[1];
-  return group ?? [all.find((one) => one.name === name) ?? exitWithUsage(`Unknown application "${name}"`)];
+  return group ?? [known.find((one) => one.name === name) ?? exitWithUsage(`Unknown application "${name}"`)];
 }
 
 const names = process.argv.slice(2);
-const chosen = names.length > 0 ? names.filter((name) => name !== "database").flatMap(named) : all;
+const chosen: typeof known = names.length > 0 ? names.filter((name) => name !== "database").flatMap(named) : all;
 if (!existsSync(executable)) exitWithUsage(`Cannot find ${executable}: run ./scripts/build.sh first`);
 for (const one of chosen) if (!("make" in one || (await runScenario(one.name, () => check(one))))) process.exitCode = 1;
 const projects = chosen.filter((one) => "make" in one);

@@ -368,6 +368,8 @@ export interface ObservedImage {
   readonly volumes?: readonly string[];
   readonly healthCheck?: HealthTiming & { readonly command: readonly string[] };
   readonly postgres?: ExactImage["postgres"] & PostgresImage;
+  /** The image's POSTGRES_INITDB_ARGS. */
+  readonly initdbArgs?: string | undefined;
 }
 
 /** Credentials for pulling from a private registry. */

@@ -27,6 +27,7 @@ import { ConfigError, environmentOf } from "./environment.ts";
 import { hookTimeoutMs, runHook } from "./lifecycle_hook.ts";
 import { type ContainerConfig, type ImageAccounts, RuntimeError } from "./runtime.ts";
 import { requestsConfinement, seLinuxWarning } from "./selinux.ts";
+import { withSmallSegments } from "./wal_segments.ts";
 
 export interface PreparedContainer {
   readonly start: ContainerStart;
@@ -223,8 +224,9 @@ export class ContainerStarter {
       if (storage?.readOnly === false && (await context.files.list(storage.path)).length === 0)
         emptyVolumes.add(volume);
     }
+    const { image } = pullResult;
     const isEmptyVolume = (volume: string) => emptyVolumes.has(volume);
-    const config = withComposeSettings(baseConfig, { pod, container, image: pullResult.image, isEmptyVolume });
+    const config = withComposeSettings(withSmallSegments(baseConfig, image), { pod, container, image, isEmptyVolume });
     if (start.previousExitMs !== undefined) this.#backOff.recordRetry(name, start.previousExitMs, clock.now());
     const id = await this.#podContext.runInStartQueue(async () => {
       // The tag is used while it is right, so that `docker ps` shows it. A restored image has lost its digest.

@@ -2,7 +2,7 @@
 
 import { z } from "zod";
 import { contentDigestOf, ImageInspection, sourceRepositoriesOf } from "../../lib/images/inspection.ts";
-import { postgresOfConfig } from "../../wherry_api/deploy/postgres_image.ts";
+import { postgresOfConfig, variableOfConfig } from "../../wherry_api/deploy/postgres_image.ts";
 import { labels, sandboxName } from "../container/names.ts";
 import type { ObservedContainer, ObservedImage, ObservedSandbox } from "../container/runtime.ts";
 
@@ -248,10 +248,12 @@ export function observedImage(inspected: InspectedImage, reportsImageSources: bo
     .map((port) => Number.parseInt(port, 10))
     .sort((a, b) => a - b);
   const postgres = postgresOfConfig(inspected.Config);
+  const initdbArgs = variableOfConfig(inspected.Config, "POSTGRES_INITDB_ARGS");
   return {
     id: inspected.Id,
     tags: tagsOf(inspected.RepoTags),
     sizeBytes: inspected.Size,
+    ...(initdbArgs === undefined ? {} : { initdbArgs }),
     ...(contentDigest === undefined ? {} : { content: contentDigest, layers: inspected.RootFS?.Layers ?? [] }),
     ...(sourceRepositories === undefined ? {} : { sources: sourceRepositories }),
     ...(inspected.RepoDigests.length === 0 ? {} : { digests: inspected.RepoDigests }),

@@ -30,13 +30,17 @@ const debianReleases: Readonly<Record<string, string>> = {
   14: "forky",
 };
 
+/** Reads a variable from Docker's `Config`. */
+export const variableOfConfig = (config: unknown, name: string): string | undefined =>
+  listAt(config, "Env")
+    .map(String)
+    .findLast((one) => one.startsWith(`${name}=`))
+    ?.slice(name.length + 1);
+
 /** Reads Docker's `Config`. On Debian, PG_VERSION is a package's, such as 17.6-1.pgdg13+1. */
 export function postgresOfConfig(config: unknown) {
   const wordsOf = (key: string) => listAt(config, key).map(String);
-  const variable = (name: string) =>
-    wordsOf("Env")
-      .findLast((one) => one.startsWith(`${name}=`))
-      ?.split("=")[1];
+  const variable = (name: string) => variableOfConfig(config, name);
   const [major, version] = [Number.parseInt(variable("PG_MAJOR") ?? "", 10), variable("PG_VERSION")];
   if (!Number.isSafeInteger(major) || version === undefined) return undefined;
   const debian = /pgdg(\d\d)/.exec(version)?.[1];

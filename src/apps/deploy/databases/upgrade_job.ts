@@ -31,6 +31,7 @@ mkdir ${sharedPath}/files
 for file in pg_hba.conf pg_ident.conf server.crt server.key; do
   [ ! -e "$PGDATA/$file" ] || cp -p "$PGDATA/$file" ${sharedPath}/files/
 done
+LC_ALL=C pg_controldata >${sharedPath}/old_control || true
 echo 'local all all trust' >${sharedPath}/old_hba
 exec docker-entrypoint.sh "$@" -c listen_addresses= -c port=5998 -c unix_socket_directories=${sharedPath} \
   -c hba_file=${sharedPath}/old_hba
@@ -55,6 +56,11 @@ shift 2
 set -- "$@" -c ${copyMark}
 ! grep -qsF ${copyMark} "$PGDATA/postmaster.opts" || find "$PGDATA" -mindepth 1 -delete
 [ -z "$(ls -A "$PGDATA" 2>/dev/null)" ] || fail "$PGDATA has data already. Move that out of $storage, or mount empty storage"
+until [ -e ${sharedPath}/old_hba ]; do sleep 0.1; done
+# The old min_wal_size is copied below, and may be too small for larger segments.
+if [ -z "$POSTGRES_INITDB_ARGS_FILE" ] && grep -q '^Bytes per WAL segment: *1048576$' ${sharedPath}/old_control; then
+  export POSTGRES_INITDB_ARGS="--wal-segsize=1 $POSTGRES_INITDB_ARGS"
+fi
 echo 'local all all trust' >${sharedPath}/new_hba
 docker-entrypoint.sh "$@" -c listen_addresses= -c port=5999 -c hba_file=${sharedPath}/new_hba \
   -c fsync=off -c full_page_writes=off -c archive_mode=off -c autovacuum=off -c log_min_messages=fatal &

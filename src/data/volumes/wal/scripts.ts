@@ -62,11 +62,12 @@ check_layout() {
 await_archiver() {
   while waiting=(pg_wal/archive_status/*.ready) && ((\${#waiting[@]} > 0 && SECONDS < end)); do sleep 0.1; done
 }
-close_segment() { closed=$(sql "select ${closeSegment} from txid_current()") && await_archiver; }
+close_segment() { closed=$(sql "select ${closeSegment} from txid_current()"); }
 blank() {
-  (($(size pg_wal) <= allowance)) && close_segment && sql checkpoint || return
+  (($(size pg_wal) <= allowance)) && close_segment && await_archiver && sql checkpoint || return
   files=(pg_wal/????????????????????????)
-  while [[ $SECONDS -lt $end && $closed < \${files[-1]##*/} ]]; do close_segment || return; done
+  while [[ $SECONDS -lt $end && $closed < \${files[-1]##*/} ]]; do close_segment || break; done
+  await_archiver
 }
 check_layout
 printf '%s\\n' "$(stat -c %i .)-$system" "$PWD" "$PGUSER" "$(cat wherry_wal/head 2>/dev/null)"

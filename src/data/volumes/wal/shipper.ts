@@ -38,6 +38,8 @@ const maxSegmentBytes = 80e6;
 /** PostgreSQL archives a closed segment at once, so after this time the script is missing. */
 const archiveLimitMs = 120_000;
 const blankLimitS = 90;
+/** A segment that was read back so recently is not looked for again, which saves a third of a backlog's requests. */
+const justStoredMs = 500;
 const [firstRetryMs, maxRetryMs] = [2000, 60_000];
 
 /** The data does not continue the series. The message says why. */
@@ -55,6 +57,7 @@ export class Shipper {
   #series: string | undefined;
   /** The series' last stored segment. */
   #last: Segment | undefined;
+  #storedAtMs = Number.NEGATIVE_INFINITY;
   #confirmed: ShippingState["confirmed"];
   #problem: string | undefined;
   #lost: DamagedSegment | undefined;
@@ -202,7 +205,7 @@ export class Shipper {
     if (isNew && !isProven) throw new SeriesEnded("its data has another history than its log");
     if (isNew && last !== undefined && !follows(last.name, name))
       throw new SeriesEnded(`the segment after ${last.name} was not archived`);
-    if (isNew) await this.#requireLast();
+    if (isNew && clock.monotonicMs() - this.#storedAtMs > justStoredMs) await this.#requireLast();
     await checkRoom(location);
     const timeMs = Math.min(Number(seconds), Math.floor(clock.now() / 1000)) * 1000;
     const segment = await turns.run(this.#signal, async () => {
@@ -215,7 +218,7 @@ export class Shipper {
     });
     if (name === last?.name && segment.digest !== last.digest)
       throw new SeriesEnded(`the segment ${name} is stored with other contents`);
-    if (isNew) this.#last = segment;
+    if (isNew) [this.#last, this.#storedAtMs] = [segment, clock.monotonicMs()];
     // After a power cut, PostgreSQL can archive earlier segments again.
     const isLast = name === this.#last?.name;
     await feeder.ask(`stored ${file} ${isLast ? `${series}:${place}:${name}:${segment.digest}:${origin}` : ""}`);

@@ -28,7 +28,7 @@ afterEach(async () => {
   for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
 });
 
-async function prepare(sql: string) {
+async function prepare(sql: string, initdbArgs: { old?: string; new?: string } = {}) {
   const root = mkdtempSync(join(tmpdir(), "upgrade-"));
   cleanUps.push(() => rmSync(root, { recursive: true }));
   for (const path of [root, ...["shared", "old-socket", "new-socket"].map((name) => join(root, name))]) {
@@ -38,7 +38,8 @@ async function prepare(sql: string) {
   copyFileSync(entrypoint, join(root, "docker-entrypoint.sh"));
   const envOf = (version: "old" | "new") => ({
     ...{ PATH: `${root}:${programs[version]}:/usr/sbin:/usr/bin:/bin`, PGDATA: join(root, version), LANG: "C.UTF-8" },
-    ...{ POSTGRES_USER: "App", POSTGRES_PASSWORD: "secret", POSTGRES_INITDB_ARGS: "--no-sync" },
+    ...{ POSTGRES_USER: "App", POSTGRES_PASSWORD: "secret" },
+    POSTGRES_INITDB_ARGS: `--no-sync ${initdbArgs[version] ?? ""}`,
     PGHOST: join(root, `${version}-socket`),
   });
   const start = (version: "old" | "new", script: string, ...args: string[]) => {
@@ -161,6 +162,16 @@ withPostgres(
     expect([await serve(), await query("new", "TABLE orders")]).toEqual(["ready", "1\n3"]);
   },
 );
+
+withPostgres.each([
+  ["keeps segments of 1 MB without being told", { old: "--wal-segsize=1" }, "1MB\n64MB"],
+  ["can go from 16 MB to 1 MB", { new: "--wal-segsize=1" }, "1MB\n1GB"],
+  ["keeps segments of 16 MB otherwise", {}, "16MB\n1GB"],
+])("the copy %s (needs PostgreSQL) (slow)", async (_, initdbArgs, expected) => {
+  const { query, upgrade } = await prepare("", initdbArgs);
+  expect(await upgrade()).toBe("ready");
+  expect(await query("new", "SHOW wal_segment_size; SHOW max_wal_size")).toBe(expected);
+});
 
 withPostgres("an image that keeps its data outside the new volume is refused (needs PostgreSQL) (slow)", async () => {
   expect(await (await prepare("")).upgrade("/elsewhere")).toContain("and not in /elsewhere");
