@@ -22,6 +22,7 @@ import {
 import { composeDeployer, type Deployer, wherryDeployer } from "./deployers.ts";
 import { type DeployResult, measureDeploy } from "./measure.ts";
 import { measureReadmeApp } from "./readme_app.ts";
+import { stepNames, timelineOf } from "./timeline.ts";
 
 const usage = `Usage: bun run bench deploy [OPTIONS]
 
@@ -112,10 +113,15 @@ type Tool = (typeof tools)[number];
 async function measureBoth(
   deployers: Readonly<Record<Tool, Deployer>>,
   spinSeconds: number,
+  afterWherry?: (result: DeployResult) => Promise<unknown>,
 ): Promise<Record<Tool, DeployResult[]>> {
   const results: Record<Tool, DeployResult[]> = { Wherry: [], Compose: [] };
   for (let run = 0; run < runs; run++)
-    for (const tool of tools) results[tool].push(await measureDeploy(host.name, git, deployers[tool], spinSeconds));
+    for (const tool of tools) {
+      const result = await measureDeploy(host.name, git, deployers[tool], spinSeconds);
+      results[tool].push(result);
+      if (tool === "Wherry") await afterWherry?.(result);
+    }
   return results;
 }
 
@@ -135,13 +141,18 @@ async function measurePushes(shell: UserShell): Promise<void> {
 
   const before = await memoryAtRest();
   const usageBefore = usageNow();
-  const quick = await measureBoth(deployers, 0);
+  const timelines: number[][] = [];
+  const quick = await measureBoth(deployers, 0, async (result) => timelines.push(await timelineOf(shell, result)));
   const used = usageNow();
   const [own, other] = [medianOf(quick.Wherry, "seconds"), medianOf(quick.Compose, "seconds")];
   report("from push to the new page", [
     comparison("Wherry", own, "s", "Compose", other),
     { name: "longer than Compose", value: own - other, unit: "s", against: "aim 2" },
   ]);
+  report(
+    "Wherry's steps",
+    stepNames.map((name, index) => ({ name, value: median(timelines.map((one) => one[index] ?? 0)), unit: "s" })),
+  );
   report("cost of one run of both tools", [
     { name: "CPU time of Wherry's processes", value: (used.cpuSeconds - usageBefore.cpuSeconds) / runs, unit: "s" },
     {

@@ -7,6 +7,7 @@ import type { Deployer } from "./deployers.ts";
 export interface DeployResult {
   /** The time from the end of the push to the first response with the new page. */
   readonly seconds: number;
+  readonly pushedAtMs: number;
   readonly failedRequests: number;
   readonly idleP99Ms: number;
   /** The latency of the old version, from the end of the push until the new page appears. */
@@ -29,12 +30,12 @@ export async function measureDeploy(
 ): Promise<DeployResult> {
   const page = randomUUID();
   const spin = `for _ in $(seq $(nproc)); do md5sum /dev/zero & done; sleep ${spinSeconds}`;
-  let [idleEnd, busyStart, seconds] = [0, 0, 0];
+  let [idleEnd, busyStart, pushedAtMs, seconds] = [0, 0, 0, 0];
   const all = await underHttpLoad({ networkNamespace, url: deployer.url, pauseMs }, async (responses) => {
     await Bun.sleep(spinSeconds * 1000);
     idleEnd = responses.length;
     const commit = await git.push(deployer.name, { "index.html": page, "step.sh": spinSeconds > 0 ? spin : "" });
-    busyStart = responses.length;
+    [busyStart, pushedAtMs] = [responses.length, Date.now()];
     const startedMs = performance.now();
     const untilNewPage = async () => {
       while (!responses.some(({ text }) => text === page)) {
@@ -52,6 +53,7 @@ export async function measureDeploy(
   );
   return {
     seconds,
+    pushedAtMs,
     failedRequests: all.filter(({ status }) => status !== 200).length,
     idleP99Ms: p99Of(all.slice(0, idleEnd)),
     busyP99Ms: p99Of(busy.filter(({ status }) => status === 200)),

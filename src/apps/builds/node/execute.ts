@@ -5,7 +5,7 @@ import { childAbortController } from "../../../lib/abort.ts";
 import { wholeMebibytes } from "../../../lib/byte_size.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
-import type { ImageExchange } from "../../../node/images/exchange.ts";
+import { type ImageExchange, normalizedTag } from "../../../node/images/exchange.ts";
 import { checkedArchive } from "../context/checked_archive.ts";
 import { InputsDigest } from "../context/inputs_digest.ts";
 import { builtImageName, builtImagePrefix } from "../image_name.ts";
@@ -33,7 +33,7 @@ export interface ExecuteOptions {
   readonly settings: BuildSettings;
   readonly builderHost: BuilderHost;
   readonly caches: Pick<BuildCaches, "open" | "delete" | "deleteAll" | "trim">;
-  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadMissingLayers">;
+  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "imageAccounts" | "loadMissingLayers">;
   readonly images: Pick<ImageExchange, "offer" | "archive" | "fetch">;
   readonly clock: Clock;
   readonly log: Log;
@@ -90,13 +90,14 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
     build.report({ type: "upload" });
     const inputs = new InputsDigest();
     await builder.unpack(checkedArchive(build.upload.read(), uploadedDirectories(job), inputs));
+    const offers = await offerBaseImages(options, job, stop.signal);
     // If the builder's Docker daemon fails to start, assume that the cache is corrupt. In that case `ready` throws, and
     // the flag stays false.
     isCacheUsable = false;
     await builder.ready();
     isCacheUsable = true;
     try {
-      const { discardsCache, ...stored } = await buildAndStore(options, build, builder, buildLog);
+      const { discardsCache, ...stored } = await buildAndStore(options, build, builder, buildLog, offers);
       isCacheUsable = !discardsCache;
       sendLog();
       build.deliver({ ...stored, inputs: inputs.of(job.spec) });
@@ -163,12 +164,18 @@ async function buildAndStore(
   { job, stop, report }: BuildHandle,
   builder: Builder,
   buildLog: BuildLog,
+  offers: BaseOffers,
 ): Promise<NodeBuild & { readonly discardsCache: boolean }> {
-  const { runtime } = options;
+  const { runtime, images } = options;
   const bases = new ResolvedBases();
-  await removeStaleImages(options, builder);
-  for (const name of baseImagesToCopy(job.spec, job.namespace))
-    await copyBaseImage(options, builder, name, bases, stop.signal);
+  await removeStaleImages(options, builder, offers);
+  for (const [name, nodeImage] of offers) {
+    if (nodeImage === undefined) continue;
+    bases.add(nodeImage.digest ?? nodeImage.content ?? nodeImage.id);
+    if (nodeImage.content !== undefined && nodeImage.content === (await builder.imageDigest(name))) continue;
+    const archive = await images.archive(name, nodeImage.id, stop.signal);
+    if (archive !== undefined) await builder.loadImage(archive);
+  }
   const result = await builder.build(job.spec, (bytes) => {
     buildLog.write(bytes);
     bases.readOutput(bytes);
@@ -183,6 +190,11 @@ async function buildAndStore(
     skippedLayerCount > 0 && upperLayers ? upperLayers(skippedLayerCount) : builder.exportBuiltImage();
   const isNew = (await runtime.imageStatus(image)) === undefined;
   if (isNew) await runtime.loadMissingLayers({ name: image, layers, archive }, stop.signal);
+  // The runtime caches these for the image's first container, which reports any failure.
+  runtime
+    .imageStatus(image)
+    .then((stored) => stored && runtime.imageAccounts(stored.id))
+    .catch(() => undefined);
   return {
     built: { image, ...details },
     layers: [...layers],
@@ -198,36 +210,33 @@ const pruneCache = ({ settings, log }: ExecuteOptions, job: BuildJob, builder: B
     .prune(Math.floor(settings.cacheBytes / 2), job.oldestBuildAtMs)
     .catch((error) => log.debug("cannot prune the build cache", { error: describeError(error) }));
 
-/**
- * Copies one of the node's images into the builder. Does nothing if the node's `ImageExchange` does not share the
- * image, or if the builder already has an identical copy.
- */
-async function copyBaseImage(
+/** By normalized name. An image that the node lacks or does not share has no offer. */
+type BaseOffers = ReadonlyMap<string, BaseOffer>;
+type BaseOffer = Awaited<ReturnType<ImageExchange["offer"]>>;
+
+/** Needs no builder, so it runs while the builder's daemon starts. */
+async function offerBaseImages(
   { images, runtime }: ExecuteOptions,
-  builder: Builder,
-  name: string,
-  bases: ResolvedBases,
+  job: BuildJob,
   signal: AbortSignal,
-) {
-  // Fetch a missing Wherry-built base image, because it may have been built on another node.
-  if (name.startsWith(builtImagePrefix) && (await runtime.imageStatus(name)) === undefined)
-    await images.fetch(name, signal, () => {});
-  // `nodeImage.content` is the image's content digest.
-  const nodeImage = await images.offer(name);
-  if (nodeImage === undefined) return;
-  bases.add(nodeImage.digest ?? nodeImage.content ?? nodeImage.id);
-  if (nodeImage.content !== undefined && nodeImage.content === (await builder.imageDigest(name))) return;
-  const archive = await images.archive(name, nodeImage.id, signal);
-  if (archive !== undefined) await builder.loadImage(archive);
+): Promise<BaseOffers> {
+  const offers = new Map<string, BaseOffer>();
+  for (const name of baseImagesToCopy(job.spec, job.namespace)) {
+    // Fetch a missing Wherry-built base image, because it may have been built on another node.
+    if (name.startsWith(builtImagePrefix) && (await runtime.imageStatus(name)) === undefined)
+      await images.fetch(name, signal, () => {});
+    offers.set(name, await images.offer(name));
+  }
+  return offers;
 }
 
 /**
  * Removes the builder's copies of images that the node has since replaced, deleted or stopped sharing. BuildKit would
  * otherwise use such a copy for as long as the cache exists.
  */
-async function removeStaleImages({ images }: ExecuteOptions, builder: Builder): Promise<void> {
+async function removeStaleImages({ images }: ExecuteOptions, builder: Builder, offers: BaseOffers): Promise<void> {
   for (const tag of await builder.imageTags()) {
-    const nodeImage = await images.offer(tag);
+    const nodeImage = offers.get(normalizedTag(tag) ?? "") ?? (await images.offer(tag));
     if (nodeImage === undefined || nodeImage.content !== (await builder.imageDigest(tag)))
       await builder.removeImage(tag);
   }

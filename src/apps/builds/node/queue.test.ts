@@ -81,6 +81,7 @@ beforeEach(() => {
     },
     runtime: {
       imageStatus: async (id) => ({ id, tags: [], sizeBytes: 1, user: "" }),
+      imageAccounts: async () => ({ passwd: "", group: "" }),
       loadMissingLayers: async () => {},
     },
     onStoring() {},

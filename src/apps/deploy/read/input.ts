@@ -154,7 +154,11 @@ export interface ReadResult {
 }
 
 /** Parses the input files. Invalid input is reported in `problem`; the reader throws only on an internal failure. */
-export type Reader = (input: DeployInput) => Promise<ReadResult>;
+export interface Reader {
+  (input: DeployInput): Promise<ReadResult>;
+  /** Gets ready for one read, which may come until `signal` is aborted. */
+  prepare?(signal: AbortSignal): void;
+}
 
 export const failedRead = (problem: string): ReadResult => ({
   problem,

@@ -87,6 +87,7 @@ export class LoadJob {
       this.#state.isApplied(this.source, ref.commitId) && (definition.type ?? status.deployment) === undefined;
     const draft = { ...definition, type: isTypeUnknown ? undefined : sourceTypeOf({ definition, status }) };
     const attempt = createAttemptContext(context, definition, this.#stop.signal);
+    context.inputReader?.prepare?.(attempt.signal);
     this.result = await withCommit(context, attempt, { name, draft, ref }, (openCommit) =>
       this.#load(attempt, openCommit),
     ).then(
@@ -128,6 +129,8 @@ export class LoadJob {
         // fetches.
         openCommit.fetched.releaseSlot?.();
         this.#building.resolve();
+        // The files are read again with the built images.
+        state.context.inputReader?.prepare?.(attempt.signal);
       },
       log: (lines) => {
         if (this.build) this.build.log = appendToLog(this.build.log, this.build.masker.mask(lines));

@@ -38,6 +38,7 @@ import { isStandInName, StandIns } from "./stand_ins.ts";
  * link.
  */
 const loadTimeoutMs = 3_600_000;
+const parallelInspections = 4;
 
 export class DockerImages {
   readonly #connection: DockerConnection;
@@ -159,9 +160,9 @@ export class DockerImages {
   }
 
   async loadMissingLayers(image: LayeredImage, signal: AbortSignal): Promise<void> {
-    const { DriverStatus } = Info.parse(await this.#connection.request("GET", "/info"));
-    const needsBlobs = imageStoreOf(DriverStatus) === "containerd";
-    const base = await this.#closestImage(image, needsBlobs);
+    const [info, related] = await Promise.all([this.#connection.request("GET", "/info"), this.#relatedImages(image)]);
+    const needsBlobs = imageStoreOf(Info.parse(info).DriverStatus) === "containerd";
+    const base = closestImage(image, related, needsBlobs);
     const load = async (skippedLayerCount: number) => {
       const skippedBlobs = needsBlobs ? (base?.blobs.slice(0, skippedLayerCount) ?? []) : undefined;
       const options = { renameTo: image.name, skippedLayerCount, skippedBlobs };
@@ -178,18 +179,18 @@ export class DockerImages {
     await load(0);
   }
 
-  /** Finds the image that shares the most layers. It searches the same repository, or all images if that is empty. */
-  async #closestImage({ name, layers }: LayeredImage, needsBlobs: boolean) {
-    const images = layers.length === 0 ? [] : await this.list();
-    const siblings = images.filter(({ tags }) => tags.some((tag) => repositoryOf(tag) === repositoryOf(name)));
-    const candidates = [];
-    for (const { id } of siblings.length > 0 ? siblings : images) {
-      const { RootFS, Descriptor } = (await this.#inspect(id)) ?? {};
-      const blobs = layerBlobsOf(Descriptor?.annotations);
-      const count = countCommonLayers(layers, [RootFS?.Layers.slice(0, needsBlobs ? blobs.length : undefined) ?? []]);
-      if (count > 0) candidates.push({ id, count, blobs });
-    }
-    return candidates.sort((a, b) => b.count - a.count)[0];
+  /** Inspects the images of the same repository, or all images if that is empty. */
+  async #relatedImages({ name, layers }: LayeredImage): Promise<InspectedImage[]> {
+    if (layers.length === 0) return [];
+    // The containerd store takes long for each image that it lists.
+    const siblings = await this.#summaries({ filters: { reference: [repositoryOf(name)] } });
+    const unread = (siblings.length > 0 ? siblings : await this.list()).entries();
+    const related: (InspectedImage | undefined)[] = [];
+    const inspectRemaining = async () => {
+      for (const [index, { id }] of unread) related[index] = await this.#inspect(id);
+    };
+    await Promise.all(Array.from({ length: parallelInspections }, inspectRemaining));
+    return related.filter((one) => one !== undefined);
   }
 
   async load(archive: AsyncIterable<Uint8Array>, signal: AbortSignal, options: VerifyOptions = {}): Promise<void> {
@@ -248,11 +249,15 @@ export class DockerImages {
   }
 
   async list(): Promise<readonly ObservedImage[]> {
+    return this.#standIns.cleanUpAndOmit(await this.#summaries({}));
+  }
+
+  async #summaries(query: Readonly<Record<string, unknown>>): Promise<ObservedImage[]> {
     // The containerd store fails the whole list with 404 if an image is removed while it is being listed.
     const isTransient = (error: unknown) => statusOf(error) === 404 || isConcurrentChange(error);
     try {
-      const images = ImageSummaries.parse(await this.#connection.read("/images/json", isTransient));
-      return await this.#standIns.cleanUpAndOmit(images.map(observedImageFromSummary));
+      const images = ImageSummaries.parse(await this.#connection.read("/images/json", isTransient, { query }));
+      return images.map(observedImageFromSummary);
     } catch (error) {
       throw dockerError("list the images", error);
     }
@@ -285,4 +290,14 @@ export class DockerImages {
       throw dockerError(`load the image ${pauseImage}`, error);
     }
   }
+}
+
+/** Finds the image that shares the most layers. */
+function closestImage({ layers }: LayeredImage, related: readonly InspectedImage[], needsBlobs: boolean) {
+  const candidates = related.map(({ Id: id, RootFS, Descriptor }) => {
+    const blobs = layerBlobsOf(Descriptor?.annotations);
+    const count = countCommonLayers(layers, [RootFS?.Layers.slice(0, needsBlobs ? blobs.length : undefined) ?? []]);
+    return { id, count, blobs };
+  });
+  return candidates.filter(({ count }) => count > 0).sort((a, b) => b.count - a.count)[0];
 }

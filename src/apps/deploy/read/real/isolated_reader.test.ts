@@ -1,4 +1,6 @@
-import { expect, test } from "bun:test";
+import { expect, onTestFinished, test } from "bun:test";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realClock } from "../../../../env/real/clock.ts";
 import { readInput } from "../read.ts";
@@ -42,4 +44,40 @@ test("the child process is killed at the time limit, and a failed read does not 
   const failing = isolatedReader({ ...readerOptions, executable: "/nonexistent" });
   const results = await Promise.allSettled([failing(inputWithFiles({})), failing(inputWithFiles({}))]);
   expect(results.map(({ status }) => status)).toEqual(["rejected", "rejected"]);
+});
+
+/** A reader whose children print their PID, and list it in a file at their start. */
+function countingReader() {
+  const directory = mkdtempSync(join(tmpdir(), "wherry-reader-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, "started");
+  const args = ["-c", `echo $$ >>${file}; read -r _; echo $$`];
+  const reader = isolatedReader({ ...readerOptions, executable: "/bin/sh", args });
+  const prepare = async (signal: AbortSignal) => {
+    writeFileSync(file, "");
+    reader.prepare?.(signal);
+    reader.prepare?.(signal);
+    while (readFileSync(file, "utf8") === "") await Bun.sleep(5);
+    return Number(readFileSync(file, "utf8"));
+  };
+  return { prepare, read: async () => Number(await reader(inputWithFiles({}))) };
+}
+
+test("a child that was started early serves one read", async () => {
+  const [{ prepare, read }, stop] = [countingReader(), new AbortController()];
+  const pid = await prepare(stop.signal);
+  expect(await read()).toBe(pid);
+  const later = read();
+  stop.abort();
+  expect(await later).toBeGreaterThan(0);
+  expect(await later).not.toBe(pid);
+});
+
+test.each(["is not needed", "is killed"])("an early child that %s ends, and the next read works", async (fate) => {
+  const [{ prepare, read }, stop] = [countingReader(), new AbortController()];
+  const pid = await prepare(stop.signal);
+  if (fate === "is killed") process.kill(pid, "SIGKILL");
+  else stop.abort();
+  while (existsSync(`/proc/${pid}`)) await Bun.sleep(5);
+  expect(await read()).not.toBe(pid);
 });

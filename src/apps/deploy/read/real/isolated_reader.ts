@@ -33,35 +33,60 @@ const limitExceededAdvice =
   "Look for a cycle in extends or include, and for aliases or variables that repeat each other";
 
 /**
- * Returns a reader that parses each input in a new child process. Only one child runs at a time; further calls are
- * queued.
+ * Returns a reader that parses each input in a new child process. Only one child reads at a time; further calls are
+ * queued. `prepare` starts the next child early, because its start takes as long as a read.
  */
 export function isolatedReader(options: IsolatedReaderOptions): Reader {
   let queue: Promise<unknown> = Promise.resolve();
-  return async (input) => {
+  let spare: Child | undefined;
+  const takeChild = () => {
+    const taken = spare ?? startChild(options);
+    spare = undefined;
+    return taken;
+  };
+  const prepare = (signal: AbortSignal) => {
+    if (spare !== undefined || signal.aborted) return;
+    const started = startChild(options);
+    spare = started;
+    const drop = () => spare === started && takeChild().child.kill("SIGKILL");
+    signal.addEventListener("abort", drop, { once: true });
+    started.child.once("exit", drop);
+    started.closed.catch(drop);
+  };
+  const read = async (input: DeployInput) => {
     const problem = fileTreeProblem(input.files);
     if (problem !== undefined) return failedRead(problem);
-    const result = queue.then(() => readInChild(options, input));
+    const result = queue.then(() => readInChild(options, takeChild(), input));
     queue = result.then(
       () => undefined,
       () => undefined,
     );
     return result;
   };
+  return Object.assign(read, { prepare });
 }
 
-async function readInChild(options: IsolatedReaderOptions, input: DeployInput): Promise<ReadResult> {
-  const { executable, args, clock, timeoutMs = 20_000, maxMemoryBytes = 256 << 20 } = options;
+function startChild({ executable, args }: IsolatedReaderOptions) {
   // Pass only the variables that Deno needs to find its cache, because the server's environment may hold credentials.
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => /^(HOME$|DENO_(DIR|NO_))/.test(name)));
   const child = spawn(executable, args, { cwd: "/", env, stdio: "pipe" });
   const closed = new Promise<number | null>((resolve, reject) => child.on("error", reject).on("close", resolve));
+  preferAsOomVictim(child);
+  return { child, closed };
+}
+type Child = ReturnType<typeof startChild>;
+
+async function readInChild(
+  options: IsolatedReaderOptions,
+  { child, closed }: Child,
+  input: DeployInput,
+): Promise<ReadResult> {
+  const { clock, timeoutMs = 20_000, maxMemoryBytes = 256 << 20 } = options;
   let exceededLimit: string | undefined;
   const killForExceeding = (limit: string) => {
     exceededLimit ??= limit;
     child.kill("SIGKILL");
   };
-  preferAsOomVictim(child);
   let isRunning = true;
   let memoryTimer: Timer | undefined;
   const checkMemory = async () => {
