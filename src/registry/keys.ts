@@ -181,6 +181,8 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/node-labels", "node", "Lists the labels that came from `--node-label`"],
     ["wherry.io/node-taints", "node", "Lists the taints that came from `--node-taint`"],
     ["wherry.io/image-copy-problem", "node", "Names an app's image that cannot be copied to this server, and the cause"],
+    ["wherry.io/memory-ceiling", "node", "Shows the memory ceiling of apps' services in bytes, if the node has swap"],
+    ["wherry.io/above-memory-ceiling", "node", "Lists the services that are exempt from the memory ceiling"],
     ["wherry.io/taken-ports", "node", "Lists the host's listening ports, which load balancers avoid"],
     ["wherry.io/ipv6-addresses", "node", "Lists the host's IPv6 addresses, which builds cannot reach"],
     ["wherry.io/closed-to-ipv6", "node", "Lists what the host's firewall rules keep from IPv6: `pods`, `ports` or both"],

@@ -127,7 +127,7 @@ function lostAccessControlFindings(ingress: Observed<Ingress>, classes: readonly
   ];
 }
 
-/** Returns the nodes' disks and memory. The list is empty if the server has no forecast, or the user may not read it. */
+/** Returns the nodes' disks and memory, or nothing if the server has no forecast or the user may not read it. */
 export async function readNodeForecasts(cli: Cli): Promise<Forecast["nodes"]> {
   const { api } = await cli.session();
   const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);

@@ -1,4 +1,4 @@
-/** The memory ceiling of apps' services, as a Node's annotations show it. See "The memory ceiling" in node/DESIGN.md. */
+/** The memory ceiling of apps' services, in a Node's annotations. See "The memory ceiling" in node/DESIGN.md. */
 
 import type { Node } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

@@ -28,8 +28,8 @@ export interface NodeResources {
 }
 
 /**
- * The memory and swap that a build can use before it must stop. Negative if the node is already too close to its eviction
- * threshold.
+ * The memory and swap that a build can use before it must stop. Negative if the node is already too close to its
+ * eviction threshold.
  */
 export function memoryHeadroomBytes(node: NodeResources): number {
   const roomBytes = node.availableMemoryBytes + node.swapRoomBytes;

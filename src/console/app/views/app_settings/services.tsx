@@ -26,7 +26,7 @@ function rowOf(editor: Editor, name: string, hasLimitsOnly: boolean): Row {
     memory: valueIn("memory"),
     cpus: valueIn("cpus"),
   };
-  const edited = hasLimitsOnly ? lists.slice(2) : lists;
+  const edited: readonly List[] = hasLimitsOnly ? lists.slice(2) : lists;
   const title = name === everyService ? texts.all : name;
   const running = listOf(before, "scale").has(keyIn("scale"))
     ? undefined

@@ -1,9 +1,9 @@
 /** Tests what status, doctor and forks make of a server whose apps are mostly in swap. */
 import { expect } from "bun:test";
-import { durationBucketOf } from "../../proxy/request_counts.ts";
-import { simHostInfo } from "../devices/host.ts";
-import type { SimCluster } from "../workloads/deploys/sim_cluster.ts";
-import { composeFile, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
+import { durationBucketOf } from "../../../proxy/request_counts.ts";
+import { simHostInfo } from "../../devices/host.ts";
+import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const fullMemory = { totalBytes: simHostInfo.memoryBytes, availableBytes: 150e6 };
 const swapWith = (freeBytes: number) => ({ totalBytes: 4e9, freeBytes });
