@@ -8,9 +8,11 @@ export class Child {
   readonly #pending: { resolve: (response: unknown) => void; reject: (error: Error) => void }[] = [];
   #log = "";
 
-  constructor(name: string, script: string, setup: unknown) {
+  /** `wrapper` is a command that executes its arguments, such as nsenter. */
+  constructor(name: string, script: string, setup: unknown, wrapper: readonly string[] = []) {
     this.#name = name;
-    const child = spawn(process.execPath, [script, JSON.stringify(setup)], { stdio: ["pipe", "pipe", "pipe"] });
+    const [program = process.execPath, ...args] = [...wrapper, process.execPath, script, JSON.stringify(setup)];
+    const child = spawn(program, args, { stdio: ["pipe", "pipe", "pipe"] });
     this.#process = child;
     child.stderr.on("data", (chunk: Buffer) => {
       this.#log = (this.#log + chunk.toString()).slice(-4000);
@@ -31,19 +33,23 @@ export class Child {
     return this.#process.pid ?? 0;
   }
 
+  get isRunning(): boolean {
+    return this.#process.exitCode === null && this.#process.signalCode === null;
+  }
+
   /** Sends a command. `parse` validates the child's response. */
   request<Result>(command: unknown, parse: (response: unknown) => Result): Promise<Result> {
+    if (!this.isRunning) throw new Error(`${this.#name} has exited: ${this.#log}`);
     const result = new Promise<unknown>((resolve, reject) => {
       this.#pending.push({ resolve, reject });
     });
-    if (this.#process.exitCode !== null) throw new Error(`${this.#name} has exited: ${this.#log}`);
     this.#process.stdin?.write(`${JSON.stringify(command)}\n`);
     return result.then(parse);
   }
 
   async end(): Promise<void> {
     const child = this.#process;
-    if (child.exitCode !== null || child.signalCode !== null) return;
+    if (!this.isRunning) return;
     const exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
     child.stdin?.end();
     const killTimer = setTimeout(() => child.kill("SIGKILL"), 5000);

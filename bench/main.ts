@@ -25,10 +25,17 @@ const scripts: Readonly<Record<string, string>> = {
   fork: join(import.meta.dirname, "fork.ts"),
   database: join(import.meta.dirname, "database.ts"),
 };
+/** These have options of their own. `crowd` takes over the host's memory, so it runs only if it is named. */
+const withOwnOptions: Readonly<Record<string, string | undefined>> = {
+  ...Object.fromEntries(
+    ["store", "api", "scale", "volumes", "deploy", "fork", "database"].map((name) => [name, scripts[name]]),
+  ),
+  crowd: join(import.meta.dirname, "crowd", "main.ts"),
+};
 const known = ["start", "idle", "apps", "pods", "churn", ...Object.keys(scripts)];
 const usage = `Usage: bun run bench [NAME...] [OPTIONS]
 
-NAME is ${known.join(", ")} or watch (default: all except watch).
+NAME is ${known.join(", ")}, watch or crowd (default: all except the last two).
 
 Options:
   --runs N        Runs of start and failover (default: 20); rounds of pods (3) and churn (10)
@@ -41,7 +48,7 @@ Options:
   --installed-docker  With apps, pods, churn or "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
-The store, api, scale, volumes, deploy, fork and database benchmarks have other options: see
+The store, api, scale, volumes, deploy, fork, database and crowd benchmarks have other options: see
 "bun run bench NAME --help".`;
 
 function usageError(text: string): never {
@@ -52,10 +59,9 @@ function usageError(text: string): never {
 const args = process.argv.slice(2);
 // "watch" is an alias for one load of the API benchmark.
 if (args[0] === "watch") args.splice(0, 1, "api", "--no-in-process", "--operations", "event to 1000 watchers");
-if (args[0] !== undefined && ["store", "api", "scale", "volumes", "deploy", "fork", "database"].includes(args[0])) {
-  const script = scripts[args[0]] ?? "";
-  process.exit(spawnSync(process.execPath, [script, ...args.slice(1)], { stdio: "inherit" }).status ?? 1);
-}
+const ownScript = withOwnOptions[args[0] ?? ""];
+if (ownScript !== undefined)
+  process.exit(spawnSync(process.execPath, [ownScript, ...args.slice(1)], { stdio: "inherit" }).status ?? 1);
 
 function parse() {
   return parseArgs({

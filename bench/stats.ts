@@ -44,8 +44,8 @@ export function residentSetSize(pid: number): number {
   return bytesIn(`/proc/${pid}/status`, "VmRSS");
 }
 
-/** A process that has exited since it was listed, such as runc, uses no memory. */
-function bytesIn(path: string, field: string): number {
+/** A field in kB of a file in /proc. A process that has exited since it was listed, such as runc, uses no memory. */
+export function bytesIn(path: string, field: string): number {
   try {
     return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, "m").exec(readFileSync(path, "utf8"))?.[1] ?? 0) * 1024;
   } catch (error) {

@@ -15,9 +15,11 @@ export class Owner {
   readonly #host: AppHost;
   readonly #app: string;
   readonly #directory: string;
+  readonly #timeoutMs: number;
   readonly #writtenPaths: string[] = [];
 
-  constructor(host: AppHost, app: string) {
+  constructor(host: AppHost, app: string, timeoutMs = 900_000) {
+    this.#timeoutMs = timeoutMs;
     this.backups = join(host.directory, "backups");
     this.#host = host;
     this.#app = app;
@@ -66,6 +68,6 @@ export class Owner {
   }
 
   #wherry(args: readonly string[]) {
-    return this.#host.client(executable, args, { cwd: this.#directory, env, timeoutMs: 900_000 });
+    return this.#host.client(executable, args, { cwd: this.#directory, env, timeoutMs: this.#timeoutMs });
   }
 }

@@ -85,7 +85,7 @@ finish() {
 }
 
 all=(postgres postgres-next postgres-majors pgvector mariadb wordpress gitea node-red python mediawiki mosquitto redis
-  fastapi rails php php-apache languages)
+  fastapi rails php php-apache languages crowd)
 [ $# -gt 0 ] || set -- "${all[@]}"
 for name; do
   [[ " ${all[*]} " == *" $name "* ]] || { echo "unknown image \"$name\": choose from ${all[*]}" >&2; exit 2; }

@@ -1,0 +1,26 @@
+/** The kernel's counters for the whole host. */
+import { readFileSync } from "node:fs";
+import { must } from "../../test/e2e/support/command.ts";
+import { bytesIn } from "../stats.ts";
+
+export const mebibyte = 2 ** 20;
+
+export const inMb = (bytes: number): string => `${Math.round(bytes / mebibyte)} MB`;
+
+export const meminfo = (field: string): number => bytesIn("/proc/meminfo", field);
+
+export const vmstat = (field: string): number =>
+  Number(new RegExp(`^${field} (\\d+)`, "m").exec(readFileSync("/proc/vmstat", "utf8"))?.[1]);
+
+/** All writes to block devices, swap included. The counter is in kB. */
+export const diskWrittenBytes = (): number => vmstat("pgpgout") * 1024;
+
+export const swapWrittenBytes = (): number => vmstat("pswpout") * 4096;
+
+export const flushWrites = (): Promise<string> => must("sync", [], { timeoutMs: 300_000 });
+
+export function memorySummary(): string {
+  const fields = ["MemAvailable", "AnonPages", "Cached", "SUnreclaim", "PageTables", "Zswap", "Zswapped"];
+  const swap = `swap used ${inMb(meminfo("SwapTotal") - meminfo("SwapFree"))}`;
+  return [...fields.map((field) => `${field} ${inMb(meminfo(field))}`), swap].join(", ");
+}

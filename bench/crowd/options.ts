@@ -1,0 +1,63 @@
+import { parseArgs } from "node:util";
+import { describeError } from "../../src/env/log.ts";
+import { kindCount } from "./apps.ts";
+import { mebibyte } from "./counters.ts";
+
+const usage = `Usage: bun run bench crowd [OPTIONS]
+
+Run many real apps in little memory. The benchmark locks the rest of this host's memory, and adds swap, until it ends.
+Needs root, Debian, Docker, restic, micromamba, and a host without swap or other work.
+
+Options:
+  --apps N            Apps, at least ${kindCount} (default: 30)
+  --memory MB         Memory of the server (default: 2048)
+  --rest-seconds N    Duration of the phase at rest; the baseline takes a third of it (default: 180)
+  --import MB         Size of the imported dump (default: 500)
+  --pause-until FILE  After the preparation, which needs no quiet host, wait up to six hours for this file
+  --lock-limit MB     Try the benchmark on a shared host: limit the lock and the swap file to this size, and a leak
+                      without a ceiling to 400 MB. With 0, add neither. The figures then mean nothing`;
+
+export function usageError(text: string): never {
+  console.error(`error: ${text}\n\n${usage}`);
+  process.exit(2);
+}
+
+function parse() {
+  try {
+    return parseArgs({
+      options: {
+        apps: { type: "string", default: "30" },
+        memory: { type: "string", default: "2048" },
+        "rest-seconds": { type: "string", default: "180" },
+        import: { type: "string", default: "500" },
+        "pause-until": { type: "string" },
+        "lock-limit": { type: "string" },
+        help: { type: "boolean", short: "h", default: false },
+      },
+    });
+  } catch (error) {
+    usageError(describeError(error));
+  }
+}
+
+export function readOptions() {
+  const { values } = parse();
+  if (values.help) {
+    console.log(usage);
+    process.exit(0);
+  }
+  const count = (name: Exclude<keyof typeof values, "help" | "pause-until">, least: number) =>
+    /^\d+$/.test(values[name] ?? "") && Number(values[name]) >= least
+      ? Number(values[name])
+      : usageError(`--${name} "${values[name]}" must be a whole number of at least ${least}`);
+  const isTrial = values["lock-limit"] !== undefined;
+  return {
+    apps: count("apps", kindCount),
+    memoryBytes: count("memory", 1024) * mebibyte,
+    restMs: count("rest-seconds", 3) * 1000,
+    importBytes: count("import", 1) * mebibyte,
+    pauseUntil: values["pause-until"],
+    isTrial,
+    lockLimitBytes: isTrial ? count("lock-limit", 0) * mebibyte : Number.POSITIVE_INFINITY,
+  };
+}
