@@ -68,6 +68,7 @@ export class Server {
     await this.host.startNode({
       program: [...this.cgroup.wrapper, "env", ...override, executable],
       timeoutMs: 300_000,
+      withoutEvictionFlags: true,
     });
   }
 
