@@ -14,6 +14,10 @@ async function daemonLimits(vm: VirtualMachine): Promise<string[]> {
   return [...new Set(limits.trim().split("\n"))];
 }
 
+/** "Y" or "N". Empty if the kernel has no zswap, as Debian's cloud kernel. */
+const zswapState = async (vm: VirtualMachine) =>
+  (await vm.run("test ! -d /sys/module/zswap || cat /sys/module/zswap/parameters/enabled")).trim();
+
 const untilResident = (vm: VirtualMachine) =>
   until("the daemons to be kept in memory", async () => (await daemonLimits(vm)).join() === "0");
 
@@ -21,15 +25,14 @@ const untilResident = (vm: VirtualMachine) =>
 export async function checkSwap(vm: VirtualMachine): Promise<void> {
   equal((await vm.run("swapon --show=NAME --noheadings")).trim(), swapFile);
   equal((await vm.run(`stat -c %a ${swapFile}`)).trim(), "600");
-  equal((await vm.run("cat /sys/module/zswap/parameters/enabled")).trim(), "Y");
+  notEqual(await zswapState(vm), "N");
   await untilResident(vm);
   await vm.run("systemctl daemon-reload");
   deepEqual(await daemonLimits(vm), ["0"]);
   match(await vm.run("systemctl show -p OOMPolicy wherry"), /=continue/);
-  // A limit of 0 on any of these would keep every container from swapping.
-  for (const cgroup of ["system.slice", "wherry.slice"])
-    notEqual((await vm.run(`cat /sys/fs/cgroup/${cgroup}/memory.swap.max`)).trim(), "0", cgroup);
-  ok((await vm.run("find /sys/fs/cgroup/wherry.slice -name 'docker-*.scope'")).trim() !== "", "no pod is running");
+  // A limit of 0 on a slice would keep its containers from swapping.
+  match(await vm.run("cat /sys/fs/cgroup/*.slice/memory.swap.max"), /^(max\n)+$/);
+  ok((await vm.run("find /sys/fs/cgroup -name 'docker-*.scope'")).trim() !== "", "no pod is running");
 }
 
 /** Needs live-restore, or the pods restart. */
@@ -42,7 +45,7 @@ export async function checkSwapAfterDockerRestart(vm: VirtualMachine): Promise<v
 export async function checkSwapAfterUninstall(vm: VirtualMachine): Promise<void> {
   match(await vm.run("wherry uninstall --yes"), /Removed the swap file/);
   equal((await vm.run("swapon --show --noheadings")).trim(), "");
-  equal((await vm.run("cat /sys/module/zswap/parameters/enabled")).trim(), "N");
+  notEqual(await zswapState(vm), "Y");
   equal((await vm.run("find /etc /var/lib -maxdepth 4 -name '*wherry*swap*'")).trim(), "");
   for (const unit of ["docker", "containerd"])
     equal((await vm.run(`cat /sys/fs/cgroup/system.slice/${unit}.service/memory.swap.max`)).trim(), "max", unit);
