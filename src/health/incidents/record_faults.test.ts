@@ -54,12 +54,14 @@ test.each([
 test.each([
   ["web", "n1", { exitCode: 137, reason: "OOMKilled" }, /^web was killed .*ceiling.*2\.0 GB.*--memory/],
   ["web", "n1", undefined, /^a process of web was killed .*ceiling.*--memory/],
+  ["limited", "n1", undefined, /lack of memory\. --memory/],
   ["large", "n1", undefined, /lack of memory$/],
   ["web", "without-swap", undefined, /lack of memory$/],
 ])("a kill of %s on %s names the ceiling only if the service has one", async (name, nodeName, exit, text) => {
   const entries: HistoryEvent[] = [];
   const store = { lastEnded: async () => undefined, end: async (entry: HistoryEvent) => void entries.push(entry) };
-  const metadata = { namespace: "shop", name, labels: { "compose.wherry.io/project": "shop" } };
+  const annotations = { "wherry.io/memory-setting": "limited" };
+  const metadata = { namespace: "shop", name, labels: { "compose.wherry.io/project": "shop" }, annotations };
   const pod = { metadata, spec: { nodeName, containers: [{ name }] } } as unknown as Observed<Pod>;
   await recordContainerFault({ incidents: store, client }, pod, name, 0, exit);
   expect(entries.map(incidentOf)[0]?.text).toMatch(text);

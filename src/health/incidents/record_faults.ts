@@ -15,6 +15,7 @@ import { isRunPod } from "../../wherry_api/access/runs.ts";
 import { diskFullReason, processKilledReason } from "../../wherry_api/cluster/event_history.ts";
 import { type Incident, incidentIds } from "../../wherry_api/cluster/incidents.ts";
 import { helperLabel, releaseCommandAnnotation, scheduledForLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { hasMemorySetting } from "../../wherry_api/deploy/memory_setting.ts";
 import { ceilingOf } from "../../wherry_api/node/memory_ceiling.ts";
 import { ceilingKillText, type Termination, terminationText } from "../diagnosis/exit_code.ts";
 import { lastSeenMs } from "../diagnosis/pod_view.ts";
@@ -47,10 +48,12 @@ async function record(incidents: Faults, node: string, fault: Fault): Promise<vo
   await incidents.end(incidentEntry("Fault", key, { ...fault, isOutage: false, endMs, ...repeat }));
 }
 
-async function ceilingClause(client: FaultRecorder["client"], pod: Observed<Pod>, container: string): Promise<string> {
+async function killDetails(client: FaultRecorder["client"], pod: Observed<Pod>, container: string): Promise<string> {
+  const advice = ". --memory sets another limit";
+  if (hasMemorySetting(pod, container)) return advice;
   const nodes = await client.list(nodeKind).catch(() => undefined);
   const ceiling = ceilingOf(pod, container, nodes?.items ?? []);
-  return ceiling === undefined ? "" : `: ${ceilingKillText(ceiling)}. --memory sets another limit`;
+  return ceiling === undefined ? "" : `: ${ceilingKillText(ceiling)}${advice}`;
 }
 
 /** Without `exit`, one of the container's processes was killed for lack of memory, and the container runs on. */
@@ -71,10 +74,7 @@ export async function recordContainerFault(
   const victim = `${exit ? "" : "a process of "}${service}${limit ? `, which has a limit of ${limit},` : ""}`;
   const [id, text] =
     exit === undefined || exit.reason === "OOMKilled"
-      ? [
-          incidentIds.outOfMemory,
-          `${victim} was killed for lack of memory${await ceilingClause(client, pod, container)}`,
-        ]
+      ? [incidentIds.outOfMemory, `${victim} was killed for lack of memory${await killDetails(client, pod, container)}`]
       : [incidentIds.crash, `${service} crashed with ${terminationText(exit)}`];
   const fault = { id, namespace: metadata.namespace ?? "", name: workloadNameOf(metadata), text, startMs: atMs };
   await record(incidents, spec.nodeName ?? "", fault);
