@@ -344,3 +344,16 @@ test.each<[string, Partial<NodeSettings>, Partial<HostSwap>, hasPressure: boolea
   await node.clock.advance(30_000);
   expect(nodeCondition("MemoryPressure")?.status).toBe(hasPressure ? "True" : "False");
 });
+
+test("the summary of the file systems has the whole summary's figures, and measures no pod", async () => {
+  await startNode();
+  await node.createPod("writer", limitedPod);
+  await node.until(() => node.isReady("writer"), "a ready pod");
+  const read = async (query: string) => {
+    const response = await node.kubelet?.requestHandler.serve("GET", `/stats/summary${query}`);
+    return JSON.parse(await new Response(response?.body).text());
+  };
+  const [part, whole] = await node.clock.complete(Promise.all([read("?only_file_systems=true"), read("")]), 1000);
+  expect(part.node.fs.capacityBytes).toBeGreaterThan(0);
+  expect(part).toEqual({ node: { fs: whole.node.fs, runtime: { imageFs: whole.node.runtime.imageFs } } });
+});

@@ -13,7 +13,7 @@ import { containerMetrics } from "./container_metrics.ts";
 import { type KubeletMetricsSources, kubeletMetrics } from "./kubelet_metrics.ts";
 import { processMetrics } from "./process_metrics.ts";
 import { resourceMetrics } from "./resource_metrics.ts";
-import { type SummarySources, statsSummary } from "./summary.ts";
+import { fileSystemsSummary, type SummarySources, statsSummary } from "./summary.ts";
 
 export interface MetricsRoutesSources extends KubeletMetricsSources, SummarySources {
   history(minutes: number): UsageHistoryReport;
@@ -54,6 +54,7 @@ export async function handleMetricsRequest(sources: MetricsRoutesSources, url: U
     case "/metrics/slis":
       return prometheusResponse([healthCheckMetric()]);
     case "/stats/summary":
+      if (url.searchParams.get("only_file_systems") === "true") return Response.json(await fileSystemsSummary(sources));
       return Response.json(await statsSummary(sources, url.searchParams.get("only_cpu_and_memory") === "true"));
     default:
       return undefined;

@@ -67,16 +67,7 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
         sources.imageDirectory().then(fileSystemOf),
         podDiskMeter.usage(maxDiskUsageAgeMs),
       ]);
-  const fsStats = (stats: FileSystemStats | undefined, usedBytes?: number) =>
-    stats && {
-      time,
-      availableBytes: stats.availableBytes,
-      capacityBytes: stats.sizeBytes,
-      usedBytes: usedBytes ?? stats.sizeBytes - stats.freeBytes,
-      inodesFree: stats.freeInodes,
-      inodes: stats.inodes,
-      inodesUsed: stats.inodes - stats.freeInodes,
-    };
+  const fsStats = fsStatsAt.bind(undefined, time);
 
   /** Like `fsStats`, but returns undefined if the usage could not be measured. */
   const measuredFsStats = (stats: FileSystemStats | undefined, usedBytes: number | undefined) =>
@@ -191,6 +182,25 @@ export async function statsSummary(sources: SummarySources, onlyCpuAndMemory: bo
     pods: pods.flat(),
   };
 }
+
+/** The summary's part about the node's file systems. It measures no pod, so the alert loop can ask for it often. */
+export async function fileSystemsSummary({ clock, disks, dataDir, imageDirectory }: SummarySources): Promise<object> {
+  const statsOf = async (path: string | undefined) =>
+    path === undefined ? undefined : fsStatsAt(rfc3339(clock.now()), await disks.fileSystem(path));
+  const [fs, imageFs] = await Promise.all([statsOf(dataDir), imageDirectory().then(statsOf)]);
+  return { node: { fs, runtime: { imageFs } } };
+}
+
+const fsStatsAt = (time: string, stats: FileSystemStats | undefined, usedBytes?: number) =>
+  stats && {
+    time,
+    availableBytes: stats.availableBytes,
+    capacityBytes: stats.sizeBytes,
+    usedBytes: usedBytes ?? stats.sizeBytes - stats.freeBytes,
+    inodesFree: stats.freeInodes,
+    inodes: stats.inodes,
+    inodesUsed: stats.inodes - stats.freeInodes,
+  };
 
 function interfaceSummary(name: string, { received, sent }: InterfaceStats) {
   return { name, rxBytes: received.bytes, rxErrors: received.errors, txBytes: sent.bytes, txErrors: sent.errors };
