@@ -29,6 +29,7 @@ import { realEnv } from "../../env/real/env.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { realDiskStats } from "../../env/real/fs/disk_stats.ts";
 import { isolateOutsidePaths } from "../../env/real/fs/isolation/isolate.ts";
+import { watchMountTable } from "../../env/real/fs/mount_table.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { realVolumeDirectories } from "../../env/real/fs/volume_directories.ts";
 import { realCommandRunner } from "../../env/real/host/command_runner.ts";
@@ -236,6 +237,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   // Resolves if a host joins this server through a private address, which then becomes the node IP.
   const move = Promise.withResolvers<{ readonly privateAddress: string }>();
 
+  await watchMountTable();
   // The helpers must run this very executable, also after an upgrade has replaced its file.
   isolateOutsidePaths(config.dataDir, { ...selfCommand("file-helper"), executable: `/proc/${process.pid}/exe` });
   // "inner-door" is the subcommand of the helper process that opens connections inside a pod's network namespace.

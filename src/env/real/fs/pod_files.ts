@@ -22,6 +22,7 @@ import { type DeviceMount, formatAndMount } from "./block_device.ts";
 import { applyFsGroup } from "./group_ownership.ts";
 import { isolate, onlyParent } from "./isolation/isolate.ts";
 import { removeUnlessMounted } from "./mount_safe_remove.ts";
+import { mountTable } from "./mount_table.ts";
 import {
   fileSystemsOf,
   isMountPoint,
@@ -249,7 +250,8 @@ const podFiles = {
     }
   },
 
-  isMounted: isMountPoint,
+  // Each volume is checked every minute, so the usual answer comes from the cache.
+  isMounted: async (path: string) => mountTable().some(({ point }) => point === path) || isMountPoint(path),
 
   fileSystemsOf: async (path: string) => fileSystemsOf(await resolvePath(path)),
 

@@ -19,6 +19,7 @@ export interface Libc {
   ): number;
   if_nametoindex(name: Uint8Array): number;
   close(fd: number): number;
+  poll(fds: Uint8Array, count: number, timeoutMs: number): number;
   /** Only for requests without an argument. */
   ioctl(fd: number, request: number): number;
   getxattr(path: Uint8Array, name: Uint8Array, value: Uint8Array, length: number): number;
@@ -34,6 +35,7 @@ const signatures: Readonly<Record<keyof Libc, string>> = {
   recvfrom: "ipnipp",
   if_nametoindex: "p",
   close: "i",
+  poll: "pni",
   ioctl: "in",
   getxattr: "pppn",
   setxattr: "pppni",

@@ -1,7 +1,8 @@
 /** Finds the file system of a path, without touching one that may hang. */
-import { lstatSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
+import { lstatSync, readlinkSync, realpathSync } from "node:fs";
 import { join } from "node:path";
-import { type MountInfo, parseMountInfo } from "../mounts.ts";
+import { mountTable } from "../mount_table.ts";
+import type { MountInfo } from "../mounts.ts";
 
 const inMemoryTypes = /^(proc|sysfs|tmpfs|ramfs|devtmpfs|devpts|hugetlbfs|cgroup2?|nsfs)$/;
 export const localDiskTypes = /^(ext[234]|xfs|btrfs|zfs|f2fs)$/;
@@ -17,8 +18,7 @@ function linkTarget(path: string): string | undefined {
 }
 
 /** Returns the mounts that the node does not depend on anyway, by mount point. */
-function readOutsideMounts(dataDir: string): Map<string, MountInfo> {
-  const all = parseMountInfo(readFileSync("/proc/self/mountinfo", "utf8"));
+function outsideMounts(all: readonly MountInfo[], dataDir: string): Map<string, MountInfo> {
   const visible = [...new Map(all.map((mount) => [mount.point, mount])).values()];
   // The pool is a disk in the data directory. The kubelet's directory has bind mounts of any disk.
   const isOwn = ({ point, type }: MountInfo) =>
@@ -33,10 +33,16 @@ function readOutsideMounts(dataDir: string): Map<string, MountInfo> {
 /** The function returns the last outside mount on the way to an absolute path, or undefined if there is none. */
 export function outsideMountFinder(dataDir: string): (path: string) => MountInfo | undefined {
   const realDataDir = realpathSync(dataDir);
-  let table = { mounts: new Map<string, MountInfo>(), atMs: Number.NEGATIVE_INFINITY };
+  let table = { all: [] as readonly MountInfo[], mounts: new Map<string, MountInfo>(), atMs: Number.NEGATIVE_INFINITY };
   return (path) => {
-    if (performance.now() - table.atMs > maxTableAgeMs)
-      table = { mounts: readOutsideMounts(realDataDir), atMs: performance.now() };
+    if (performance.now() - table.atMs > maxTableAgeMs) {
+      const all = mountTable();
+      table = {
+        all,
+        mounts: all === table.all ? table.mounts : outsideMounts(all, realDataDir),
+        atMs: performance.now(),
+      };
+    }
     const parts = path.split("/");
     let found: MountInfo | undefined;
     for (let directory = "/", links = 0; parts.length > 0 && links <= maxLinks; ) {

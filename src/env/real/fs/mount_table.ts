@@ -1,0 +1,32 @@
+/**
+ * A cache of this process's mount table, because a full node has hundreds of mounts. It can miss a rename for a minute,
+ * so code that deletes or moves files must use mounts.ts.
+ */
+import { openSync, readFileSync } from "node:fs";
+import { type Libc, loadLibc } from "../net/libc.ts";
+import { type MountInfo, parseMountInfo } from "./mounts.ts";
+
+const path = "/proc/self/mountinfo";
+const pollPri = 2;
+/** Renaming a directory moves the mount points below it, and the kernel reports no change for that. */
+const maxAgeMs = 60_000;
+
+let watch: { readonly libc: Libc; readonly pollFd: Uint8Array } | undefined;
+let table: { readonly mounts: readonly MountInfo[]; readonly atMs: number } | undefined;
+
+/** Until this has resolved, or without a C library, each call of `mountTable` reads the table. */
+export async function watchMountTable(): Promise<void> {
+  const libc = await loadLibc().catch(() => undefined);
+  if (libc === undefined || watch !== undefined) return;
+  // A little-endian struct pollfd. The kernel reports POLLPRI once after each change.
+  watch = { libc, pollFd: new Uint8Array(Int32Array.of(openSync(path, "r"), pollPri).buffer) };
+  table = undefined;
+}
+
+/** Returns the mounts in the order in which they were mounted. The array is the same until the table is read again. */
+export function mountTable(): readonly MountInfo[] {
+  if (watch?.libc.poll(watch.pollFd, 1, 0) !== 0) table = undefined;
+  if (table === undefined || performance.now() - table.atMs > maxAgeMs)
+    table = { mounts: parseMountInfo(readFileSync(path, "utf8")), atMs: performance.now() };
+  return table.mounts;
+}
