@@ -7,7 +7,7 @@ const megabyte = 2 ** 20;
 /** Simulates a process. `run` advances the clock while the process uses the fraction `load` of a CPU core. */
 function startProcess() {
   const clock = new VirtualClock();
-  const state = { load: 0, heapBytes: 20 * megabyte, shrinkCount: 0 };
+  const state = { load: 0, heapBytes: 20 * megabyte, shrinkCount: 0, isJitDelayed: false };
   let cpuMs = 900;
   let lastSampleMs = 0;
   releaseMemoryWhenIdle(clock, {
@@ -17,6 +17,9 @@ function startProcess() {
       return cpuMs;
     },
     heapBytes: () => state.heapBytes,
+    setJitDelayed: (isDelayed) => {
+      state.isJitDelayed = isDelayed;
+    },
     shrink: () => {
       state.shrinkCount++;
     },
@@ -83,4 +86,14 @@ test("after heavy work, memory is released five more times, to free cached data 
   expect(state.shrinkCount).toBe(7);
   await run(0, 3600);
   expect(state.shrinkCount).toBe(7);
+});
+
+test("the JIT compiler is held back at rest, and only then", async () => {
+  const { state, run } = startProcess();
+  await run(0.004, 120);
+  expect(state.isJitDelayed).toBe(true);
+  await run(1, 5);
+  expect(state.isJitDelayed).toBe(false);
+  await run(0.004, 10);
+  expect(state.isJitDelayed).toBe(true);
 });

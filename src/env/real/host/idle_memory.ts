@@ -1,4 +1,5 @@
 import { type Clock, untilNextTickMs } from "../../clock.ts";
+import { setJitDelayed } from "./jit_delay.ts";
 
 /** Reports this process's resource use, and releases memory that it no longer needs. */
 export interface ProcessMemory {
@@ -8,6 +9,7 @@ export interface ProcessMemory {
   heapBytes(): number;
   /** Collects garbage and discards compiled code, which is recompiled on demand. Blocks the event loop. */
   shrink(): void;
+  setJitDelayed(isDelayed: boolean): void;
 }
 
 const checkEveryMs = 5000;
@@ -86,6 +88,8 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
       requiredIdleChecks = idleChecksAfterWork;
       if (memory.heapBytes() <= maxHeapBytesForForcedGc) memory.shrink();
     }
+    // At rest, compiling the periodic work again after each release costs more than it saves.
+    memory.setJitDelayed(allowanceMs > 0);
     clock.schedule(untilNextTickMs(clock, checkEveryMs), check);
   };
   clock.schedule(checkEveryMs, check);
@@ -105,4 +109,5 @@ const processMemory: ProcessMemory | undefined =
         },
         heapBytes: () => process.memoryUsage().heapUsed,
         shrink: () => Bun.shrink(),
+        setJitDelayed,
       };

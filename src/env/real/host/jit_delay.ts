@@ -6,17 +6,19 @@ import type { Clock } from "../../clock.ts";
  */
 const jitDelayMs = 3000;
 /**
- * The JIT compiles a function after it has run a certain number of times. During startup, that number is multiplied by
- * this factor, so that very little code is compiled.
+ * The JIT compiles a function after it has run a certain number of times. During startup and at rest, that number is
+ * multiplied by this factor, so that very little code is compiled.
  */
 const jitThresholdFactor = 20;
+
+export const setJitDelayed = (isDelayed: boolean): void =>
+  globalThis.Bun?.unsafe.setJITPolicy(isDelayed ? jitThresholdFactor : 1);
 
 /**
  * Delays JIT compilation for the first seconds of a long-running process. Startup code runs only a few times, so
  * compiling it costs more time and memory than it saves. Only Bun supports this.
  */
 export function delayJitDuringStartup(clock: Clock): void {
-  if (typeof Bun === "undefined") return;
-  Bun.unsafe.setJITPolicy(jitThresholdFactor);
-  clock.schedule(jitDelayMs, () => Bun.unsafe.setJITPolicy(1));
+  setJitDelayed(true);
+  clock.schedule(jitDelayMs, () => setJitDelayed(false));
 }
