@@ -1,5 +1,5 @@
 /** Follows the containers of apps on this node, and has the files of each saved before it is removed. */
-import { type Clock, sleep, withinTime } from "../../../env/clock.ts";
+import { type Clock, sleep, sleepUntilNextTick, withinTime } from "../../../env/clock.ts";
 import type { Disk } from "../../../env/disk.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
@@ -171,8 +171,11 @@ export class AppContainers {
   async #watchStart(tracked: AppContainer): Promise<void> {
     const { clock, signal } = this.#options;
     const { id, startedMs } = tracked.record.origin;
-    while (!signal.aborted && this.#observed.has(id) && this.#checkStart(tracked))
-      await sleep(clock, Math.min(Math.max((clock.now() - startedMs) / 20, 50), 750), signal);
+    while (!signal.aborted && this.#observed.has(id) && this.#checkStart(tracked)) {
+      const pauseMs = Math.max((clock.now() - startedMs) / 20, 50);
+      // A container that never listens is watched for minutes, so all of those share one wake-up.
+      await (pauseMs < 750 ? sleep(clock, pauseMs, signal) : sleepUntilNextTick(clock, 750, signal));
+    }
   }
 
   /** Records the end of the start, if it has come. Returns whether the container is still starting. */
