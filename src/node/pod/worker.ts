@@ -137,6 +137,8 @@ export class PodWorker {
       maySlowDown: (container) => context.isMemoryShort() && this.#isComposeService && hasAddedHealthCheck(container),
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
       onAttempt: (container, probe, passed) => context.metrics.recordProbe(identity, container, probe, passed),
+      isAddedPostgres: (container) =>
+        this.#isComposeService && container.name === "postgres" && hasAddedHealthCheck(container),
       onStateChanged: () => {
         // Sync immediately, even during a back-off, because probe results must not be delayed. This cannot loop,
         // because a failed sync never changes a probe result.

@@ -13,6 +13,7 @@ import {
   type ProbeTarget,
   runProbe,
 } from "./handlers.ts";
+import { withPostgresPing } from "./postgres_ping.ts";
 
 export interface ProberOptions {
   readonly effects: ProbeEffects;
@@ -32,6 +33,8 @@ export interface ProberOptions {
   maySlowDown?(container: AnyContainer): boolean;
   /** Called after every probe attempt. */
   onAttempt(container: string, probe: string, passed: boolean): void;
+  /** Whether the container has the health check of `--with postgres`. Other commands always run as they are. */
+  isAddedPostgres?(container: AnyContainer): boolean;
   /** Called when a container's probe state has changed. */
   onStateChanged(): void;
   /** Called when an attempt passed with a warning: "Readiness probe warning: ...". */
@@ -170,6 +173,9 @@ export class Prober {
     const delayMs = (probe.initialDelaySeconds ?? 0) * 1000 - Math.max(0, clock.now() - startedAtMs);
     if (delayMs > 0) await sleep(clock, delayMs, signal);
     const handler = expandProbeCommand(probe, target.container);
+    const run = () => runProbe(effects, handler, target, (probe.timeoutSeconds ?? 1) * 1000);
+    const isPinged = name === "readiness" && this.#options.isAddedPostgres?.(target.container);
+    const attempt = isPinged ? withPostgresPing(effects, target, run) : run;
     let lastResult: boolean | undefined;
     let consecutiveCount = 0;
     const periodMs = (probe.periodSeconds ?? 10) * 1000;
@@ -180,7 +186,7 @@ export class Prober {
       const wasFrozen = () => (this.#options.lastFrozenMs?.() ?? Number.NEGATIVE_INFINITY) >= beganMs;
       const { ok, message, isWarning }: ProbeResult = wasFrozen()
         ? { ok: false, message: "the pod is frozen, because this node's lease on its volume has expired" }
-        : await runProbe(effects, handler, target, (probe.timeoutSeconds ?? 1) * 1000);
+        : await attempt();
       if (signal.aborted) return;
       // Ignore liveness and startup failures while the pod is frozen, because a restart would not help.
       if (!ok && name !== "readiness" && wasFrozen()) {
