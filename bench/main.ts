@@ -39,8 +39,9 @@ NAME is ${known.join(", ")}, watch or crowd (default: all except the last two).
 
 Options:
   --runs N        Runs of start and failover (default: 20); rounds of pods (3) and churn (10)
-  --minutes M     Duration of idle (default: 30, or 3 with --against); rest after apps (3) and churn (10)
+  --minutes M     Duration of idle (default: 30, or 3 with --against); rest after apps (4) and churn (10)
   --apps N        Apps in apps, each with two services, a domain and a volume (default: 50)
+  --with postgres  In apps, deploy an image with "--with postgres" in place of the two services
   --pods N        Running pods in idle (default: 10, or 100 with --against), or pods started at once in pods
                   (default: 20)
   --against NAME  Compare with other software, if the benchmark supports it. With "kubernetes", idle, apps and pods
@@ -71,6 +72,7 @@ function parse() {
       runs: { type: "string" },
       minutes: { type: "string" },
       apps: { type: "string" },
+      with: { type: "string" },
       pods: { type: "string" },
       against: { type: "string" },
       "installed-docker": { type: "boolean", default: false },
@@ -99,6 +101,7 @@ const runs = values.runs === undefined ? undefined : numberOf("runs");
 const minutes = values.minutes === undefined ? undefined : numberOf("minutes");
 const apps = values.apps === undefined ? undefined : numberOf("apps");
 const pods = values.pods === undefined ? undefined : numberOf("pods");
+if ((values.with ?? "postgres") !== "postgres") usageError(`--with "${values.with}" must be postgres`);
 for (const name of names) if (!known.includes(name)) usageError(`unknown benchmark "${name}"`);
 
 for (const name of names.length > 0 ? names : known) {
@@ -114,7 +117,8 @@ for (const name of names.length > 0 ? names : known) {
   else if (name === "apps")
     await benchApps({
       apps: apps ?? 50,
-      minutes: minutes ?? 3,
+      minutes: minutes ?? 4,
+      withPostgres: values.with !== undefined,
       withKubernetes: against === "kubernetes",
       installedDocker: values["installed-docker"],
       json,

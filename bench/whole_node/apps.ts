@@ -5,18 +5,22 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { databasesOf } from "../../src/apps/compose/databases.ts";
 import { eventually } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import { executable, stockKubectl } from "../../test/e2e/support/node_under_test.ts";
+import { buildImages, loadImages } from "../../test/real_apps/load_images.ts";
 import { type Measurement, print } from "../stats.ts";
 import { measureMemory } from "./main.ts";
 import { type BenchNode, image, withBothNodes, withWherryNode } from "./nodes.ts";
-import { cpuMsByRole } from "./processes.ts";
+import { cpuMsByRole, roles } from "./processes.ts";
 
 export interface AppsOptions {
   readonly apps: number;
   /** The idle time between the last backup and the measurement of memory. */
   readonly minutes: number;
+  /** Whether the second service is the PostgreSQL of `--with postgres`, with its health check. */
+  readonly withPostgres: boolean;
   readonly withKubernetes: boolean;
   readonly installedDocker: boolean;
   readonly json: boolean;
@@ -34,6 +38,19 @@ const composeFile = JSON.stringify({
   volumes: { data: {} },
 });
 
+/** The stand-in of test/real_apps/images, by the name that `--with postgres` uses. */
+const postgresImages = { "postgres:17-trixie": "postgres:17" };
+const postgresFlags = [
+  "--image",
+  image,
+  "--start-command",
+  commands.web.join(" "),
+  "--port",
+  "8080",
+  "--with",
+  "postgres",
+];
+
 async function wherry(host: DockerInNamespace, app: string, ...args: string[]): Promise<void> {
   const options = { cwd: join(host.directory, app), env: { WHERRY_BACKUP_PASSPHRASE: "many apps" }, timeoutMs };
   const { code, stdout, stderr } = await host.client(executable, args, options);
@@ -41,20 +58,34 @@ async function wherry(host: DockerInNamespace, app: string, ...args: string[]): 
   if (code !== 0 && args[0] !== "doctor") throw new Error(`wherry ${args.join(" ")} failed: ${stdout}${stderr}`);
 }
 
-async function deployOnWherry(host: DockerInNamespace, names: readonly string[]): Promise<void> {
+async function deployOnWherry(host: DockerInNamespace, names: readonly string[], withPostgres: boolean): Promise<void> {
+  if (withPostgres) await loadImages(host, postgresImages);
   const queue = [...names];
   const deployAll = async () => {
     for (let app = queue.shift(); app !== undefined; app = queue.shift()) {
       mkdirSync(join(host.directory, app));
-      writeFileSync(join(host.directory, app, "compose.yaml"), composeFile);
-      await wherry(host, app, "deploy", "--host", `web=${app}.home.arpa`, "--tls", "internal");
+      if (!withPostgres) writeFileSync(join(host.directory, app, "compose.yaml"), composeFile);
+      const flags = withPostgres ? [...postgresFlags, "--name", app] : [];
+      await wherry(host, app, "deploy", ...flags, "--host", `web=${app}.home.arpa`, "--tls", "internal");
     }
   };
   await Promise.all(Array.from({ length: deploysAtOnce }, deployAll));
 }
 
+/** The container of `--with postgres`, with the same health check. */
+function postgresContainer(postgresImage: string): object {
+  const [, ...command] = databasesOf({ postgres: "" })[0]?.[1].healthTest ?? [];
+  return {
+    image: postgresImage,
+    command: undefined,
+    env: ["POSTGRES_USER", "POSTGRES_PASSWORD"].map((name) => ({ name, value: "app" })),
+    volumeMounts: [{ name: "data", mountPath: "/var/lib/postgresql/data" }],
+    readinessProbe: { exec: { command }, periodSeconds: 10, timeoutSeconds: 30 },
+  };
+}
+
 /** This Kubernetes has no provisioner and no ingress controller, so the volume is made here and the Ingress is idle. */
-function kubernetesObjects(namespace: string, path: string): object[] {
+function kubernetesObjects(namespace: string, path: string, postgresImage: string | undefined): object[] {
   const object = (apiVersion: string, kind: string, name: string, spec: object) => ({
     ...{ apiVersion, kind, spec },
     metadata: { name, namespace },
@@ -71,6 +102,7 @@ function kubernetesObjects(namespace: string, path: string): object[] {
   const backend = { service: { name: "web", port: { number: 8080 } } };
   const rule = { host: `${namespace}.home.arpa`, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } };
   const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
+  const db = postgresImage ? postgresContainer(postgresImage) : { volumeMounts: [{ name: "data", mountPath: "/d" }] };
   return [
     { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } },
     object("v1", "PersistentVolume", namespace, { accessModes, capacity: size, hostPath: { path } }),
@@ -80,14 +112,18 @@ function kubernetesObjects(namespace: string, path: string): object[] {
       resources: { requests: size },
     }),
     deployment("web", {}, {}),
-    deployment("db", { volumeMounts: [{ name: "data", mountPath: "/d" }] }, { volumes }),
+    deployment("db", db, { volumes }),
     object("v1", "Service", "web", { selector: { name: "web" }, ports: [{ port: 8080 }] }),
     object("networking.k8s.io/v1", "Ingress", "web", { rules: [rule] }),
   ];
 }
 
-async function deployOnKubernetes(host: DockerInNamespace, names: readonly string[]): Promise<void> {
-  const items = names.flatMap((name) => kubernetesObjects(name, join(host.directory, name)));
+async function deployOnKubernetes(
+  host: DockerInNamespace,
+  names: readonly string[],
+  postgresImage: string | undefined,
+): Promise<void> {
+  const items = names.flatMap((name) => kubernetesObjects(name, join(host.directory, name), postgresImage));
   const input = JSON.stringify({ apiVersion: "v1", kind: "List", items });
   const { code, stderr } = await host.client(await stockKubectl(), ["create", "--validate=false", "-f", "-"], {
     input,
@@ -121,25 +157,36 @@ async function timeCommands(host: DockerInNamespace): Promise<Measurement[]> {
   return rows;
 }
 
-/** Rests, and returns each node's CPU use during the last third of that time. */
+/**
+ * Rests, and returns each node's CPU use during the last two minutes, or the last half of a shorter rest. Go collects
+ * garbage every two minutes, so a shorter sample would count that twice as much or not at all.
+ */
 async function rest(nodes: readonly BenchNode[], restMs: number): Promise<Measurement[]> {
-  const cpuMs = ({ host }: BenchNode) => [...cpuMsByRole(host).values()].reduce((sum, ms) => sum + ms, 0);
-  await delay((restMs * 2) / 3);
-  const before = nodes.map(cpuMs);
-  await delay(restMs / 3);
-  return nodes.map((node, index) => ({
-    name: `${node.title}: CPU at rest`,
-    value: ((cpuMs(node) - (before[index] ?? 0)) / (restMs / 3)) * 100,
-    unit: "% of a core",
-  }));
+  const sampleMs = Math.min(120_000, restMs / 2);
+  await delay(restMs - sampleMs);
+  const before = nodes.map(({ host }) => cpuMsByRole(host));
+  await delay(sampleMs);
+  const row = (name: string, ms: number) => ({ name, value: (ms / sampleMs) * 100, unit: "% of a core" });
+  const [own, other] = nodes.map(({ title, host }, index) => {
+    const after = cpuMsByRole(host);
+    const used = roles.map((role) => ({ role, ms: (after.get(role) ?? 0) - (before[index]?.get(role) ?? 0) }));
+    const totalMs = used.reduce((sum, { ms }) => sum + ms, 0);
+    const parts = used.map(({ role, ms }) => row(`${title}: CPU of ${role}`, ms));
+    return { totalMs, rows: [...parts, row(`${title}: CPU at rest`, totalMs)] };
+  });
+  const ratio =
+    own && other ? [{ name: "CPU ratio", value: own.totalMs / other.totalMs, unit: "", against: "aim 0.1" }] : [];
+  return [...(own?.rows ?? []), ...(other?.rows ?? []), ...ratio];
 }
 
-export async function benchApps({ apps, minutes, withKubernetes, installedDocker, json }: AppsOptions): Promise<void> {
+export async function benchApps(options: AppsOptions): Promise<void> {
+  const { apps, minutes, withPostgres, withKubernetes, installedDocker, json } = options;
+  const [postgresImage] = withPostgres ? Object.values(buildImages(postgresImages)) : [];
   const names = Array.from({ length: apps }, (_, index) => `app${index + 1}`);
   const run = async (ours: BenchNode, theirs?: BenchNode) => {
-    if (theirs !== undefined) await deployOnKubernetes(theirs.host, names);
-    await deployOnWherry(ours.host, names);
-    print(`Commands with ${apps} apps`, await timeCommands(ours.host), json);
+    if (theirs !== undefined) await deployOnKubernetes(theirs.host, names, postgresImage);
+    await deployOnWherry(ours.host, names, withPostgres);
+    if (!withPostgres) print(`Commands with ${apps} apps`, await timeCommands(ours.host), json);
     const nodes = theirs === undefined ? [ours] : [ours, theirs];
     const cpu = await rest(nodes, minutes * 60_000);
     const [own, other] = nodes.map(({ title, host }) => measureMemory(title, host));
@@ -148,5 +195,5 @@ export async function benchApps({ apps, minutes, withKubernetes, installedDocker
     const rows = [...(own?.rows ?? []), ...(other?.rows ?? []), ...ratio, ...cpu];
     print(`PSS with ${apps} apps after ${minutes} min of rest`, rows, json);
   };
-  await (withKubernetes ? withBothNodes : withWherryNode)(installedDocker, run);
+  await (withKubernetes ? withBothNodes(installedDocker, run, postgresImage) : withWherryNode(installedDocker, run));
 }

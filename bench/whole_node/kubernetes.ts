@@ -58,14 +58,14 @@ export class KubernetesNode {
     return must("ctr", ["-a", this.#containerd?.socket ?? "", "-n", "k8s.io", ...args], { timeoutMs: startMs });
   }
 
-  /** Starts the node, which `host.kubectl` can then reach. `image` is copied from the host's Docker. */
-  async start(image: string): Promise<void> {
+  /** Starts the node, which `host.kubectl` can then reach. The images are copied from the host's Docker. */
+  async start(images: readonly string[]): Promise<void> {
     const { name } = this.#host;
     const kubeconfig = await this.#startApi();
     const signing = { "service-account-private-key-file": this.#path("key"), "root-ca-file": this.#path("crt") };
     this.#run("kube-controller-manager", { kubeconfig, ...signing, "leader-elect": "false" });
     this.#run("kube-scheduler", { kubeconfig, "leader-elect": "false" });
-    const socket = await this.#startContainerd(image);
+    const socket = await this.#startContainerd(images);
     for (const directory of this.#cgroupRoots()) mkdirSync(directory, { recursive: true });
     if (existsSync("/sys/fs/cgroup/cpuset"))
       for (const file of ["cpuset.cpus", "cpuset.mems"])
@@ -114,7 +114,7 @@ export class KubernetesNode {
     return kubeconfig;
   }
 
-  async #startContainerd(image: string): Promise<string> {
+  async #startContainerd(images: readonly string[]): Promise<string> {
     mkdirSync(this.#path("cni"));
     const ipam = { type: "host-local", dataDir: this.#path("ipam"), ranges: [[{ subnet: "10.42.0.0/24" }]] };
     const plugins = [{ type: "bridge", bridge: "cni0", isGateway: true, ipam }];
@@ -127,7 +127,7 @@ export class KubernetesNode {
       `cni = { bin_dir = "${join(this.#bin, "..", "lib", "cni")}", conf_dir = "${this.#path("cni")}" }`,
     ];
     this.#containerd = await startContainerd(this.#host, settings.join("\n"));
-    await must("docker", ["save", "-o", this.#path("image.tar"), image]);
+    await must("docker", ["save", "-o", this.#path("image.tar"), ...images], { timeoutMs: startMs });
     const pause = this.#write("pause.tar", pauseArchive(process.arch === "arm64" ? "arm64" : "amd64"));
     for (const archive of [pause, this.#path("image.tar")]) await this.#ctr("images", "import", archive);
     return this.#containerd.socket;

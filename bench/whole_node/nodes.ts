@@ -55,6 +55,8 @@ export async function withWherryNode(
 export async function withBothNodes(
   installedDocker: boolean,
   work: (wherry: BenchNode, kubernetes: BenchNode) => Promise<void>,
+  /** Another image for Kubernetes. */
+  extraImage?: string,
 ): Promise<void> {
   const bin = await kubernetesBin();
   await withWherryNode(installedDocker, async (wherry) => {
@@ -62,7 +64,7 @@ export async function withBothNodes(
     const kubernetes = new KubernetesNode(host, bin);
     try {
       await installPrograms(host, containerdPrograms);
-      await kubernetes.start(image);
+      await kubernetes.start([image, extraImage ?? []].flat());
       await work(wherry, { title: `Kubernetes ${kubernetesVersion} on containerd`, host });
     } finally {
       await host.destroy(() => kubernetes.stop());
