@@ -69,7 +69,7 @@ test.each(["error", "trusted"] as const)("a database that would log a ping (%s) 
   expect(done.slice(1)).toEqual(["ping program true", "program true"]);
 });
 
-test("a healthy database that does not answer a ping gets the next one after ten minutes", async () => {
-  const done = await attempts(healthy, ["hung", true], ["password", true, 600_000], healthy);
+test("a healthy database that does not answer a ping gets the next one after a minute", async () => {
+  const done = await attempts(healthy, ["hung", true], ["password", true, 60_000], healthy);
   expect(done.slice(1)).toEqual(["ping program true", "program true", "ping true"]);
 });

@@ -1,5 +1,5 @@
 /**
- * Asks PostgreSQL what `pg_isready` asks it. Starting that program through Docker costs over ten times as much CPU
+ * Asks PostgreSQL what `pg_isready` asks it. Starting that program through Docker costs about 70 ms of CPU
  * time. A ping can only pass a probe: after any other answer, the program decides.
  */
 import { abortAfter, withinTime } from "../../env/clock.ts";
@@ -8,7 +8,7 @@ import type { ProbeEffects, ProbeResult, ProbeTarget } from "./handlers.ts";
 const port = 5432;
 const timeoutMs = 1000;
 /** A database that gave no answer although it is healthy may have been slow, so it gets another ping after this. */
-const retryMs = 600_000;
+const retryMs = 60_000;
 /** A StartupMessage of protocol 3.0, after its length. */
 const startup = "\0\x03\0\0user\0app\0\0";
 /** The requests for a password in clear text, by MD5 and by SASL. The server logs nothing if the client leaves then. */
