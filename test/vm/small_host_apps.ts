@@ -93,8 +93,8 @@ async function leakToCeiling(vm: VirtualMachine): Promise<void> {
 
 /** Two services together exceed the memory, while each stays below the ceiling. */
 async function makeMemoryShort(vm: VirtualMachine): Promise<void> {
-  for (const name of ["leaky", "plain"])
-    await vm.run(`docker exec -d ${await containerOf(vm, name)} sh -c '(head -c 550m /dev/zero; sleep 86400) | tail'`);
+  const hold = "(dd if=/dev/zero bs=1M count=550; sleep 86400) | tail";
+  for (const name of ["leaky", "plain"]) await vm.run(`docker exec -d ${await containerOf(vm, name)} sh -c '${hold}'`);
   await until("memory to be short", () => vm.run("ls /var/lib/wherry/memory-short"));
 }
 
