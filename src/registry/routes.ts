@@ -153,7 +153,8 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/source-checks", "servers", "`list` on `sources.wherry`", "Returns the times of the leader's last polls"],
 
     ["GET /wherry/v1/apps-domain", "users", "Nothing", "Returns the domain under which apps get automatic names"],
-    ["GET /wherry/v1/limit-bounds", "users", "Nothing", "Returns the largest values that `--memory` and `--cpus` can have"],
+    ["GET /wherry/v1/limit-bounds", "users", "Nothing", "Returns the largest value of `--cpus`, and any release that lacks the limits"],
+    ["GET /wherry/v1/memory-ceilings", "users", "`list` on `pods`", "Returns each node's memory ceiling, and the exempt services of a namespace"],
     ["GET /wherry/v1/templates", "users", "Nothing", "Lists the templates, and returns the files of one"],
     ["POST /wherry/v1/template-repositories", "admins", "Writing Secrets in `kube-system`", "Fetches and stores a Git repository of templates"],
     ["POST /wherry/v1/template-repositories/:name/refresh", "admins", "Writing Secrets in `kube-system`", "Fetches its templates again"],

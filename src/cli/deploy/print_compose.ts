@@ -49,6 +49,8 @@ export async function printComposeFile(cli: Cli, request: DeployRequest): Promis
   const procfile = files.get(posix.join(path, "../Procfile"));
   const file = dockerfileComposeFile({
     ...{ ...settings, name, root, procfileText: procfile && decodeText(procfile.bytes) },
+    // The limits remain settings, so the file must not fix a heap size that follows from them.
+    ...{ memory: undefined, cpus: undefined },
     dockerfile: {
       path: posix.join(root, path),
       text: generated?.dockerfile ?? new TextDecoder().decode(files.get(path)?.bytes),

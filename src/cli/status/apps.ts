@@ -3,6 +3,7 @@
  */
 
 import { readRefusedConnections } from "../../client/rest/checks.ts";
+import { readCeilings } from "../../client/rest/memory_ceilings.ts";
 import { readList } from "../../client/rest/object.ts";
 import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
@@ -75,7 +76,7 @@ export async function readApps(
       readChecks(api, namespace, { isFresh }),
       ingresses.length === 0 ? [] : readList(api, ingressClassKind, undefined).catch(() => []),
       readRefusedConnections(api, namespace),
-      readList(api, nodeKind, undefined).catch(() => []),
+      readList(api, nodeKind, undefined).catch(() => readCeilings(api, namespace)),
     ]);
     const routes = [...ingresses, ...(await readServedIngressRoutes(api, namespace, checks))];
     const ingressChecks = await readIngressEvidence(api, routes, namespace);

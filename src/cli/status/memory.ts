@@ -62,7 +62,9 @@ export function memorySection(workloads: readonly ClusterApp[], usageOf: UsageOf
   const problems = memoryWaitFindings(nodes);
   return {
     lines: [
-      ...measured.map(({ name, memory }) => `Memory${nodes.length > 1 ? ` of ${name}` : ""}:\t${nodeText(memory)}`),
+      ...measured.map(
+        ({ name, memory }) => `Memory${nodes.length > 1 ? ` of ${name}` : ""}:\t${nodeText(name, memory)}`,
+      ),
       ...(rows.length === 0 ? [] : `App memory:\t${rows.map((row) => row.join(", ")).join(",\n\t")}`.split("\n")),
       ...findingLines(problems),
     ],
@@ -79,12 +81,16 @@ export function memorySection(workloads: readonly ClusterApp[], usageOf: UsageOf
   };
 }
 
-function nodeText(memory: NodeMemory): string {
+function nodeText(name: string, memory: NodeMemory): string {
   const { totalBytes, availableBytes, swapBytes, freeSwapBytes } = memory;
   const used = (free: number, total: number) => `${formatBytes(total - free)} of ${formatBytes(total)}`;
   const swap = swapBytes > 0 ? `and ${used(freeSwapBytes, swapBytes)} swap` : "no swap";
   const isSwapIgnored = freeSwapBytes > 0 && memory.swapRoomBytes === 0;
   const hint = isSwapIgnored ? ". Its swap is not room: see wherry manual memory" : "";
-  const advice = roomOf(memory).hasRoom ? "" : swapBytes > 0 ? hint : ". To add swap, run: wherry doctor";
+  const advice = roomOf(memory).hasRoom
+    ? ""
+    : swapBytes > 0
+      ? hint
+      : `. To add swap, run on ${name}: sudo wherry doctor --swap`;
   return `${roomText(memory)} (${used(availableBytes, totalBytes)} used, ${swap})${advice}`;
 }

@@ -1,4 +1,5 @@
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { readCeilings } from "../../client/rest/memory_ceilings.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../../client/rest/object.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { listVolumes } from "../../data/volumes/listing/list_volumes.ts";
@@ -112,6 +113,7 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
     events,
     pastEvents: eventHistory,
     nodes,
+    ceilings: nodes.length === 0 ? await readCeilings(api, namespace) : undefined,
     services: relatedServices,
     ingresses,
     tlsSecrets,

@@ -18,7 +18,7 @@ export const noSpaceWords = /no space left on device|ENOSPC|disk (is )?full/i;
 
 /** Why a service with a memory ceiling was killed. Only the kernel's log tells the two causes apart. */
 export const ceilingKillText = (ceilingBytes: number): string =>
-  `it reached its ceiling, which is the server's memory (${formatCapacity(ceilingBytes)}), or the server's memory and swap were full`;
+  `either it reached its ceiling, which is the server's memory (${formatCapacity(ceilingBytes)}), or other programs filled the memory and the kernel chose it`;
 
 /** Describes a container's exit, such as "exit code 137, killed for lack of memory". */
 export function terminationText({ exitCode, reason, message = "" }: Termination): string {

@@ -12,6 +12,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { StorageClass } from "../../kinds/storage/storage_class.ts";
 import type { DomainCheck, PortCheck } from "../../wherry_api/networking/checks.ts";
 import type { ClosedRoute } from "../../wherry_api/networking/closed_route.ts";
+import type { CeilingNode } from "../../wherry_api/node/memory_ceiling.ts";
 import type { VolumeSummary } from "../../wherry_api/storage/data_api.ts";
 import type { SourceView } from "./source_view.ts";
 import type { Terms } from "./terms.ts";
@@ -33,6 +34,8 @@ export interface Observation {
    */
   readonly pastEvents: readonly Observed<Event>[];
   readonly nodes: readonly Observed<Node>[];
+  /** Only for a user who may not read `nodes`. */
+  readonly ceilings?: readonly CeilingNode[] | undefined;
   /** The Services that select the pods or have the subject's name. */
   readonly services: readonly Observed<Service>[];
   /** The Ingresses that route to those Services. */

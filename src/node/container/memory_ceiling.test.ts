@@ -73,7 +73,7 @@ async function startWithLargeService() {
   return host;
 }
 
-test("a service above the ceiling stays exempt across restarts and deploys, until it has a limit", async () => {
+test("a service above the ceiling stays exempt across restarts and deploys, including one with a limit", async () => {
   await using host = await startWithLargeService();
   expect(host.running("large-1")?.ceilingBytes).toBeUndefined();
   await host.node.deletePod("large-1");
@@ -86,7 +86,23 @@ test("a service above the ceiling stays exempt across restarts and deploys, unti
   await host.node.deletePod("large-2");
   await host.run("large-3", ofApp, { limits: { memory: "1Gi" } });
   await host.run("large-4");
-  expect(host.running("large-4")?.ceilingBytes).toBe(total);
+  expect(host.running("large-4")?.ceilingBytes).toBeUndefined();
+});
+
+test("only a service that is above its ceiling is the OOM killer's first choice, also across a restart", async () => {
+  await using host = await startWithLargeService();
+  await host.run("web-1");
+  const victimsAt = async (swapBytes: number) => {
+    host.node.kernelFiles.setUsage("web-1", { cores: 0, memoryBytes: total / 2, swapBytes });
+    await host.node.clock.advance(21_000);
+    return ["large-1", "web-1"].filter((pod) => host.running(pod)?.isOomVictim);
+  };
+  expect(await victimsAt(total)).toEqual(["web-1"]);
+  expect(await victimsAt(0)).toEqual([]);
+  expect(await victimsAt(total)).toEqual(["web-1"]);
+  await host.node.stop();
+  host.node.start();
+  expect(await victimsAt(0)).toEqual([]);
 });
 
 test("an exemption ends with its namespace", async () => {

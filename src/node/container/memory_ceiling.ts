@@ -23,7 +23,7 @@ export interface MemoryCeilingOptions {
   readonly client: Pick<Client, "patch">;
   /** May list all Nodes, because an exemption follows its service to another node. */
   readonly networkClient: Pick<Client, "list">;
-  readonly runtime: Pick<ContainerRuntime, "setMemoryCeiling">;
+  readonly runtime: Pick<ContainerRuntime, "setMemoryCeiling" | "setOomVictim">;
   readonly cgroups: Pick<Cgroups, "version" | "readContainerFile">;
   readonly kernelFiles: KernelFiles;
   readonly hostInfo: Pick<HostInfo, "memoryBytes">;
@@ -50,6 +50,8 @@ export class MemoryCeiling {
   #nodes: readonly Observed<Node>[] | undefined;
   /** Changes to this node's exemptions that its Node does not show yet. False ends one. */
   readonly #unsaved = new Map<string, boolean>();
+  /** Whether each container is the OOM killer's first choice. One that is absent may be, from an earlier run. */
+  #victims = new Map<string, boolean>();
   readonly #warnings = new Set<string>();
   #wake = new AbortController();
 
@@ -91,11 +93,9 @@ export class MemoryCeiling {
     const ceiling = disk.totalBytes + zram.totalBytes > 0 ? hostInfo.memoryBytes : undefined;
     const services = ceiling === undefined ? [] : this.#serviceContainers();
     const unbounded = services.filter(({ id, hasLimit }) => !hasLimit && this.#isUnbounded(id));
+    if (this.#options.cgroups.version === 2)
+      await this.#markVictims(services.filter((one) => !one.hasLimit && !unbounded.includes(one)));
     const ownExemptions = exemptServicesOf(this.#ownNode);
-    for (const key of ownExemptions) {
-      const own = services.filter((one) => one.key === key);
-      if (own.length > 0 && own.every(({ hasLimit }) => hasLimit)) this.#unsaved.set(key, false);
-    }
     for (const { id, key } of unbounded)
       if (this.#usedBytes(id) > hostInfo.memoryBytes && !ownExemptions.includes(key)) this.#unsaved.set(key, true);
     if (this.#ownNode !== undefined && unbounded.length === 0 && this.#changes(ceiling) === undefined) return;
@@ -116,6 +116,23 @@ export class MemoryCeiling {
       });
     }
     await this.#save(ceiling);
+  }
+
+  /** In cgroups v2, the host's OOM killer ends a leak. It would otherwise take all forks, builds and backups first. */
+  async #markVictims(withCeiling: readonly ServiceContainer[]): Promise<void> {
+    const { runtime, hostInfo } = this.#options;
+    const victims = new Map<string, boolean>();
+    for (const { id, key } of withCeiling) {
+      const isAbove = this.#usedBytes(id) > hostInfo.memoryBytes;
+      try {
+        if (isAbove || this.#victims.get(id) !== false) await runtime.setOomVictim(id, isAbove);
+        victims.set(id, isAbove);
+      } catch (error) {
+        if (isAbove)
+          this.#warnOnce(`cannot raise the OOM score of ${key}, which is above its ceiling; retrying`, error);
+      }
+    }
+    this.#victims = victims;
   }
 
   #serviceContainers(): ServiceContainer[] {

@@ -5,12 +5,16 @@ import type { AuthenticatedRoute } from "../../api/http/options.ts";
 import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import type { Reader } from "../../apps/deploy/read/input.ts";
 import { deployPath } from "../../apps/deploy/route/protocol.ts";
-import type { RestClient } from "../../client/rest/api_connection.ts";
+import { query, type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
+import { readList } from "../../client/rest/object.ts";
 import type { Env } from "../../env/env.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { podKind } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { alertsPath } from "../../wherry_api/cluster/alerts.ts";
 import { limitBoundsPath } from "../../wherry_api/deploy/limit_values.ts";
 import { appsDomainPath } from "../../wherry_api/networking/apps_domain.ts";
+import { ceilingNodeOf, ceilingsPath } from "../../wherry_api/node/memory_ceiling.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { ApiServer } from "./api_server.ts";
 import type { IdentityClientFactory } from "./identity_client.ts";
@@ -44,12 +48,13 @@ export function createCallerRoutes(
   clientAs: IdentityClientFactory,
 ): CallerRoute[] {
   let deployHandler: Promise<CallerRoute["handle"]> | undefined;
+  const asServer = () => clientAs(componentIdentity("system:wherry", "system:masters"));
   // The exceptions: every user may know these facts, although few may read the nodes that they derive from.
   const publicFact = (path: string, find: (api: RestClient) => Promise<unknown>): CallerRoute => ({
     path,
     handle: async ({ method }) => {
       if (method !== "GET") throw methodNotAllowed();
-      return jsonResponse(200, await find(clientAs(componentIdentity("system:wherry", "system:masters"))));
+      return jsonResponse(200, await find(asServer()));
     },
   });
   return [
@@ -76,6 +81,20 @@ export function createCallerRoutes(
     publicFact(limitBoundsPath, async (api) =>
       (await import("../../apps/deploy/settings/limit_bounds.ts")).findLimitBounds(api),
     ),
+    {
+      path: ceilingsPath,
+      handle: async ({ method, url }, { api }) => {
+        if (method !== "GET") throw methodNotAllowed();
+        const namespace = new URL(url).searchParams.get("namespace") || undefined;
+        // Throws unless the caller may list these pods.
+        await api.json({ method: "GET", path: resourcePath(podKind, namespace), query: query({ limit: 1 }) });
+        const nodes = await readList(asServer(), nodeKind, undefined);
+        return jsonResponse(
+          200,
+          nodes.map((node) => ceilingNodeOf(node, namespace)),
+        );
+      },
+    },
   ];
 }
 

@@ -62,6 +62,11 @@ test("the file is private, and its removal restores the host", async () => {
   expect([files(), read(zswap), read("/proc/swaps")]).toEqual([[], "N", ownersSwap]);
 });
 
+test("a shutdown does not turn the swap off while the containers run", async () => {
+  await swapFile().add(size);
+  expect(read(`/${added[0]}`)).toContain("DefaultDependencies=no\nBefore=swap.target");
+});
+
 test("a command that loses a race leaves the other's file alone", async () => {
   await swapFile().add(size);
   await expect(failing("systemctl").add(size)).rejects.toThrow("another command");

@@ -17,10 +17,15 @@ const removalAtBootPath = "/etc/tmpfiles.d/wherry-swap-removal.conf";
 const zswapSwitch = "/sys/module/zswap/parameters/enabled";
 const unfinishedPath = `${swapFilePath}.new`;
 
-/** Unlike a line in fstab, this neither fails nor delays a boot if the file is missing. */
+/**
+ * Unlike a line in fstab, this neither fails nor delays a boot if the file is missing. With the default dependencies, a
+ * shutdown would run swapoff while the containers still run, and their pages may not fit in memory.
+ */
 const unitText = `[Unit]
 Description=Wherry's swap file
 ConditionPathExists=${swapFilePath}
+DefaultDependencies=no
+Before=swap.target
 
 [Swap]
 What=${swapFilePath}

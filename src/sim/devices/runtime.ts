@@ -46,6 +46,7 @@ export interface SimContainer {
   /** Initially the resources in `config`. `updateContainer` changes them. */
   resources: ContainerResources;
   ceilingBytes?: number;
+  isOomVictim?: boolean;
   readonly createdAtMs: number;
   process: SimProcess | undefined;
   state: "created" | "running" | "exited";
@@ -272,6 +273,10 @@ export class SimRuntime implements ContainerRuntime {
   async setMemoryCeiling(containerId: string, bytes: number): Promise<void> {
     await this.#docker.simulateCall("update", 5, 15);
     this.#container(containerId).ceilingBytes = bytes;
+  }
+
+  async setOomVictim(containerId: string, isVictim: boolean): Promise<void> {
+    this.#container(containerId).isOomVictim = isVictim;
   }
 
   async list(

@@ -20,8 +20,8 @@ export const isCpuLimit = (text: string): boolean => (cpusOf(text) ?? 0) >= minC
 export const limitBoundsPath = "/wherry/v1/limit-bounds";
 
 export interface LimitBounds {
-  /** The most that one node has, in MiB and in cores. Zero if no node has reported it. */
-  readonly largest: { readonly memory: number; readonly cpus: number };
+  /** The most cores that one node has, or zero. Memory has no bound, because a limit also covers swap. */
+  readonly cpus: number;
   /** The version of a node that does not know the settings. */
   readonly outdatedVersion?: string | undefined;
 }

@@ -8,6 +8,7 @@ import { composeSettingsAnnotation, composeSettingsOf } from "../../../wherry_ap
 import { pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { exactImageOf, templateOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { timescale } from "../../../wherry_api/deploy/extensions.ts";
+import { hasMemorySetting, memorySettingAnnotation } from "../../../wherry_api/deploy/memory_setting.ts";
 import { serverCommandOf } from "../../../wherry_api/deploy/service_description.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { escapeVariableReferences } from "../../compose/environment.ts";
@@ -183,10 +184,16 @@ export function upgradeJob(name: string, next: Manifest, live: AnyObject, upgrad
     ...settingsOf(next.object),
     containers: { [service]: containerSettings(next.object), [oldContainerName]: containerSettings(live) },
   };
+  const maySwap = (workload: AnyObject) => hasMemorySetting(Object(templateOf(workload)), service);
+  const swapping = [maySwap(next.object) ? service : [], maySwap(live) ? oldContainerName : []].flat().join();
   const template = {
     metadata: {
       labels: { ...podTemplateOf(next.object)?.labels, [helperLabel]: "true" },
-      annotations: { [composeSettingsAnnotation]: JSON.stringify(settings), [pauseAnnotation]: name },
+      annotations: {
+        [composeSettingsAnnotation]: JSON.stringify(settings),
+        [pauseAnnotation]: name,
+        ...(swapping && { [memorySettingAnnotation]: swapping }),
+      },
     },
     spec: {
       ...newSpec,

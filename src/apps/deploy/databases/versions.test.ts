@@ -375,6 +375,8 @@ test("the Job gives each version its own data, runs no init script, and opens no
   const before = await planAfter([app("17", mounts(oldPath), fields)]);
   const plan = await planAfter([app("17", mounts(oldPath), fields), app("18", mounts(newPath), fields)]);
   const [live, next] = [before, plan].map((one) => named(one, "Deployment").find(({ name }) => name === "db"));
+  const annotations = { "wherry.io/memory-setting": "db" };
+  for (const one of [live, next]) Object.assign(Object(one?.object).spec.template.metadata.annotations, annotations);
   const job = live && next && plan.upgrades?.[0] && upgradeJob("job", next, live.object, plan.upgrades[0]);
   if (!job) throw new Error("expected an upgrade");
   const stored = mountsOfWorkload(job).map(({ path, backing }) => `${Object.values(backing)[1]} ${path}`);
@@ -383,4 +385,5 @@ test("the Job gives each version its own data, runs no init script, and opens no
     ["postgres:18", "postgres:17"].map((image) => ({ image, args: ["postgres", "-c", "max_connections=9"] })),
   );
   expect(JSON.stringify(job.object)).not.toContain("hostPort");
+  expect(JSON.stringify(job.object)).toContain('"wherry.io/memory-setting":"db,previous-version"');
 });

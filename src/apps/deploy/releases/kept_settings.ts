@@ -14,9 +14,10 @@ import type { DeploymentId } from "../record/record.ts";
 import { readRecord } from "../record/store.ts";
 import { projectOf } from "../record/workloads.ts";
 import { isFailoverOn, withFailoverMark } from "../settings/failover_mark.ts";
+import { type LimitSettings, limitKinds } from "../settings/resource_limits.ts";
 import { parseSettingsSecret, readSettings, settingsLabel, settingsSecret } from "../settings/saved.ts";
 import type { SavedSettings } from "../settings/schema.ts";
-import { everyService } from "../settings/service_entry_text.ts";
+import { everyService, serviceEntryText } from "../settings/service_entry_text.ts";
 import { isSyncWritesOn, withSyncWritesMark } from "../settings/sync_writes_mark.ts";
 
 export async function withKeptSettings(
@@ -29,8 +30,20 @@ export async function withKeptSettings(
   const current = (await readRecord(api, id))?.services ?? [];
   const marked = await withCurrentContinuousBackup(api, id, await withCurrentFailover(api, id, bundle, live));
   const kept = await withCurrentStopFirst(api, id, marked, current);
-  return { ...kept, notes: [...kept.notes, ...startFirstNotes(kept, current)] };
+  const limitNotes = undoneLimitNotes(kept, await readSettings(api, id));
+  return { ...kept, notes: [...kept.notes, ...startFirstNotes(kept, current), ...limitNotes] };
 }
+
+/** Limits are not kept, because a limit may be what broke the release. */
+const undoneLimitNotes = ({ definition }: Bundle, current: LimitSettings | undefined): Note[] =>
+  limitKinds.flatMap(({ setting }) =>
+    Object.entries(current?.[setting] ?? {})
+      .filter(([service, value]) => definition?.settings[setting]?.[service] !== value)
+      .map(
+        (entry) =>
+          noteOf`LimitUndone: this also undoes --${setting} ${serviceEntryText(entry)}, which the earlier release did not have`,
+      ),
+  );
 
 /** That order is not kept, because the earlier release may have a database in its volumes. */
 const startFirstNotes = ({ services }: Bundle, current: AppContents["services"]): Note[] =>

@@ -6,7 +6,7 @@ import { milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts"
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { isOlderRelease, wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
-import { type LimitBounds, limitBoundsPath } from "../../../wherry_api/deploy/limit_values.ts";
+import { cpusOf, type LimitBounds, limitBoundsPath } from "../../../wherry_api/deploy/limit_values.ts";
 import type { Bundle } from "../bundle.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { containersOf, isServiceOf } from "../record/workloads.ts";
@@ -18,10 +18,8 @@ const firstRelease = "0.6.0";
 /** Needs an administrator's rights. Servers answer `limitBoundsPath` with it. */
 export async function findLimitBounds(api: RestClient): Promise<LimitBounds> {
   const nodes = await readList(api, nodeKind, undefined);
-  const largest = (resource: string) =>
-    Math.max(0, ...nodes.map(({ status }) => milliValue(parseQuantity(status?.capacity?.[resource] ?? "0")) / 1000));
   return {
-    largest: { memory: Math.floor(largest("memory") / 2 ** 20), cpus: largest("cpu") },
+    cpus: Math.max(0, ...nodes.map(({ status }) => milliValue(parseQuantity(status?.capacity?.cpu ?? "0")) / 1000)),
     outdatedVersion: nodes
       .flatMap(({ status }) => wherryVersionFromKubeletVersion(status?.nodeInfo?.kubeletVersion) ?? [])
       .find((version) => isOlderRelease(version, firstRelease)),
@@ -47,8 +45,7 @@ export async function readLimitProblems(api: RestClient, bundle: Bundle, live: r
   return added.flatMap(({ kind, text, flag }) => {
     if (bounds === undefined || bounds.outdatedVersion)
       return `${flag} needs Wherry ${firstRelease} on every server, but one runs ${bounds?.outdatedVersion ?? "an earlier release"}. Upgrade it, or deploy with --no-${kind.setting}`;
-    const largest = bounds.largest[kind.setting];
-    if (largest === 0 || (kind.amountOf(text) ?? 0) <= largest) return [];
-    return `${flag} is more than any server has, so it would limit nothing. Use at most ${largest}${kind.setting === "memory" ? "M" : ""}, or --no-${kind.setting}`;
+    if (kind.setting === "memory" || !bounds.cpus || (cpusOf(text) ?? 0) <= bounds.cpus) return [];
+    return `${flag} is more than any server has, so it would limit nothing. Use at most ${bounds.cpus}, or --no-cpus`;
   });
 }

@@ -52,7 +52,7 @@ test("a named limit replaces the file's, and keeps its reservation", async () =>
   expect(notes).toContain("replaces the Compose file's limit of 1Gi");
   expect(notes).not.toContain("cannot swap");
   await expect(convert(services, { memory: { mail_worker: "64M" } })).rejects.toThrow("reserves 128Mi");
-  await expect(convert(services, { memory: { "*": "256M" } })).rejects.toThrow("needs the name of a service");
+  expect((await convert(services, { memory: { "*": "256M" } })).notes).toContain("leaves out mail-worker");
 });
 
 test.each<[string, Record<string, string>, object]>([
@@ -78,7 +78,7 @@ test("a new limit is rejected if a server or a node is too old for it, but a rol
   const bundle = { project: "shop", definition: { settings: { memory: { "*": "1G" } } } } as unknown as Bundle;
   const apiWith = (json: () => Promise<unknown>) => ({ json }) as unknown as RestClient;
   const oldServer = apiWith(() => Promise.reject(new StatusError(404, "NotFound", "not found")));
-  const oldNode = apiWith(async () => ({ largest: { memory: 2048, cpus: 2 }, outdatedVersion: "0.5.0" }));
+  const oldNode = apiWith(async () => ({ cpus: 2, outdatedVersion: "0.5.0" }));
   expect(await readLimitProblems(oldServer, bundle, [])).toEqual([expect.stringContaining("an earlier release")]);
   expect(await readLimitProblems(oldNode, bundle, [])).toEqual([expect.stringContaining("one runs 0.5.0")]);
   expect(await readLimitProblems(oldNode, { ...bundle, copyOf: "release" }, [])).toEqual([]);

@@ -33,7 +33,6 @@ export const limitKinds = [
     setting: "memory",
     resource: "memory",
     isValid: isMemoryLimit,
-    amountOf: mebibytesOf,
     expected: `a size of at least ${minMemoryMib}M with the unit M or G, such as 512M or 1.5G`,
     quantityOf(text: string) {
       const mib = mebibytesOf(text) ?? 0;
@@ -44,7 +43,6 @@ export const limitKinds = [
     setting: "cpus",
     resource: "cpu",
     isValid: isCpuLimit,
-    amountOf: cpusOf,
     expected: `a number of cores of at least ${minCpus}, such as 0.5 or 2`,
     quantityOf(text: string) {
       const millis = Math.round((cpusOf(text) ?? 0) * 1000);
@@ -95,7 +93,6 @@ function chooseLimits(converted: ConvertedProject, kind: LimitKind, entries: Val
   const containers = converted.objects.flatMap((object) => containersIn(templateOf(object)));
   const quantities = new Map<string, string>();
   const notes: Note[] = [];
-  const skipped: string[] = [];
   for (const info of converted.services) {
     const { name } = info;
     const container = containers.find((one) => one.name === name) ?? {};
@@ -105,7 +102,6 @@ function chooseLimits(converted: ConvertedProject, kind: LimitKind, entries: Val
     if (value === undefined) continue;
     const exemption = own ? `has a limit in the Compose file` : isDatabase(info, container, earlier) && "is a database";
     if (entry === undefined && exemption) {
-      skipped.push(`${name} ${exemption}`);
       notes.push(
         noteOf`LimitSkipped: ${flag} ${value} leaves out ${name}, because it ${exemption}. To set its limit, add ${flag} ${name}=${value}`,
       );
@@ -118,8 +114,6 @@ function chooseLimits(converted: ConvertedProject, kind: LimitKind, entries: Val
       notes.push(noteOf`LimitReplaced: ${flag} ${name}=${value} replaces the Compose file's limit of ${`${own}`}`);
     quantities.set(name, quantity);
   }
-  if (general !== undefined && skipped.length > 0 && quantities.size === 0)
-    throw rejection([everyService, general], `${skipped.join(", and ")}, so it needs the name of a service`);
   return { quantities, notes };
 }
 

@@ -66,6 +66,21 @@ test.each([1, 2] as const)("on cgroups v%d, a cgroup of Wherry's own is enough w
   expect([resident(), dropIns]).toEqual([["wherry-daemons"], {}]);
 });
 
+test("the daemons' code is protected through their slice, and a higher protection is left alone", async () => {
+  const { host, dropIns } = fakeHost(2);
+  const protectedUnits = async () => {
+    await forbidSwap(true, host);
+    return Object.keys(dropIns).filter((name) => dropIns[name]?.includes("MemoryLow="));
+  };
+  host.write("/sys/fs/cgroup/system.slice/wherry.service/memory.low", `${256 * 2 ** 20}\n`);
+  const all = await protectedUnits();
+  expect(all).toEqual(expect.arrayContaining(["system.slice.d", "wherry.service.d", "wherry-.scope.d"]));
+  host.write("/sys/fs/cgroup/system.slice/memory.low", "max\n");
+  host.write("/sys/fs/cgroup/system.slice/docker.service/memory.low", `${2 ** 30}\n`);
+  const rest = await protectedUnits();
+  expect(all.filter((name) => !rest.includes(name))).toEqual(["system.slice.d", "docker.service.d"]);
+});
+
 test("a setting that did not take effect is reported", async () => {
   const { host } = fakeHost(2);
   await expect(forbidSwap(true, { ...host, writeDropIns: async () => {} })).rejects.toThrow("is not 0");

@@ -7,10 +7,13 @@ import { realKernelFiles } from "./kernel_files.ts";
 import { runOrThrow } from "./run_tool.ts";
 import { removeRuntimeDropIns, runtimeUnits, writeRuntimeDropIns } from "./runtime_drop_ins.ts";
 
-const fileName = "50-wherry-resident.conf";
+/** Sorts first, so that the owner's drop-ins win. */
+const fileName = "00-wherry-resident.conf";
 const dockerUnits = ["docker.service", "containerd.service", "snap.docker.dockerd.service"];
 const helperScope = /^wherry-(proxy|fence)-.*\.scope$/;
 const intervalMs = 30_000;
+/** Each unit's `MemoryLow`. Without swap, its code is all that the kernel could take from it. */
+const protectedMib = { wherry: 256, other: 48 };
 
 export interface ResidentHost {
   read(path: string): string | undefined;
@@ -51,16 +54,24 @@ function findCgroups(host: ResidentHost) {
 
 /** Applies the settings once. Throws if a daemon can still be swapped out. A witness does not `runPods`. */
 export async function forbidSwap(runsPods: boolean, host = realHost()): Promise<void> {
-  const { isV1, setting, own, others } = findCgroups(host);
+  const { isV1, setting, own, slice, others } = findCgroups(host);
   if (host.hasSystemd) {
     // With accounting, each unit has a memory cgroup of its own. systemd has no setting for swappiness.
     const settings = `MemoryAccounting=yes\n${isV1 ? "" : "MemorySwapMax=0\n"}`;
+    const low = (mib: number, cgroup?: string) => {
+      const isHigher = cgroup !== undefined && !(Number(host.read(`${cgroup}/memory.low`) ?? 0) <= mib * 2 ** 20);
+      return isV1 || isHigher ? "" : `MemoryLow=${mib}M\n`;
+    };
+    const { wherry, other } = protectedMib;
     const dropIns: Record<string, string> = {};
+    // A unit has no more protection than its slice. The others are dockerd, containerd, the proxy and the guard.
+    if (!isV1) dropIns["system.slice.d"] = `[Slice]\n${low(wherry + (runsPods ? 4 * other : 0), slice)}`;
     // By default, systemd stops a service if the OOM killer ends any of its processes, such as restic.
-    if (own?.endsWith(".service")) dropIns[`${basename(own)}.d`] = `[Service]\n${settings}OOMPolicy=continue\n`;
+    if (own?.endsWith(".service"))
+      dropIns[`${basename(own)}.d`] = `[Service]\n${settings}${low(wherry, own)}OOMPolicy=continue\n`;
     if (runsPods) {
-      for (const unit of dockerUnits) dropIns[`${unit}.d`] = `[Service]\n${settings}`;
-      dropIns["wherry-.scope.d"] = `[Scope]\n${settings}`;
+      for (const unit of dockerUnits) dropIns[`${unit}.d`] = `[Service]\n${settings}${low(other, `${slice}/${unit}`)}`;
+      dropIns["wherry-.scope.d"] = `[Scope]\n${settings}${low(other)}`;
     }
     await host.writeDropIns(dropIns);
   }

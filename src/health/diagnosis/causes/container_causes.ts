@@ -274,12 +274,15 @@ function memoryCause(observation: Observation, pod: Observed<Pod>, status: Reado
     (one) => one.name === status.name,
   );
   const limit = container?.resources?.limits?.memory;
-  const ceiling = ceilingOf(pod, status.name, observation.nodes);
+  const ceiling = ceilingOf(pod, status.name, observation.ceilings ?? observation.nodes);
   if (ceiling !== undefined)
     return {
       id: "OutOfMemory",
       summary: `the container ${status.name} was killed for lack of memory: ${ceilingKillText(ceiling)}`,
-      remedy: { text: "Look for a leak, or give it a limit of its own", command: memoryCommand(status.name) },
+      remedy: {
+        text: "If wherry status shows that this service grows, look for a leak, or give it a limit of its own",
+        command: memoryCommand(status.name),
+      },
     };
   if (limit === undefined)
     return {

@@ -1,13 +1,16 @@
 /** Findings about the services that have no memory ceiling, because they were above it. */
-import type { Node } from "../../../kinds/core/node.ts";
-import type { Observed } from "../../../kinds/kind.ts";
-import { exemptServicesOf, hasMemoryLimit, serviceKeyOf } from "../../../wherry_api/node/memory_ceiling.ts";
+import {
+  type CeilingNode,
+  exemptServicesOf,
+  hasMemoryLimit,
+  serviceKeyOf,
+} from "../../../wherry_api/node/memory_ceiling.ts";
 import type { ClusterApp } from "../apps.ts";
 import { memoryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import { projectOf } from "../project_of.ts";
 
-export function ceilingFindings(nodes: readonly Observed<Node>[], workloads: readonly ClusterApp[]): Finding[] {
+export function ceilingFindings(nodes: readonly CeilingNode[], workloads: readonly ClusterApp[]): Finding[] {
   const exempt = nodes.flatMap(exemptServicesOf);
   return workloads.flatMap((workload): Finding[] => {
     const { name, namespace, pods } = workload;

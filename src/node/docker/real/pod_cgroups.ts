@@ -7,7 +7,7 @@
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdir, readFile, rmdir, writeFile } from "node:fs/promises";
+import { mkdir, readdir, readFile, rmdir, writeFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { promisify } from "node:util";
 import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
@@ -120,10 +120,30 @@ async function setSliceLimits(slice: string, { cpuQuotaMicros, memoryBytes }: Po
 /** Limits a container's swap in cgroups v2. At a reload, systemd resets a limit that it was not told. */
 export async function setSwapLimit(id: string, pid: number, bytes: number, tellsSystemd: boolean): Promise<void> {
   if (tellsSystemd) return systemctl("set-property", "--runtime", `docker-${id}.scope`, `MemorySwapMax=${bytes}`);
-  // The process may be in a cgroup below the container's.
+  await writeFile(`${await containerCgroupDir(id, pid)}/memory.swap.max`, String(bytes));
+}
+
+/** The directory of a container's cgroup in cgroups v2. Its process `pid` may be in a cgroup below that. */
+export async function containerCgroupDir(id: string, pid: number): Promise<string> {
   const path = new RegExp(`^0::(.*${id}[^/\\n]*)`, "m").exec(await readFile(`/proc/${pid}/cgroup`, "utf8"))?.[1];
   if (path === undefined) throw new Error(`its process ${pid} is in another cgroup`);
-  await writeFile(`${cgroupRoot}${path}/memory.swap.max`, String(bytes));
+  return cgroupRoot + path;
+}
+
+const highestOomScore = 1000;
+
+/** Gives the processes in and below a cgroup the highest OOM score, or gives `ownScore` to those that have it. */
+export async function setOomScores(directory: string, isVictim: boolean, ownScore: number): Promise<void> {
+  const ignoreExit = (error: NodeJS.ErrnoException) => {
+    if (error.code !== "ENOENT" && error.code !== "ESRCH") throw error;
+  };
+  const lists = (await readdir(directory, { recursive: true })).filter((name) => basename(name) === "cgroup.procs");
+  for (const list of lists)
+    for (const pid of (await readFile(`${directory}/${list}`, "utf8")).match(/\d+/g) ?? []) {
+      const path = `/proc/${pid}/oom_score_adj`;
+      const hasHighest = Number(await readFile(path, "utf8").catch(ignoreExit)) === highestOomScore;
+      if (hasHighest !== isVictim) await writeFile(path, `${isVictim ? highestOomScore : ownScore}`).catch(ignoreExit);
+    }
 }
 
 /** The limits of all pods together. */

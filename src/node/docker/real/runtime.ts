@@ -42,10 +42,12 @@ import { DockerImageFiles } from "./image_files.ts";
 import { DockerImages } from "./images.ts";
 import {
   type AllPodsLimits,
+  containerCgroupDir,
   hasCgroupsV2,
   podCgroup,
   removePodCgroup,
   setAllPodsLimits,
+  setOomScores,
   setPodLimits,
   setSwapLimit,
 } from "./pod_cgroups.ts";
@@ -491,6 +493,13 @@ class DockerRuntime implements ContainerRuntime {
     await setSwapLimit(containerId, inspected?.State.Pid ?? 0, bytes, tellsSystemd).catch((error: unknown) => {
       throw dockerError(`limit the swap of the container ${containerId}`, error);
     });
+  }
+
+  async setOomVictim(containerId: string, isVictim: boolean): Promise<void> {
+    const inspected = await this.#containerList.inspect(containerId);
+    if (!inspected?.State.Pid) return;
+    const directory = await containerCgroupDir(containerId, inspected.State.Pid);
+    await setOomScores(directory, isVictim, inspected.HostConfig.OomScoreAdj ?? 0);
   }
 
   /**

@@ -1,5 +1,7 @@
 /** Tests `deploy --memory` and `--cpus`. */
 import { expect } from "bun:test";
+import { simHostInfo } from "../../devices/host.ts";
+import { Job } from "../access/people.test_support.ts";
 import { projectDir, type Shop, savedRequest, scenario } from "../shop.test_support.ts";
 
 const dockerfile = (command = '["sim","listen","0.0.0.0:80","200"]') => ({
@@ -38,7 +40,7 @@ scenario("limits skip the database, are remembered, and are rolled back and remo
   await deploy(shop, "--memory postgres=1g --no-cpus");
   expect(await savedRequest(shop.cluster)).toMatchObject({ memory: { "*": "512M", postgres: "1g" } });
   expect(limitsOf(shop)).toEqual({ web: [512, 0, true], postgres: [1024, 0, true] });
-  await shop.mustRun("rollback shop");
+  expect((await shop.mustRun("rollback shop")).match(/undoes [^,]*/g)).toEqual(["undoes --memory postgres=1g"]);
   expect(limitsOf(shop)).toEqual({ web: [512, 0.5, true], postgres: none });
   await deploy(shop, "--no-memory --no-cpus");
   expect(limitsOf(shop)).toEqual({ web: none, postgres: none });
@@ -46,7 +48,7 @@ scenario("limits skip the database, are remembered, and are rolled back and remo
 
 scenario("limits reserve nothing, so more replicas run and update than the server could hold", async (shop) => {
   expect(await deploy(shop, "--host shop.test --scale web=9 --memory 1G --cpus 1")).toMatchObject({ code: 0 });
-  expect(await deploy(shop, "-e LEVEL=2")).toMatchObject({ code: 0 });
+  expect(await deploy(shop, "-e LEVEL=2 --memory 12G")).toMatchObject({ code: 0 });
 });
 
 scenario("a limit that cannot apply is rejected before anything is created", async (shop) => {
@@ -54,7 +56,6 @@ scenario("a limit that cannot apply is rejected before anything is created", asy
     "--memory 512": "with the unit M or G",
     "--memory 0": "at least 16M",
     "--memory web=4M": "at least 16M",
-    "--memory 9000G": "is more than any server has",
     "--memory api=1G": "no such service, only web",
     "--memory 1G --memory 2G": "twice for all services",
     "--memory 1G --no-memory": "contradict each other",
@@ -79,4 +80,29 @@ scenario("status and why name the limit at which a service was killed", async (s
     const { stdout } = await shop.cluster.wherry(projectDir, [command, "shop"], 60_000);
     expect(stdout.replace(/\s+/g, " ")).toContain("at its limit of 128M, which --memory sets");
   }
+});
+
+scenario("a printed Compose file does not fix the heap that follows from a limit", async (shop) => {
+  const files = { "package.json": JSON.stringify({ scripts: { start: "node server.js" } }), "server.js": "" };
+  await deploy(shop, "--memory 512M", files);
+  expect(await shop.mustRun("get deployment web -n shop -o yaml")).toContain("max-old-space-size");
+  expect(await shop.mustRun("deploy --print-compose")).not.toContain("max-old-space-size");
+});
+
+scenario("the role deploy sees the ceiling and the exemptions of its own app only", async (shop, cluster) => {
+  const { docker, kernelFiles } = cluster.node;
+  const totalBytes = simHostInfo.memoryBytes;
+  kernelFiles.setHostMemory({ totalBytes, availableBytes: totalBytes, disk: { totalBytes, freeBytes: totalBytes } });
+  await deploy(shop, "");
+  const job = await Job.invite(shop, "agent --app shop --role deploy");
+  for (const { id, config, state } of docker.containers.values())
+    if (config.name === "web" && state === "running") docker.kill(id, 137, true);
+  await cluster.sleep(5000);
+  expect((await job.run("why shop")).stdout.replace(/\s+/g, " ")).toContain("container web was killed for lack");
+  await shop.mustRun("annotate nodes --all wherry.io/above-memory-ceiling=shop/web,other/web");
+  expect((await job.run("status")).stdout).toContain("exempt from the memory ceiling");
+  const read = async (search: string) => JSON.stringify(await job.run(`get --raw /wherry/v1/memory-ceilings${search}`));
+  expect(await read("?namespace=shop")).toContain("shop/web");
+  for (const search of ["", "?namespace=shop", "?namespace=other"])
+    expect(await read(search)).not.toContain("other/web");
 });

@@ -36,7 +36,7 @@ scenario("status shows each app's memory and swap, and only swap on disk is room
   cluster.node.kernelFiles.setHostMemory(fullMemory);
   await cluster.sleep(2000);
   expect(await shop.mustRun("status")).toMatch(
-    /no swap\)\. To add swap, run: wherry doctor\nApp memory: +shop 20 MB$/m,
+    /no swap\)\. To add swap, run on \S+: sudo wherry doctor --swap\nApp memory: +shop 20 MB$/m,
   );
 });
 

@@ -124,6 +124,7 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
       return perNamespace((namespace) => ({ query: `namespace=${namespace}` }));
     case "logs":
     case "history":
+    case "memory-ceilings":
       return { ...perNamespace((namespace) => ({ query: `namespace=${namespace}` })), all: {} };
     case "builds/:namespace":
     case "builds/:namespace/context":
