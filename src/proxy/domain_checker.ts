@@ -1,6 +1,6 @@
 /** Checks that each domain reaches its app, as seen from this node's proxy. */
 
-import type { Clock } from "../env/clock.ts";
+import { type Clock, withinTime } from "../env/clock.ts";
 import { type CheckTarget, notChecked, notServed, type ServedRoute } from "../ingress/checks/target.ts";
 import { displayedServiceName } from "../wherry_api/deploy/image_ports.ts";
 import { type DomainCheck, domainText, nonHttpPorts } from "../wherry_api/networking/checks.ts";
@@ -53,12 +53,39 @@ interface DomainCheckerOptions {
 /** How long a result is reused. An answer is kept for just under two passes of the alert loop. */
 const maxAgeMs = { fresh: 1000, failure: 10_000, answer: 55_000, unvisited: 595_000 };
 /** How long a result is remembered, so that an answer that repeats it needs no further requests. */
-const memoryMs = 720_000;
+const memoryMs = 1_200_000;
+/** How many unvisited pages a check renews. The others keep their results, for at most `memoryMs`. */
+const maxRenewals = 3;
 const maxProbesPerNamespace = 50;
 const concurrency = 32;
 /** No request starts after this time, so that apps that hang cannot delay the others' results for long. */
 const budgetMs = 12_000;
 export const domainChecksTimeoutMs = budgetMs + 2 * probeTimeoutMs;
+
+/** Spreads one check's requests to the Services whose memory is short, so that they do not leave swap together. */
+class Pace {
+  renewals = 0;
+  readonly #clock: Clock;
+  readonly #endMs: number;
+  readonly #gapMs: number;
+  #previous: Promise<unknown> = Promise.resolve();
+
+  constructor(clock: Clock, count: number) {
+    const spreadMs = budgetMs - 2000;
+    this.#clock = clock;
+    this.#endMs = clock.monotonicMs() + spreadMs;
+    this.#gapMs = Math.min(1000, spreadMs / count);
+  }
+
+  /** Starts `work` when the previous work has ended, or has had its share of the time. */
+  run<T>(work: () => Promise<T>): Promise<T> {
+    const turn = this.#previous;
+    const result = turn.then(work);
+    const shareMs = () => Math.max(0, Math.min(this.#gapMs, this.#endMs - this.#clock.monotonicMs()));
+    this.#previous = turn.then(() => withinTime(this.#clock, shareMs(), result));
+    return result;
+  }
+}
 
 interface CachedProbe {
   readonly result: Promise<ProbeResult>;
@@ -105,6 +132,7 @@ export class DomainChecker {
       ) ??
       status?.http?.listeners.find((listener) => listener.port === port)?.problem ??
       (await this.#foreignAnswer(port, query));
+    const pace = new Pace(clock, selected.length);
     const probeCounts = new Map<string, number>();
 
     const checkTarget = async (target: CheckTarget): Promise<DomainCheck> => {
@@ -123,7 +151,7 @@ export class DomainChecker {
       if (count > maxProbesPerNamespace || clock.monotonicMs() - startMs > budgetMs)
         return { ...domain, ...notChecked(domain, "there are too many domains to check them all"), ...warning };
       const siblings = siblingsOf(target, byNamespace.get(namespace) ?? []);
-      return { ...domain, ...(await this.#request(domain, outcome, siblings, query)), ...warning };
+      return { ...domain, ...(await this.#request(domain, outcome, siblings, query, pace)), ...warning };
     };
 
     const checks: DomainCheck[] = [];
@@ -165,8 +193,10 @@ export class DomainChecker {
     served: ServedRoute,
     siblings: readonly ServedRoute[],
     query: DomainQuery,
+    pace: Pace,
   ) {
     const { backend } = served;
+    const visits = query.visits?.[`${domain.service?.namespace}/${domain.service?.name}`];
     const [name, service] = [domainText(domain), `the service ${displayedServiceName(domain.service?.name ?? "")}`];
     const candidate = query.candidate?.endpoints;
     const endpoints = candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints;
@@ -183,7 +213,7 @@ export class DomainChecker {
       },
       query.candidate?.pod ?? JSON.stringify(backend.endpoints),
       query,
-      query.visits?.[`${domain.service?.namespace}/${domain.service?.name}`],
+      visits && { visits, pace },
     );
     if (outcome === "unknown" && candidate)
       return { result: "unreachable", cause: "timeout", reason: `the proxy cannot check ${name} now` } as const;
@@ -221,7 +251,13 @@ export class DomainChecker {
   }
 
   /** Sends the probe, unless the same one is in flight or recent. `version` separates the results of different pods. */
-  #probe(probe: Probe, version: string, { isFresh }: DomainQuery, visits?: Visits[string]): Promise<ProbeResult> {
+  #probe(
+    probe: Probe,
+    version: string,
+    { isFresh }: DomainQuery,
+    short?: { readonly visits: Visits[string]; readonly pace: Pace },
+  ): Promise<ProbeResult> {
+    const { visits, pace } = short ?? {};
     const { clock, link } = this.#options;
     const key = JSON.stringify([probe, version]);
     const cached = this.#cache.get(key);
@@ -231,11 +267,17 @@ export class DomainChecker {
     const answer = visits === "none" && !last?.traffic?.failures ? "unvisited" : "answer";
     const kind = isFresh ? "fresh" : isFailure || visits === "errors" ? "failure" : answer;
     if (cached !== undefined && ageMs < maxAgeMs[kind]) return cached.result;
+    if (cached !== undefined && kind === "unvisited" && pace && ++pace.renewals > maxRenewals) return cached.result;
     const unknown: ProbeResult = { outcome: "unknown" };
     const send = () => link.probe?.(probe).catch(() => unknown) ?? Promise.resolve(unknown);
-    const entry: CachedProbe = {
-      result: probe.type === "port" ? send() : agreedResult(clock, send, cached?.finished?.result),
+    const ask = async () => {
+      const startMs = clock.monotonicMs();
+      const result = await agreedResult(clock, send, last);
+      // An idle app may have spent the time of its first request on leaving swap.
+      const isFirst = clock.monotonicMs() - startMs < probeTimeoutMs + 1000;
+      return result.outcome === "timeout" && visits === "none" && !isFailure && isFirst ? send() : result;
     };
+    const entry: CachedProbe = { result: probe.type === "port" ? send() : (pace?.run(ask) ?? ask()) };
     this.#cache.set(key, entry);
     void entry.result.then((result) => {
       const isFailure = result.outcome !== "response" || (result.status ?? 0) >= 500;

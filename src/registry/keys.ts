@@ -130,6 +130,7 @@ export const registeredKeys: readonly Key[] = [
   ]),
   ...group("annotation", "Pod", "editor", [
     ["compose.wherry.io/replaces", "object", "Names the old pod, until whose end the new pod gets all traffic", "web-0"],
+    ["wherry.io/awaited", "namespace", "Lets the namespace's pods skip the wait for their turn after a reboot", "2027-01-01T00:00:00Z"],
   ]),
   ...group("annotation", `${workloads}, Service, Ingress, ConfigMap, Secret, PersistentVolumeClaim`, "editor", [
     ["wherry.io/applied-by", "object", "Lists the sets of manifests that applied the object, whatever its kind", "{name}", "{namespace}/{name}"],

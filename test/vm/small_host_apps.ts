@@ -120,7 +120,7 @@ export async function checkApps(vm: VirtualMachine): Promise<void> {
   await untilOutputMatches(vm, requestShop, /^200$/m);
   await checkSwap(vm);
   await checkLimits(vm);
-  const condition = `wherry get node boat -o jsonpath='{.status.conditions[?(@.type=="MemoryShort")].status}'`;
+  const condition = `wherry get node boat -o jsonpath='{.status.conditions[?(@.type=="PodsExceedMemory")].status}'`;
   match(await vm.run(condition), /True/);
   ok(!(await vm.run("dmesg")).includes("Killed process"));
   await report(vm, "after a reboot, the apps run with swap, their limits and the ceiling, and memory counts as short");

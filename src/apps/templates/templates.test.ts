@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { listAt } from "../../lib/record.ts";
+import { hasOwnHealthCheck } from "../../wherry_api/deploy/added_health_checks.ts";
 import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { readWithPlaceholders } from "../deploy/generated_values.ts";
 import { readInput } from "../deploy/read/read.ts";
@@ -44,6 +45,13 @@ test.each(builtInTemplates.map((one) => [one.name, one] as const))(
     for (const image of images) expect(image).toMatch(lookUpImage(image).series ? /:\d+$/ : /:latest$/);
     for (const one of objects.filter(({ kind }) => kind === "Deployment"))
       expect(JSON.stringify(one)).toContain('"readinessProbe":{"exec"');
+    const containers = objects.flatMap((one) => listAt(one, "spec", "template", "spec", "containers"));
+    expect(containers.length).toBeGreaterThan(0);
+    for (const container of containers as { name: string }[]) {
+      expect([container.name, hasOwnHealthCheck(container)]).toEqual([container.name, true]);
+      const edited = { ...container, startupProbe: { periodSeconds: 5 } };
+      expect(hasOwnHealthCheck(edited)).toBe(false);
+    }
     const generated = Object.fromEntries(variables.flatMap(({ name, generate }) => (generate ? [[name, "x"]] : [])));
     expect(loginOf(files[0]?.text ?? "", generated).at(-1)).toEqual(["Password", "x"]);
   },

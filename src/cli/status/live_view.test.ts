@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { waitingToStart } from "../../wherry_api/node/memory_short.ts";
 import { type Responder, wherry } from "../cluster.test_support.ts";
 import { renderScreen } from "./live_view.ts";
 
@@ -7,7 +8,15 @@ const respond: Responder = ({ path }) => {
   if (path.startsWith("/readyz")) return new Response("ok");
   if (path.startsWith("/api/v1/pods?")) {
     const metadata = { name: "web-1", namespace: "shop", creationTimestamp: "2026-11-23T11:00:00Z" };
-    return { items: [{ metadata, spec: { containers: [] }, status: { phase: "Pending" } }] };
+    const pod = { metadata, spec: { containers: [] }, status: { phase: "Pending" } };
+    const status = {
+      phase: "Running",
+      conditions: [{ type: "PodReadyToStartContainers", status: "False", lastTransitionTime: "2026-11-23T11:59:00Z" }],
+      containerStatuses: [
+        { name: "web", image: "web", imageID: "", ready: false, restartCount: 0, state: { waiting: waitingToStart } },
+      ],
+    };
+    return { items: [pod, { ...pod, metadata: { ...metadata, name: "queued" }, status }] };
   }
   return path.startsWith("/api") ? { items: [] } : undefined;
 };
@@ -17,6 +26,7 @@ test("status --watch shows the status and failing pods until q is pressed", asyn
   expect(code).toBe(0);
   expect(out).toStartWith("\u001b[2J\u001b[HServer:");
   expect(out).toMatch(/Pending +0 +60m +shop\/web-1/);
+  expect(out).not.toContain("shop/queued");
   expect((await wherry(["status", "--watch"], { respond })).code).toBe(2);
 });
 

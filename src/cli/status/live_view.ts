@@ -1,7 +1,7 @@
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { anyObject, readList } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
-import { isPodFailing, isSucceededOrDeleting, lastSeenMs } from "../../health/diagnosis/pod_view.ts";
+import { isPodFailing, isSucceededOrDeleting, isWaitingToStart, lastSeenMs } from "../../health/diagnosis/pod_view.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podSummary } from "../../kinds/core/pod/summary.ts";
@@ -104,7 +104,9 @@ async function problemsText(cli: Cli): Promise<string> {
   );
   const [pods, events] = [lists.flatMap(([one]) => one), lists.flatMap(([, one]) => one)];
   const nowMs = cli.env.clock.now();
-  const failing = pods.filter((pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs));
+  const failing = pods.filter(
+    (pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs) && !isWaitingToStart(pod, nowMs),
+  );
   const podRows = failing.map((pod) => {
     const { status, restarts } = podSummary(pod);
     const { namespace, name, creationTimestamp } = pod.metadata;

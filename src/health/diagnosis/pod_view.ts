@@ -3,7 +3,7 @@ import type { ContainerStatus, Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { maxWaitToStartMs, waitingToStart } from "../../wherry_api/node/memory_short.ts";
+import { maxWaitToStartMs, sandboxChangedAt, waitingToStart } from "../../wherry_api/node/memory_short.ts";
 import type { Termination } from "./exit_code.ts";
 import type { Observation } from "./observation.ts";
 
@@ -47,8 +47,7 @@ export function containerStatusesOf({ status }: Observed<Pod>): readonly Readonl
 /** Whether the pod waits for its turn after a reboot. That expires, because a lost node leaves its last status. */
 export function isWaitingToStart(pod: Observed<Pod>, nowMs: number): boolean {
   if (!containerStatusesOf(pod).some(({ state }) => state?.waiting?.reason === waitingToStart.reason)) return false;
-  const sandbox = pod.status.conditions?.find(({ type }) => type === "PodReadyToStartContainers");
-  return isWithinGracePeriod(sandbox?.lastTransitionTime, nowMs, maxWaitToStartMs + 60_000);
+  return isWithinGracePeriod(sandboxChangedAt(pod), nowMs, maxWaitToStartMs + 60_000);
 }
 
 /** The container's last termination, if any. */

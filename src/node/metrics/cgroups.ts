@@ -69,11 +69,12 @@ export class Cgroups {
     return cpuMicros === undefined || workingSetBytes === undefined ? undefined : { cpuMicros, workingSetBytes };
   }
 
-  /** Returns what the container has only in swap. Version 2 also counts the pages that are back in memory. */
+  /** Returns what the container has only in swap. Version 2 also counts the swap cache and zswap, which are memory. */
   swapBytes(id: string): number {
     const stats = parseFlatKeyed(this.readContainerFile(id, "memory", "memory.stat"));
     if (this.version === 1) return stats.total_swap ?? 0;
-    return Math.max(0, Number(this.readContainerFile(id, "", "memory.swap.current") ?? 0) - (stats.swapcached ?? 0));
+    const inMemory = (stats.swapcached ?? 0) + (stats.zswap ?? 0);
+    return Math.max(0, Number(this.readContainerFile(id, "", "memory.swap.current") ?? 0) - inMemory);
   }
 
   /**

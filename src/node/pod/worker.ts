@@ -9,10 +9,10 @@ import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
-import { hasAddedHealthCheck } from "../../wherry_api/deploy/added_health_checks.ts";
+import { hasAddedHealthCheck, hasOwnHealthCheck } from "../../wherry_api/deploy/added_health_checks.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
-import { waitingToStart } from "../../wherry_api/node/memory_short.ts";
+import { isAwaitedByDeploy, waitingToStart } from "../../wherry_api/node/memory_short.ts";
 import { BackOff, dockerBackOff } from "../container/back_off.ts";
 import { DatabaseSetupWatch } from "../container/database_setup.ts";
 import type { PodIdentity } from "../container/names.ts";
@@ -134,7 +134,7 @@ export class PodWorker {
       effects: context.probeEffects,
       isAwaited: () => this.#isComposeService && context.endpointGate.isHolding?.(identity.namespace) === true,
       probesPortEagerly: () => this.#isComposeService,
-      maySlowDown: (container) => context.isMemoryShort() && this.#isComposeService && hasAddedHealthCheck(container),
+      maySlowDown: (container) => context.isMemoryShort() && this.#isComposeService && hasOwnHealthCheck(container),
       lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
       onAttempt: (container, probe, passed) => context.metrics.recordProbe(identity, container, probe, passed),
       isAddedPostgres: (container) =>
@@ -540,6 +540,7 @@ export class PodWorker {
     else
       this.#turn ??= restartQueue.request(pod, this.#podContext.observation().containers.length > 0, {
         progress: () => this.#startProgress(),
+        isAwaitedByDeploy: () => isAwaitedByDeploy(this.pod ?? pod),
         wake: () => this.requestImmediateSync(),
       });
     const isWaiting = this.#turn?.state === "waiting";

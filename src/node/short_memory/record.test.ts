@@ -52,3 +52,21 @@ test("the record outlasts a restart, and the low usage after it", async () => {
   expect(isShort()).toBe(true);
   await node.stop();
 });
+
+test("swap counts, except for what the swap cache and zswap keep in memory", async () => {
+  const { node, isShort } = await nodeWithTwoApps();
+  const quarter = simHostInfo.memoryBytes / 4;
+  const use = (stat: string) => {
+    for (const name of ["a", "b"])
+      node.kernelFiles.setUsage(name, { cores: 0, memoryBytes: quarter, swapBytes: 1.5 * quarter, stat });
+  };
+  for (const key of ["swapcached", "zswap"]) {
+    use(`${key} ${quarter}\n`);
+    await node.clock.advance(2 * minuteMs);
+    expect([key, isShort()]).toEqual([key, false]);
+  }
+  use("");
+  await node.clock.advance(2 * minuteMs);
+  expect(isShort()).toBe(true);
+  await node.stop();
+});

@@ -18,6 +18,7 @@ export interface RestartQueueOptions {
 export interface Starter {
   /** "over" means that it has ended, is terminating, or pauses after a crash. */
   progress(): "starting" | "ready" | "over";
+  isAwaitedByDeploy(): boolean;
   /** Called when its turn has begun or ended. */
   wake(): void;
 }
@@ -84,7 +85,11 @@ export class RestartQueue {
     for (const entry of this.#entries) if (this.#isOver(entry)) this.#advance(entry, "over");
     const entries = this.#entries.filter(({ state }) => state !== "over").sort(inStartOrder);
     let freeSlots = cpus + 2 - entries.filter(({ state }) => state === "starting").length;
+    const awaited = new Set(
+      entries.flatMap(({ starter, namespace }) => (starter.isAwaitedByDeploy() ? namespace : [])),
+    );
     for (const entry of entries) {
+      if (awaited.has(entry.namespace)) entry.isUrgent = true;
       if (entry.state !== "waiting") continue;
       const isOwnDatabase = (other: Entry) =>
         other.isDatabase && other.namespace === entry.namespace && other.priority >= entry.priority;

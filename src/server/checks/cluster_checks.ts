@@ -40,7 +40,8 @@ export function clusterChecks({ client, nodeRpc, nodeName, clock }: ClusterCheck
   return {
     /** One node sends the requests. Another is asked only if a port is taken, because it may be free there. */
     async domains({ pod, ...given }) {
-      const visits = pod || given.isFresh || given.skipsApps ? undefined : await quiet.visits();
+      const isOfOneApp = pod || (given.isFresh && given.namespace !== undefined);
+      const visits = isOfOneApp || given.skipsApps ? undefined : await quiet.visits();
       const query = {
         ...given,
         visits,

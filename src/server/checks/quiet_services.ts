@@ -45,6 +45,7 @@ export class QuietServices {
     if (shortNodes.length === 0) return undefined;
     const readyNodes = nodes.filter(isNodeReady).map(({ metadata }) => metadata.name);
     const rows: Row[] = [];
+    let withoutRows: Visits[string] = "none";
     for await (const outcome of callAll(
       nodeRpc,
       readyNodes,
@@ -52,9 +53,9 @@ export class QuietServices {
       {},
       { timeoutMs: nodeTimeoutMs },
     )) {
+      if (outcome.ok) rows.push(...outcome.result.rows);
       // That node may have had the visitors.
-      if (!outcome.ok) return undefined;
-      rows.push(...outcome.result.rows);
+      else withoutRows = "some";
     }
     const [pods, services] = await Promise.all([client.list(podKind, fromCache), client.list(serviceKind, fromCache)]);
     const shortPods = pods.items.filter(({ spec }) => shortNodes.includes(spec.nodeName ?? ""));
@@ -67,7 +68,7 @@ export class QuietServices {
       const candidates = podsByNamespace.get(service.metadata.namespace) ?? [];
       if (!candidates.some(({ metadata }) => serviceSelects(service, metadata.labels))) continue;
       const own = rowsByService.get(keyOf(service.metadata));
-      visits[keyOf(service.metadata)] = own === undefined ? "none" : own.some(isRecentError) ? "errors" : "some";
+      visits[keyOf(service.metadata)] = own === undefined ? withoutRows : own.some(isRecentError) ? "errors" : "some";
     }
     return visits;
   }

@@ -10,6 +10,8 @@ interface Usage {
   readonly cores: number;
   readonly memoryBytes: number;
   readonly swapBytes?: number;
+  /** Further lines of `memory.stat`. */
+  readonly stat?: string;
 }
 
 interface CpuCounter {
@@ -70,7 +72,8 @@ export class SimKernelFiles implements KernelFiles {
     if (file === "cpu.stat") return `usage_usec ${Math.round(this.#updateCpuCounter(id).cpuMicros)}\n`;
     if (file === "memory.current") return `${this.#usageOf(id).memoryBytes}\n`;
     if (file === "memory.swap.current") return `${this.#usageOf(id).swapBytes ?? 0}\n`;
-    return file === "memory.stat" ? "inactive_file 0\n" : file === "cgroup.procs" ? "1\n" : undefined;
+    if (file === "memory.stat") return `inactive_file 0\n${this.#usageOf(id).stat ?? ""}`;
+    return file === "cgroup.procs" ? "1\n" : undefined;
   }
 
   directories(): readonly string[] {

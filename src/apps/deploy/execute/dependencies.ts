@@ -10,7 +10,7 @@ import { readinessOf } from "../readiness/judge.ts";
 import { isComposeWorkloadKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
 import type { FindFault } from "./faults.ts";
-import { awaitOutcome, judgeWorkload, type Workload, workloadOutcome } from "./outcome.ts";
+import { awaitOutcome, judgeWorkload, skipRestartQueue, type Workload, workloadOutcome } from "./outcome.ts";
 
 export interface UnmetDependency {
   /** The name of the service that failed. */
@@ -108,8 +108,10 @@ async function waitForCondition(
     if (isOver) break;
     if (clock.monotonicMs() < Math.min(gateDueMs, deadlineMs)) continue;
     gateDueMs = clock.monotonicMs() + gateIntervalMs;
+    const judged = await judgeWorkload(context, dependency).catch(() => undefined);
+    await skipRestartQueue(context, judged?.pods ?? []);
     // A pod at the gate is healthy in Compose's sense, and may need the rest of the deploy to pass.
-    if ((await judgeWorkload(context, dependency).catch(() => undefined))?.refusal) return "met";
+    if (judged?.refusal) return "met";
     if (clock.monotonicMs() >= deadlineMs) return timeoutResult(needsCompletion ? "complete" : "healthy");
   }
   if (!isFailed) return "met";

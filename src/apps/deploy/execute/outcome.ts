@@ -1,16 +1,19 @@
 /** Checks the result of an apply: whether its hosts and ports are served, and its services have started. */
 
+import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
 import { whyCommand } from "../../../health/diagnosis/command_text.ts";
+import { isWaitingToStart } from "../../../health/diagnosis/pod_view.ts";
 import { termsFor } from "../../../health/diagnosis/terms.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
-import type { Pod } from "../../../kinds/core/pod.ts";
+import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { hostReleaseDelayMinutes } from "../../../wherry_api/networking/host_record.ts";
+import { awaitedAnnotation, isAwaitedByDeploy, sandboxChangedAt } from "../../../wherry_api/node/memory_short.ts";
 import { type DeployContext, detailsHint } from "../context.ts";
 import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
 import { readinessOf } from "../readiness/judge.ts";
@@ -30,9 +33,19 @@ export async function judgeWorkload({ api, clock }: DeployContext, workload: Wor
   return live && { ...readinessOf(live, clock.now()), pods: live.currentPods ?? [] };
 }
 
+/** Asks the nodes to start these pods now, if they wait for their turn. Without the right to patch them, they wait. */
+export async function skipRestartQueue({ api, clock }: DeployContext, pods: readonly Observed<Pod>[]): Promise<void> {
+  for (const pod of pods.filter((one) => isWaitingToStart(one, clock.now()) && !isAwaitedByDeploy(one))) {
+    const path = resourcePath(podKind, pod.metadata.namespace, pod.metadata.name);
+    const body = { metadata: { annotations: { [awaitedAnnotation]: sandboxChangedAt(pod) } } };
+    await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body }).catch(() => undefined);
+  }
+}
+
 /** Whether the workload's containers have started, which is what `docker compose up -d` waits for. */
 export async function workloadOutcome(context: DeployContext, manifest: Workload): Promise<Outcome> {
   const { stage = "idle", obstacle, pods = [] } = (await judgeWorkload(context, manifest)) ?? {};
+  await skipRestartQueue(context, pods);
   if (obstacle !== undefined || stage === "pending") return obstacle ?? "pending";
   const hasHostPorts = podSpecOf(manifest.object)?.containers.some(({ ports }) =>
     ports?.some(({ hostPort }) => hostPort),

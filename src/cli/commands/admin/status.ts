@@ -27,6 +27,7 @@ import { ageOf } from "../../../lib/duration.ts";
 import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
+import { isMemoryShort } from "../../../wherry_api/node/memory_short.ts";
 import { walStatusesOf } from "../../../wherry_api/storage/continuous_backup.ts";
 import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { printAppStatus } from "../../apps/status.ts";
@@ -299,6 +300,11 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       }
       const memory = memorySection(apps instanceof StatusError ? [] : apps.apps, usageOf, forecasts);
       lines.push(...memory.lines);
+      const shortNodes = nodes
+        .filter(isMemoryShort)
+        .map(({ metadata }) => metadata.name)
+        .join(", ");
+      if (shortNodes) lines.push(`\tMemory is short on ${shortNodes}, so idle apps are checked less often`);
       Object.assign(report, memory.report);
       await addOutsideData();
       lines.push(...(survival?.lines ?? []));

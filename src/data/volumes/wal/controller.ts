@@ -13,6 +13,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { hasContinuousBackupMark, pauseOf } from "../../../wherry_api/deploy/databases.ts";
+import { isInRestartQueue } from "../../../wherry_api/node/memory_short.ts";
 import { type WalStatus, walStatusAnnotation } from "../../../wherry_api/storage/continuous_backup.ts";
 import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
@@ -150,7 +151,8 @@ export class WalController {
       const [database, { namespace = "" }] = [databaseIdOf(deployment), deployment.metadata];
       const [app, service] = [labelOf(deployment, composeProjectLabel), labelOf(deployment, composeServiceLabel)];
       const state = this.#states.get(database) ?? new DatabaseState();
-      const isRunning = runningPodOf(deployment, input) !== undefined;
+      const pod = runningPodOf(deployment, input);
+      const [isRunning, isQueued] = [pod !== undefined, pod !== undefined && isInRestartQueue(pod, clock.now())];
       const isOfApp = (one: Observed<Deployment>) =>
         one.metadata.namespace === namespace && labelOf(one, composeProjectLabel) === app;
       const { release, isOnTrial } = await this.#readRelease(namespace, app);
@@ -162,7 +164,7 @@ export class WalController {
         restoreDamage: object?.damageOf(database),
         droppedAt: object?.droppedAt(database),
         damagedSegments: object?.damagedSegments,
-        isExpected: isShipped(deployment) && deployment.spec.replicas !== 0,
+        isExpected: isShipped(deployment) && deployment.spec.replicas !== 0 && !isQueued,
         needsRepository: isRunning && target?.repository === undefined,
         isPaused: isOnTrial || items.some((one) => isOfApp(one) && pauseOf(one) !== undefined),
       };

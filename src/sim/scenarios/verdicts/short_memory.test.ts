@@ -100,3 +100,26 @@ scenario("an app that waits after a reboot is no outage, and its release is not 
   const ids = incidents.flatMap(({ id, text }) => (text.includes("certificate") ? [] : id));
   expect(ids).toEqual(["ServersOff", "Release", "Release"]);
 });
+
+scenario("a deploy does not wait for the turn of a service that it depends on", async (shop, cluster) => {
+  const never = { test: ["CMD", "sim", "exit", "1"], interval: "5m", start_interval: "5m" };
+  const deploy = { replicas: 2 * (simHostInfo.cpus + 2) + 1 };
+  await cluster.writeProjectFiles(projectDir, composeFile(service("slow", { healthcheck: never, deploy })));
+  await shop.mustRun("compose -p early up -d");
+  const api = service("api", { healthcheck: { test: ["CMD", "sim", "exit", "0"], interval: "5s" } });
+  const depends_on = { api: { condition: "service_healthy" } };
+  await cluster.writeProjectFiles(
+    projectDir,
+    composeFile(api, service("web", { depends_on, environment: { A: "$A" } })),
+  );
+  await shop.mustRun("deploy -e A=1");
+  await makeMemoryShort(shop);
+  cluster.node.cutPower();
+  cluster.node.docker.restart();
+  await cluster.start();
+  await cluster.sleep(10_000);
+  expect((await shop.run("status")).stdout.replace(/\s+/g, " ")).toContain("Memory is short");
+  expect(await shop.mustRun("get pods -n shop")).toContain("WaitingToStart");
+  await shop.mustRun("deploy -e A=2");
+  expect(await shop.mustRun("get pods -n early")).toContain("WaitingToStart");
+});

@@ -7,6 +7,7 @@ import { WalArchive } from "../../../data/volumes/wal/archive.ts";
 import { rfc3339, sleep } from "../../../env/clock.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { RestartQueue } from "../../../node/short_memory/restart_queue.ts";
 import { continuousBackupAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import { walStatusesOf } from "../../../wherry_api/storage/continuous_backup.ts";
 import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
@@ -295,6 +296,16 @@ test.each([
     expect((await shop.status())?.periods.map(({ to }) => to !== undefined && to < behind)).toEqual([true, false]);
   }),
 );
+
+test("a database that waits for its turn to start is not behind", () =>
+  simulate(1, async (sim) => {
+    const shop = await startShop(sim);
+    using _ = spyOn(RestartQueue.prototype, "request").mockReturnValue({ state: "waiting" });
+    shop.node.docker.restart();
+    await sim.clock.advance(400_000);
+    expect(await shop.wherry("get pods -n shop")).toContain("WaitingToStart");
+    expect((await shop.status())?.problem).toBeUndefined();
+  }));
 
 test.each([
   ["an unmounted share", "mount it"],

@@ -1,10 +1,15 @@
 import { describe, expect, test } from "bun:test";
+import { dumpAnnotation } from "../../../../cluster/inventory/item.ts";
 import { type TestCluster, testCluster } from "../../../../control/cluster.test_support.ts";
 import { rfc3339 } from "../../../../env/clock.ts";
 import { configMapKind } from "../../../../kinds/core/config_map.ts";
 import { eventKind } from "../../../../kinds/core/event.ts";
+import { nodeKind } from "../../../../kinds/core/node.ts";
+import { podKind } from "../../../../kinds/core/pod.ts";
 import { secretKind } from "../../../../kinds/core/secret.ts";
+import { mutableCopy } from "../../../../kinds/kind.ts";
 import { simulate } from "../../../../sim/simulation.ts";
+import { memoryShortType } from "../../../../wherry_api/node/memory_short.ts";
 import { BackupError } from "../../../backup/backup_error.ts";
 import { backupProblem } from "../../../backup/backup_problem.ts";
 import {
@@ -79,6 +84,44 @@ describe("a backup schedule", () => {
       await cluster.clock.advance(3 * 60 * minuteMs);
       expect(savedBackupNames).toHaveLength(4);
       expect(backupProblem(await stateOf(cluster), cluster.clock.now())).toBeUndefined();
+    });
+  });
+
+  test("waits after each reboot for a database in the queue, but not for one that has long been broken", async () => {
+    await withSchedule(async ({ clock, client }, savedBackupNames, _, startScheduler) => {
+      const merge = "application/merge-patch+json";
+      const stored = JSON.parse(atob((await client.get(secretKind, scheduleObjectRef)).data?.[scheduleKey] ?? ""));
+      const data = { [scheduleKey]: btoa(serializeSchedule({ ...stored, volumes: {} })) };
+      await client.patch(secretKind, scheduleObjectRef, merge, { data });
+      const conditions = [{ type: memoryShortType, status: "True" }];
+      await client.create(nodeKind, { metadata: { name: "n1" }, spec: {}, status: { conditions } });
+      const metadata = { namespace: "default", name: "db", annotations: { [dumpAnnotation]: "pg_dump" } };
+      await client.create(podKind, { metadata, spec: { containers: [{ name: "db", image: "postgres" }] }, status: {} });
+      const setReady = async (status: "True" | "False") => {
+        const lastTransitionTime = rfc3339(clock.now());
+        const conditions = ["Ready", "PodReadyToStartContainers"].map((type) => ({ type, status, lastTransitionTime }));
+        await client.updateStatus(podKind, {
+          ...mutableCopy(await client.get(podKind, metadata)),
+          status: { conditions },
+        });
+      };
+      const countAfter = async (ms: number) => {
+        await clock.advance(ms);
+        return savedBackupNames.length;
+      };
+      // This status is from before the reboot.
+      await setReady("True");
+      startScheduler();
+      expect(await countAfter(20_000)).toBe(0);
+      await setReady("False");
+      expect(await countAfter(5 * minuteMs)).toBe(0);
+      await setReady("True");
+      expect(await countAfter(minuteMs)).toBe(1);
+      await clock.advance(60 * minuteMs - (clock.now() % (60 * minuteMs)) - minuteMs);
+      await setReady("False");
+      expect(await countAfter(5 * minuteMs)).toBe(1);
+      expect(await countAfter(6 * minuteMs)).toBe(2);
+      expect(await countAfter(51 * minuteMs)).toBe(3);
     });
   });
 

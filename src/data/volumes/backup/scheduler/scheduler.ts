@@ -12,9 +12,11 @@ import { rfc3339, sleepUntilNextTick } from "../../../../env/clock.ts";
 import { describeError } from "../../../../env/log.ts";
 import { parseSchedule } from "../../../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../../../kinds/core/config_map.ts";
-import { podKind } from "../../../../kinds/core/pod.ts";
-import { mutableCopy } from "../../../../kinds/kind.ts";
+import { nodeKind } from "../../../../kinds/core/node.ts";
+import { type Pod, podKind } from "../../../../kinds/core/pod.ts";
+import { mutableCopy, type Observed } from "../../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../../kinds/meta/status_error.ts";
+import { isMemoryShort, sandboxChangedAt } from "../../../../wherry_api/node/memory_short.ts";
 import { BackupError, OverridableError } from "../../../backup/backup_error.ts";
 import { parseBackupName } from "../../../backup/names.ts";
 import {
@@ -105,12 +107,15 @@ class Scheduler {
   readonly #options: ScheduledBackupsOptions;
   readonly #signal: AbortSignal;
   readonly #events: EventRecorder;
+  /** Until then, a pod's status may be from before a reboot. */
+  readonly #staleUntilMs: number;
   #databaseDeadlineMs: number | undefined;
 
   constructor(options: ScheduledBackupsOptions, signal: AbortSignal) {
     const { client, clock, log, nodeName } = options;
     this.#options = options;
     this.#signal = signal;
+    this.#staleUntilMs = clock.monotonicMs() + 60_000;
     this.#events = new EventRecorder({ client, clock, log, component: "wherry-backup", host: nodeName });
   }
 
@@ -127,7 +132,8 @@ class Scheduler {
       if (schedule.drill !== undefined && !previousState?.paused) this.#options.startDrillIfDue?.(schedule);
       return;
     }
-    if (previousState?.restored !== undefined && schedule.volumes && (await this.#waitsForDatabase())) return;
+    if (schedule.volumes && (await this.#waitsForDatabase(previousState?.restored !== undefined))) return;
+    this.#databaseDeadlineMs = undefined;
     const startedAt = rfc3339(clock.now());
     const outcome = await this.#runSupervisedAttempt(
       schedule,
@@ -158,13 +164,21 @@ class Scheduler {
     await client.patch(configMapKind, scheduleObjectRef, "application/merge-patch+json", { data });
   }
 
-  /** After a restore, a database may still be starting. Its dump would fail, and be retried only by the next backup. */
-  async #waitsForDatabase(): Promise<boolean> {
+  /**
+   * After a restore, or a reboot while memory is short, a database may still be starting. Its dump would fail, and be
+   * retried only by the next backup.
+   */
+  async #waitsForDatabase(isRestored: boolean): Promise<boolean> {
     const { client, clock } = this.#options;
     this.#databaseDeadlineMs ??= clock.monotonicMs() + maxDatabaseWaitMs;
     if (clock.monotonicMs() >= this.#databaseDeadlineMs) return false;
-    const { items } = await client.list(podKind);
-    return items.some((pod) => pod.metadata.annotations?.[dumpAnnotation] && !isPodReady(pod) && !isPodTerminal(pod));
+    if (!isRestored && !(await client.list(nodeKind)).items.some(isMemoryShort)) return false;
+    const databases = (await client.list(podKind)).items.filter(
+      (pod) => pod.metadata.annotations?.[dumpAnnotation] && !isPodTerminal(pod),
+    );
+    if (isRestored) return !databases.every(isPodReady);
+    const isRecent = (pod: Observed<Pod>) => clock.now() - Date.parse(sandboxChangedAt(pod) ?? "") < maxDatabaseWaitMs;
+    return databases.some((pod) => clock.monotonicMs() < this.#staleUntilMs || (!isPodReady(pod) && isRecent(pod)));
   }
 
   /**
