@@ -97,8 +97,9 @@ async function forEachApp(all: readonly App[], verb: string, step: (app: App) =>
 async function prepareEmptyServer(): Promise<void> {
   await empty.install();
   await empty.startWherry();
-  const installing = forEachApp(composeApps, "Compose installed", (app) => compose.prepare(app));
-  await Promise.all([installing, empty.deploy(busyApp, visitors)]);
+  // Wherry's containers have the lowest CPU weight, so they would starve while Compose's start beside them.
+  await empty.deploy(busyApp, visitors);
+  await forEachApp(composeApps, "Compose installed", (app) => compose.prepare(app));
   log("  the second server is ready");
 }
 
@@ -199,8 +200,9 @@ try {
   const scene = { server: full, visitors, busy: full.page(busyApp), rare };
   log(`preparing a server with ${apps.length} apps, and one for the baseline and for Compose`);
   buildImages(images);
-  const emptyIsReady = attempt("the second server", prepareEmptyServer).then(() => empty.cutPower());
-  const work = await prepareFullServer(scene).finally(() => emptyIsReady);
+  await attempt("the second server", prepareEmptyServer);
+  await empty.cutPower();
+  const work = await prepareFullServer(scene);
   if (options.pauseUntil !== undefined) await pause(options.pauseUntil);
 
   const swapBytes = Math.min(options.lockLimitBytes, offeredSwapBytes(tmpdir(), memoryBytes));
