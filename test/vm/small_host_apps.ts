@@ -84,6 +84,7 @@ async function leakToCeiling(vm: VirtualMachine): Promise<void> {
   const largest = (column: number) => Math.max(...visits.map((values) => values[column] ?? 0));
   deepEqual([...new Set(visits.map(([status]) => status))], [200]);
   deepEqual(await killedProcesses(vm), ["tail", "tail"]);
+  ok(!(await vm.run("dmesg")).includes("global_oom"), "the host's OOM killer ran");
   deepEqual([await containerOf(vm, "web"), await daemons()], [web, before]);
   notEqual(await containerOf(vm, "leaky"), id);
   await untilOutputMatches(vm, "wherry why hungry || true", /leaky was killed.*ceiling.*--memory/s);

@@ -50,6 +50,15 @@ test("a running service gets the ceiling when swap is turned on, and is not rest
   expect(await host.annotation(ceilingAnnotation)).toBeUndefined();
 });
 
+test("a ceiling above the host's present memory is lowered", async () => {
+  await using host = startHost();
+  await host.run("web-1");
+  const container = host.running("web-1");
+  container.ceilingBytes = 2 * total;
+  await host.setSwap(1e9);
+  expect(container.ceilingBytes).toBe(total);
+});
+
 test("an app's new containers get the ceiling within a second, unless they have a limit", async () => {
   await using host = startHost();
   await host.setSwap(1e9);
@@ -89,20 +98,16 @@ test("a service above the ceiling stays exempt across restarts and deploys, incl
   expect(host.running("large-4")?.ceilingBytes).toBeUndefined();
 });
 
-test("only a service that is above its ceiling is the OOM killer's first choice, also across a restart", async () => {
+test("in cgroups v2, the kernel is asked to kill only in a service that is above its ceiling", async () => {
   await using host = await startWithLargeService();
   await host.run("web-1");
-  const victimsAt = async (swapBytes: number) => {
+  const squeezedAt = async (swapBytes: number) => {
     host.node.kernelFiles.setUsage("web-1", { cores: 0, memoryBytes: total / 2, swapBytes });
     await host.node.clock.advance(21_000);
-    return ["large-1", "web-1"].filter((pod) => host.running(pod)?.isOomVictim);
+    return ["large-1", "web-1"].filter((pod) => host.running(pod)?.wasSqueezed);
   };
-  expect(await victimsAt(total)).toEqual(["web-1"]);
-  expect(await victimsAt(0)).toEqual([]);
-  expect(await victimsAt(total)).toEqual(["web-1"]);
-  await host.node.stop();
-  host.node.start();
-  expect(await victimsAt(0)).toEqual([]);
+  expect(await squeezedAt(total / 4)).toEqual([]);
+  expect(await squeezedAt(total)).toEqual(["web-1"]);
 });
 
 test("an exemption ends with its namespace", async () => {

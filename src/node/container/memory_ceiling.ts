@@ -23,7 +23,7 @@ export interface MemoryCeilingOptions {
   readonly client: Pick<Client, "patch">;
   /** May list all Nodes, because an exemption follows its service to another node. */
   readonly networkClient: Pick<Client, "list">;
-  readonly runtime: Pick<ContainerRuntime, "setMemoryCeiling" | "setOomVictim">;
+  readonly runtime: Pick<ContainerRuntime, "setMemoryCeiling" | "enforceMemoryCeiling">;
   readonly cgroups: Pick<Cgroups, "version" | "readContainerFile">;
   readonly kernelFiles: KernelFiles;
   readonly hostInfo: Pick<HostInfo, "memoryBytes">;
@@ -50,8 +50,6 @@ export class MemoryCeiling {
   #nodes: readonly Observed<Node>[] | undefined;
   /** Changes to this node's exemptions that its Node does not show yet. False ends one. */
   readonly #unsaved = new Map<string, boolean>();
-  /** Whether each container is the OOM killer's first choice. One that is absent may be, from an earlier run. */
-  #victims = new Map<string, boolean>();
   readonly #warnings = new Set<string>();
   #wake = new AbortController();
 
@@ -94,7 +92,7 @@ export class MemoryCeiling {
     const services = ceiling === undefined ? [] : this.#serviceContainers();
     const unbounded = services.filter(({ id, hasLimit }) => !hasLimit && this.#isUnbounded(id));
     if (this.#options.cgroups.version === 2)
-      await this.#markVictims(services.filter((one) => !one.hasLimit && !unbounded.includes(one)));
+      await this.#enforce(services.filter((one) => !one.hasLimit && !unbounded.includes(one)));
     const ownExemptions = exemptServicesOf(this.#ownNode);
     for (const { id, key } of unbounded)
       if (this.#usedBytes(id) > hostInfo.memoryBytes && !ownExemptions.includes(key)) this.#unsaved.set(key, true);
@@ -118,21 +116,18 @@ export class MemoryCeiling {
     await this.#save(ceiling);
   }
 
-  /** In cgroups v2, the host's OOM killer ends a leak. It would otherwise take all forks, builds and backups first. */
-  async #markVictims(withCeiling: readonly ServiceContainer[]): Promise<void> {
-    const { runtime, hostInfo } = this.#options;
-    const victims = new Map<string, boolean>();
+  /** cgroups v2 has no limit on the sum of memory and swap, and the host would stall long before it killed a leak. */
+  async #enforce(withCeiling: readonly ServiceContainer[]): Promise<void> {
+    const { runtime, hostInfo, log } = this.#options;
     for (const { id, key } of withCeiling) {
-      const isAbove = this.#usedBytes(id) > hostInfo.memoryBytes;
-      try {
-        if (isAbove || this.#victims.get(id) !== false) await runtime.setOomVictim(id, isAbove);
-        victims.set(id, isAbove);
-      } catch (error) {
-        if (isAbove)
-          this.#warnOnce(`cannot raise the OOM score of ${key}, which is above its ceiling; retrying`, error);
-      }
+      const usedBytes = this.#usedBytes(id);
+      // The sum is NaN if the container has exited.
+      if (!(usedBytes > hostInfo.memoryBytes)) continue;
+      log.warn("a service is above its memory ceiling, so the kernel kills a process", { service: key, usedBytes });
+      await runtime.enforceMemoryCeiling(id).catch((error: unknown) => {
+        this.#warnOnce(`cannot enforce the memory ceiling of ${key}; retrying`, error);
+      });
     }
-    this.#victims = victims;
   }
 
   #serviceContainers(): ServiceContainer[] {
@@ -145,15 +140,15 @@ export class MemoryCeiling {
 
   /** Asks the kernel, so that a ceiling is set again whatever removed it. False if the container has exited. */
   #isUnbounded(id: string): boolean {
-    const { cgroups } = this.#options;
+    const { cgroups, hostInfo } = this.#options;
     const read = (file: string) => cgroups.readContainerFile(id, "memory", file);
     const limit = read(cgroups.version === 2 ? "memory.swap.max" : "memory.memsw.limit_in_bytes");
     if (limit === undefined && read("cgroup.procs"))
       this.#warnOnce(
         "apps get no memory ceiling, because the kernel does not count their swap; boot with swapaccount=1",
       );
-    // "No limit" is "max" in cgroups v2, and nearly 2^63 in cgroups v1.
-    return limit !== undefined && !(Number(limit) < 2 ** 62);
+    // "No limit" is "max" in cgroups v2. A ceiling from before the host's memory shrank is too high.
+    return limit !== undefined && !(Number(limit) <= hostInfo.memoryBytes);
   }
 
   /** The container's memory and swap, without its page cache. */

@@ -46,8 +46,8 @@ export interface ContainerRuntime {
    * lasts until the container exits.
    */
   setMemoryCeiling(containerId: string, bytes: number): Promise<void>;
-  /** Gives a running container's processes the highest OOM score, or the container's own again. Needs cgroups v2. */
-  setOomVictim(containerId: string, isVictim: boolean): Promise<void>;
+  /** Has the kernel kill a running container's largest process for lack of memory. Needs cgroups v2. */
+  enforceMemoryCeiling(containerId: string): Promise<void>;
 
   /** Lists this cluster's sandboxes and containers, running or not. `podUids` restricts the list to those pods. */
   list(podUids?: readonly string[]): Promise<{

@@ -69,7 +69,6 @@ export const InspectedContainer = z.object({
     PidMode: z.string().default(""),
     IpcMode: z.string().default(""),
     CgroupParent: z.string().default(""),
-    OomScoreAdj: z.number().optional(),
     DeviceRequests: z.array(z.unknown()).nullish(),
   }),
 });

@@ -46,7 +46,7 @@ export interface SimContainer {
   /** Initially the resources in `config`. `updateContainer` changes them. */
   resources: ContainerResources;
   ceilingBytes?: number;
-  isOomVictim?: boolean;
+  wasSqueezed?: boolean;
   readonly createdAtMs: number;
   process: SimProcess | undefined;
   state: "created" | "running" | "exited";
@@ -275,8 +275,8 @@ export class SimRuntime implements ContainerRuntime {
     this.#container(containerId).ceilingBytes = bytes;
   }
 
-  async setOomVictim(containerId: string, isVictim: boolean): Promise<void> {
-    this.#container(containerId).isOomVictim = isVictim;
+  async enforceMemoryCeiling(containerId: string): Promise<void> {
+    this.#container(containerId).wasSqueezed = true;
   }
 
   async list(

@@ -7,10 +7,11 @@
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdir, readdir, readFile, rmdir, writeFile } from "node:fs/promises";
+import { mkdir, readFile, rmdir, writeFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { promisify } from "node:util";
 import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
+import { parseFlatKeyed } from "../../metrics/cgroups.ts";
 
 const cgroupRoot = "/sys/fs/cgroup";
 const periodMicros = 100_000;
@@ -130,20 +131,29 @@ export async function containerCgroupDir(id: string, pid: number): Promise<strin
   return cgroupRoot + path;
 }
 
-const highestOomScore = 1000;
+/** Below this, the kernel's own memory could exceed the limit, and every process would be killed. */
+const minSqueezedBytes = 16 * 2 ** 20;
 
-/** Gives the processes in and below a cgroup the highest OOM score, or gives `ownScore` to those that have it. */
-export async function setOomScores(directory: string, isVictim: boolean, ownScore: number): Promise<void> {
-  const ignoreExit = (error: NodeJS.ErrnoException) => {
-    if (error.code !== "ENOENT" && error.code !== "ESRCH") throw error;
-  };
-  const lists = (await readdir(directory, { recursive: true })).filter((name) => basename(name) === "cgroup.procs");
-  for (const list of lists)
-    for (const pid of (await readFile(`${directory}/${list}`, "utf8")).match(/\d+/g) ?? []) {
-      const path = `/proc/${pid}/oom_score_adj`;
-      const hasHighest = Number(await readFile(path, "utf8").catch(ignoreExit)) === highestOomScore;
-      if (hasHighest !== isVictim) await writeFile(path, `${isVictim ? highestOomScore : ownScore}`).catch(ignoreExit);
-    }
+/**
+ * Makes the kernel kill the largest process of a cgroup in cgroups v2, as it does at a limit. For a moment, the cgroup
+ * may not swap, and may have half of its anonymous memory. The write of that limit returns when the cgroup fits.
+ */
+export async function squeezeCgroup(directory: string): Promise<void> {
+  const read = (file: string) => readFile(`${directory}/${file}`, "utf8");
+  const write = (file: string, value: string) => writeFile(`${directory}/${file}`, value);
+  const [stat, memoryMax, swapMax] = [await read("memory.stat"), await read("memory.max"), await read("memory.swap.max")];
+  const { anon = 0, shmem = 0 } = parseFlatKeyed(stat);
+  try {
+    await write("memory.swap.max", "0");
+    await write("memory.max", String(Math.max(minSqueezedBytes, Math.floor((anon + shmem) / 2))));
+  } finally {
+    // The cgroup has gone if the kernel chose the container's main process.
+    await write("memory.max", memoryMax)
+      .then(() => write("memory.swap.max", swapMax))
+      .catch((error: NodeJS.ErrnoException) => {
+        if (error.code !== "ENOENT" && error.code !== "ENODEV") throw error;
+      });
+  }
 }
 
 /** The limits of all pods together. */

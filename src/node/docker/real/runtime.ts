@@ -47,7 +47,7 @@ import {
   podCgroup,
   removePodCgroup,
   setAllPodsLimits,
-  setOomScores,
+  squeezeCgroup,
   setPodLimits,
   setSwapLimit,
 } from "./pod_cgroups.ts";
@@ -495,11 +495,9 @@ class DockerRuntime implements ContainerRuntime {
     });
   }
 
-  async setOomVictim(containerId: string, isVictim: boolean): Promise<void> {
-    const inspected = await this.#containerList.inspect(containerId);
-    if (!inspected?.State.Pid) return;
-    const directory = await containerCgroupDir(containerId, inspected.State.Pid);
-    await setOomScores(directory, isVictim, inspected.HostConfig.OomScoreAdj ?? 0);
+  async enforceMemoryCeiling(containerId: string): Promise<void> {
+    const pid = (await this.#containerList.inspect(containerId))?.State.Pid;
+    if (pid) await squeezeCgroup(await containerCgroupDir(containerId, pid));
   }
 
   /**
