@@ -53,10 +53,9 @@ test("a running service gets the ceiling when swap is turned on, and is not rest
 test("a ceiling above the host's present memory is lowered", async () => {
   await using host = startHost();
   await host.run("web-1");
-  const container = host.running("web-1");
-  container.ceilingBytes = 2 * total;
+  Object.assign(host.running("web-1") ?? {}, { ceilingBytes: 2 * total });
   await host.setSwap(1e9);
-  expect(container.ceilingBytes).toBe(total);
+  expect(host.running("web-1")?.ceilingBytes).toBe(total);
 });
 
 test("an app's new containers get the ceiling within a second, unless they have a limit", async () => {

@@ -47,9 +47,9 @@ import {
   podCgroup,
   removePodCgroup,
   setAllPodsLimits,
-  squeezeCgroup,
   setPodLimits,
   setSwapLimit,
+  squeezeCgroup,
 } from "./pod_cgroups.ts";
 import { isMountedByAnyProcess } from "./process_mounts.ts";
 import { DockerProcesses } from "./processes.ts";
