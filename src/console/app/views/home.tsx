@@ -48,8 +48,9 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const namespaces = useNamespaces();
   const drillProblems = useDrillFindings(namespaces.items, cluster.objects.pods);
   const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
-  const [forecastView, setForecastView] = useState<typeof import("./forecast.tsx")>();
-  useEffect(() => void import("./forecast.tsx").then(setForecastView), []);
+  // Null if the code could not be loaded.
+  const [forecastView, setForecastView] = useState<typeof import("./forecast.tsx") | null>();
+  useEffect(() => void import("./forecast.tsx").then(setForecastView, () => setForecastView(null)), []);
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 30_000);
   const alerts = usePolled<AlertSetup>(alertsPath, 60_000);
   const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
@@ -164,6 +165,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       </dl>
       {apps.length > 0 && <AppSummary apps={apps} />}
       {nodes.items.length > 1 && <SurvivalNotice />}
+      {forecastView === null && <p class="failure">{strings.loadFailed}</p>}
       {forecast && forecastView && (
         <details class="forecast">
           <summary>{texts.forecast}</summary>
