@@ -16,7 +16,28 @@ interface ForecastProps {
   readonly nowMs: number;
 }
 
-const { home: texts } = strings;
+const texts = {
+  room: "Room for more apps",
+  noRoom: "None",
+  nextCertificateExpiry: "Next certificate expiry",
+  nextDiskFull: "Next disk full",
+  spaceUsed: "Space used",
+  measuring: "not known yet",
+  notGrowing: "not growing",
+  inDuration: (duration: string) => `in ${duration}`,
+  disks: "Disks",
+  disk: "Disk",
+  space: "Space",
+  freeOfTotal: (part: string, whole: string) => `${part} free of ${whole}`,
+  timeUntilFull: "Full",
+  writtenByWherry: "Written by Wherry",
+  writtenByHost: "Written by host",
+  measuredOver: "Measured over",
+  certificates: "Certificates",
+  certificate: "Certificate",
+  expiresIn: "Expires in",
+  expiryDate: "Expiry date",
+};
 
 const timeUntilFullText = (days: number | undefined) =>
   days === undefined
@@ -25,15 +46,13 @@ const timeUntilFullText = (days: number | undefined) =>
       ? texts.notGrowing
       : texts.inDuration(strings.days(days));
 
-const roomTexts = { name: "Room for more apps", none: "None" };
-
 export function RoomStat({ nodes }: Pick<Forecast, "nodes">) {
   const rooms = nodes.flatMap(({ memory }) => (memory ? [roomOf(memory)] : []));
   if (rooms.length === 0) return null;
   const bytes = rooms.reduce((sum, { hasRoom, roomBytes }) => sum + (hasRoom ? roomBytes : 0), 0);
   return (
-    <Stat name={roomTexts.name}>
-      <a href={linkTo("servers")}>{bytes > 0 ? formatBytes(bytes) : roomTexts.none}</a>
+    <Stat name={texts.room}>
+      <a href={linkTo("servers")}>{bytes > 0 ? formatBytes(bytes) : texts.noRoom}</a>
     </Stat>
   );
 }
