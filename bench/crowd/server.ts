@@ -99,7 +99,8 @@ export class Server {
   async deploy(app: App, visitors: Visitors, overrides?: object): Promise<void> {
     writeProject(this.directoryOf(app), app, overrides);
     const domain = `${app.kind.service}:${app.kind.port}=${app.domain}`;
-    await this.owner(app).mustRun("deploy", "--host", domain, "--tls", "internal", "--timeout", "14m");
+    const flags = ["-f", "compose.yaml", "--host", domain, "--tls", "internal", "--timeout", "14m"];
+    await this.owner(app).mustRun("deploy", ...flags);
     await warmUp(visitors, app, this.page(app), { isNew: true });
   }
 
