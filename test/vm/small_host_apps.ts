@@ -56,8 +56,11 @@ async function checkCeilingLasts(vm: VirtualMachine): Promise<void> {
   const [id, before] = [await containerOf(vm, "leaky"), await limitsOf(vm, "leaky")];
   await vm.run(`systemctl stop wherry && docker update --cpu-shares 4 ${id} && systemctl daemon-reload`);
   equal(await limitsOf(vm, "leaky"), before);
+  // This is what a crash leaves while Wherry ends a leak.
+  await vm.run(`cd ${cgroupOf(id)} && echo 0 >memory.swap.max && echo 200M >memory.max`);
   await vm.run("systemctl start wherry");
   await untilReady(vm);
+  await until("the limits to be restored", async () => (await limitsOf(vm, "leaky")) === before);
   equal(await containerOf(vm, "leaky"), id);
 }
 

@@ -109,6 +109,19 @@ test("in cgroups v2, the kernel is asked to kill only in a service that is above
   expect(await squeezedAt(total)).toEqual(["web-1"]);
 });
 
+test("an interrupted enforcement is undone, and does not make the leak exempt", async () => {
+  await using host = startHost();
+  await host.run("web-1");
+  await host.setSwap(4 * total);
+  await host.node.stop();
+  Object.assign(host.running("web-1") ?? {}, { ceilingBytes: 0 });
+  host.node.kernelFiles.setUsage("web-1", { cores: 0, memoryBytes: total / 2, swapBytes: total });
+  host.node.start();
+  await host.node.clock.advance(21_000);
+  expect(host.running("web-1")).toMatchObject({ ceilingBytes: total, wasSqueezed: true });
+  expect(await host.annotation(exemptAnnotation)).toBeUndefined();
+});
+
 test("an exemption ends with its namespace", async () => {
   await using host = await startWithLargeService();
   await host.node.deletePod("large-1");

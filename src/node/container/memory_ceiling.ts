@@ -14,7 +14,7 @@ import {
   serviceKeyOf,
 } from "../../wherry_api/node/memory_ceiling.ts";
 import type { HostInfo } from "../host.ts";
-import { type Cgroups, parseFlatKeyed } from "../metrics/cgroups.ts";
+import type { Cgroups } from "../metrics/cgroups.ts";
 import { hostSwap } from "../metrics/host_stats.ts";
 import type { KernelFiles } from "../metrics/kernel_files.ts";
 import type { ContainerRuntime, ObservedContainer } from "./runtime.ts";
@@ -24,7 +24,7 @@ export interface MemoryCeilingOptions {
   /** May list all Nodes, because an exemption follows its service to another node. */
   readonly networkClient: Pick<Client, "list">;
   readonly runtime: Pick<ContainerRuntime, "setMemoryCeiling" | "enforceMemoryCeiling">;
-  readonly cgroups: Pick<Cgroups, "version" | "readContainerFile">;
+  readonly cgroups: Pick<Cgroups, "version" | "readContainerFile" | "memoryAndSwapBytes">;
   readonly kernelFiles: KernelFiles;
   readonly hostInfo: Pick<HostInfo, "memoryBytes">;
   readonly clock: Clock;
@@ -43,6 +43,7 @@ interface ServiceContainer {
 
 const intervalMs = 10_000;
 const listTimeoutMs = 5000;
+const enforceTimeoutMs = 30_000;
 
 export class MemoryCeiling {
   readonly #options: MemoryCeilingOptions;
@@ -86,16 +87,17 @@ export class MemoryCeiling {
   }
 
   async #reconcile(): Promise<void> {
-    const { kernelFiles, hostInfo, networkClient, runtime, clock } = this.#options;
+    const { kernelFiles, hostInfo, networkClient, cgroups, clock } = this.#options;
     const { disk, zram } = hostSwap(kernelFiles);
     const ceiling = disk.totalBytes + zram.totalBytes > 0 ? hostInfo.memoryBytes : undefined;
     const services = ceiling === undefined ? [] : this.#serviceContainers();
     const unbounded = services.filter(({ id, hasLimit }) => !hasLimit && this.#isUnbounded(id));
-    if (this.#options.cgroups.version === 2)
+    if (cgroups.version === 2)
       await this.#enforce(services.filter((one) => !one.hasLimit && !unbounded.includes(one)));
     const ownExemptions = exemptServicesOf(this.#ownNode);
     for (const { id, key } of unbounded)
-      if (this.#usedBytes(id) > hostInfo.memoryBytes && !ownExemptions.includes(key)) this.#unsaved.set(key, true);
+      if (cgroups.memoryAndSwapBytes(id) > hostInfo.memoryBytes && !ownExemptions.includes(key))
+        this.#unsaved.set(key, true);
     if (this.#ownNode !== undefined && unbounded.length === 0 && this.#changes(ceiling) === undefined) return;
 
     const list = await withinTime(
@@ -106,25 +108,30 @@ export class MemoryCeiling {
     this.#nodes = list?.items ?? this.#nodes;
     if (this.#nodes === undefined) return;
     const exempt = this.#nodes.flatMap(exemptServicesOf);
-    for (const { id, key } of unbounded) {
-      if (exempt.includes(key) || this.#unsaved.get(key)) continue;
-      await runtime.setMemoryCeiling(id, hostInfo.memoryBytes).catch((error: unknown) => {
-        // The container may have exited in the meantime.
-        if (this.#isUnbounded(id)) this.#warnOnce(`cannot set the memory ceiling of ${key}; retrying`, error);
-      });
-    }
+    for (const one of unbounded) if (!exempt.includes(one.key) && !this.#unsaved.get(one.key)) await this.#set(one);
     await this.#save(ceiling);
+  }
+
+  async #set({ id, key }: ServiceContainer): Promise<void> {
+    const { runtime, hostInfo, cgroups } = this.#options;
+    await runtime.setMemoryCeiling(id, hostInfo.memoryBytes).catch((error: unknown) => {
+      // The container may have exited in the meantime.
+      if (cgroups.readContainerFile(id, "memory", "cgroup.procs"))
+        this.#warnOnce(`cannot set the memory ceiling of ${key}; retrying`, error);
+    });
   }
 
   /** cgroups v2 has no limit on the sum of memory and swap, and the host would stall long before it killed a leak. */
   async #enforce(withCeiling: readonly ServiceContainer[]): Promise<void> {
-    const { runtime, hostInfo, log } = this.#options;
-    for (const { id, key } of withCeiling) {
-      const usedBytes = this.#usedBytes(id);
-      // The sum is NaN if the container has exited.
-      if (!(usedBytes > hostInfo.memoryBytes)) continue;
+    const { runtime, hostInfo, cgroups, clock, log } = this.#options;
+    for (const one of withCeiling) {
+      const { id, key } = one;
+      // An enforcement that was interrupted has left its low limits behind.
+      if (cgroups.readContainerFile(id, "memory", "memory.swap.max")?.trim() === "0") await this.#set(one);
+      const usedBytes = cgroups.memoryAndSwapBytes(id);
+      if (usedBytes <= hostInfo.memoryBytes) continue;
       log.warn("a service is above its memory ceiling, so the kernel kills a process", { service: key, usedBytes });
-      await runtime.enforceMemoryCeiling(id).catch((error: unknown) => {
+      await withinTime(clock, enforceTimeoutMs, runtime.enforceMemoryCeiling(id)).catch((error: unknown) => {
         this.#warnOnce(`cannot enforce the memory ceiling of ${key}; retrying`, error);
       });
     }
@@ -149,19 +156,6 @@ export class MemoryCeiling {
       );
     // "No limit" is "max" in cgroups v2. A ceiling from before the host's memory shrank is too high.
     return limit !== undefined && !(Number(limit) <= hostInfo.memoryBytes);
-  }
-
-  /** The container's memory and swap, without its page cache. */
-  #usedBytes(id: string): number {
-    const { cgroups } = this.#options;
-    const read = (file: string) => cgroups.readContainerFile(id, "memory", file);
-    const stats = parseFlatKeyed(read("memory.stat"));
-    const sum = (...keys: string[]) => keys.reduce((total, key) => total + (stats[key] ?? 0), 0);
-    if (cgroups.version === 1)
-      return Number(read("memory.memsw.usage_in_bytes")) - sum("total_active_file", "total_inactive_file");
-    // Pages in the swap cache or in zswap count both as memory and as swap.
-    const excluded = sum("active_file", "inactive_file", "swapcached", "zswap");
-    return Number(read("memory.current")) + Number(read("memory.swap.current")) - excluded;
   }
 
   /** The patch of the Node's annotations, or undefined if they are current. */

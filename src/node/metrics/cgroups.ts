@@ -13,6 +13,7 @@ const containerIdPattern = /[0-9a-f]{64}/;
  * container has simply exited, so frequent scans would be wasted.
  */
 const rescanMs = 5000;
+const fileCacheKeys = ["inactive_file", "active_file"];
 
 /**
  * The pattern of a container's cgroup path: the text before and after the ID, as in "/system.slice/docker-ID.scope".
@@ -77,13 +78,19 @@ export class Cgroups {
     return Math.max(0, Number(this.readContainerFile(id, "", "memory.swap.current") ?? 0) - inMemory);
   }
 
+  /** Returns the container's memory and swap without its file cache, or 0 if it is not running. */
+  memoryAndSwapBytes(id: string): number {
+    const path = this.pathOf(id);
+    const memoryBytes = path === undefined ? undefined : this.#usageBytesWithout(path, fileCacheKeys);
+    return memoryBytes === undefined ? 0 : memoryBytes + this.swapBytes(id);
+  }
+
   /**
    * Returns the memory of all pods without their file cache, which the kernel can reclaim. The name of their parent
    * cgroup depends on the cgroup driver. Returns undefined if the cgroup does not exist.
    */
   podsUnavailableBytes(): number | undefined {
-    const cache = ["inactive_file", "active_file"];
-    return this.#usageBytesWithout("/wherry.slice", cache) ?? this.#usageBytesWithout("/wherry", cache);
+    return this.#usageBytesWithout("/wherry.slice", fileCacheKeys) ?? this.#usageBytesWithout("/wherry", fileCacheKeys);
   }
 
   #usageBytesWithout(path: string, statKeys: readonly string[]): number | undefined {

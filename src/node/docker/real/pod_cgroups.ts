@@ -118,10 +118,16 @@ async function setSliceLimits(slice: string, { cpuQuotaMicros, memoryBytes }: Po
   if (properties.length > 0) await systemctl("set-property", "--runtime", slice, ...properties);
 }
 
-/** Limits a container's swap in cgroups v2. At a reload, systemd resets a limit that it was not told. */
+/**
+ * Limits only the swap of a container in cgroups v2, which also undoes an interrupted `squeezeCgroup`. At a reload,
+ * systemd resets a limit that it was not told.
+ */
 export async function setSwapLimit(id: string, pid: number, bytes: number, tellsSystemd: boolean): Promise<void> {
-  if (tellsSystemd) return systemctl("set-property", "--runtime", `docker-${id}.scope`, `MemorySwapMax=${bytes}`);
-  await writeFile(`${await containerCgroupDir(id, pid)}/memory.swap.max`, String(bytes));
+  const directory = await containerCgroupDir(id, pid);
+  if (Number(await readFile(`${directory}/memory.swap.max`, "utf8")) === 0)
+    await writeFile(`${directory}/memory.max`, "max");
+  if (tellsSystemd) await systemctl("set-property", "--runtime", `docker-${id}.scope`, `MemorySwapMax=${bytes}`);
+  await writeFile(`${directory}/memory.swap.max`, String(bytes));
 }
 
 /** The directory of a container's cgroup in cgroups v2. Its process `pid` may be in a cgroup below that. */
@@ -137,6 +143,7 @@ const minSqueezedBytes = 16 * 2 ** 20;
 /**
  * Makes the kernel kill the largest process of a cgroup in cgroups v2, as it does at a limit. For a moment, the cgroup
  * may not swap, and may have half of its anonymous memory. The write of that limit returns when the cgroup fits.
+ * The swap limit is lowered first and restored last, so a limit of 0 shows that this was interrupted.
  */
 export async function squeezeCgroup(directory: string): Promise<void> {
   const read = (file: string) => readFile(`${directory}/${file}`, "utf8");
