@@ -1,12 +1,12 @@
 /** Compares `wherry fork` of PostgreSQL with restic and pg_dump. The method is in bench/benchmarks.md. */
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { passwordSecretRef } from "../src/data/volumes/backup/password.ts";
 import { eventually, must } from "../test/e2e/support/command.ts";
 import { DockerInNamespace } from "../test/e2e/support/docker_in_namespace.ts";
 import { wherry } from "../test/e2e/support/volume_cluster.ts";
 import { loadImages } from "../test/real_apps/load_images.ts";
+import { readCommandLine } from "./options.ts";
 import { print } from "./stats.ts";
 
 const usage = `Usage: bun run bench fork [OPTIONS]
@@ -17,34 +17,12 @@ Options:
   --megabytes N  Size of the PostgreSQL table (default: 1000)
   --json         Print JSON`;
 
-function usageError(text: string): never {
-  console.error(`error: ${text}\n\n${usage}`);
-  process.exit(2);
-}
-
-function parse() {
-  try {
-    return parseArgs({
-      options: {
-        megabytes: { type: "string", default: "1000" },
-        json: { type: "boolean", default: false },
-        help: { type: "boolean", short: "h", default: false },
-      },
-    });
-  } catch (error) {
-    usageError(error instanceof Error ? error.message : String(error));
-  }
-}
-
-const { values } = parse();
-if (values.help) {
-  console.log(usage);
-  process.exit(0);
-}
-if (!/^[1-9]\d*$/.test(values.megabytes))
-  usageError(`--megabytes "${values.megabytes}" must be a whole number above 0`);
+const { values, count } = readCommandLine(usage, {
+  megabytes: { type: "string", default: "1000" },
+  json: { type: "boolean", default: false },
+});
 /** A row takes about 500 bytes. */
-const rows = Number(values.megabytes) * 2000;
+const rows = count("megabytes") * 2000;
 const timeoutMs = 3 * 3_600_000;
 
 const compose = `services:

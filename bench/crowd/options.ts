@@ -1,5 +1,4 @@
-import { parseArgs } from "node:util";
-import { describeError } from "../../src/env/log.ts";
+import { readCommandLine } from "../options.ts";
 import { kindCount } from "./apps.ts";
 import { mebibyte } from "./counters.ts";
 
@@ -17,39 +16,19 @@ Options:
   --lock-limit MB     Try the benchmark on a shared host: limit the lock and the swap file to this size, and a leak
                       without a ceiling to 400 MB. With 0, add neither. The figures then mean nothing`;
 
-export function usageError(text: string): never {
-  console.error(`error: ${text}\n\n${usage}`);
-  process.exit(2);
-}
+const commandLine = readCommandLine(usage, {
+  apps: { type: "string", default: "30" },
+  memory: { type: "string", default: "2048" },
+  "rest-seconds": { type: "string", default: "180" },
+  import: { type: "string", default: "500" },
+  "pause-until": { type: "string" },
+  "lock-limit": { type: "string" },
+});
 
-function parse() {
-  try {
-    return parseArgs({
-      options: {
-        apps: { type: "string", default: "30" },
-        memory: { type: "string", default: "2048" },
-        "rest-seconds": { type: "string", default: "180" },
-        import: { type: "string", default: "500" },
-        "pause-until": { type: "string" },
-        "lock-limit": { type: "string" },
-        help: { type: "boolean", short: "h", default: false },
-      },
-    });
-  } catch (error) {
-    usageError(describeError(error));
-  }
-}
+export const usageError: (text: string) => never = commandLine.usageError;
 
 export function readOptions() {
-  const { values } = parse();
-  if (values.help) {
-    console.log(usage);
-    process.exit(0);
-  }
-  const count = (name: Exclude<keyof typeof values, "help" | "pause-until">, least: number) =>
-    /^\d+$/.test(values[name] ?? "") && Number(values[name]) >= least
-      ? Number(values[name])
-      : usageError(`--${name} "${values[name]}" must be a whole number of at least ${least}`);
+  const { values, count } = commandLine;
   const isTrial = values["lock-limit"] !== undefined;
   return {
     apps: count("apps", kindCount),

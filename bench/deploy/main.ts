@@ -1,14 +1,13 @@
 /** Compares a deploy from Git with `docker compose up --build`. The method is in bench/benchmarks.md. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { pathForBuilds } from "../../scripts/docker_releases.ts";
-import { describeError } from "../../src/env/log.ts";
 import { installedCompose } from "../../test/e2e/support/docker_compose.ts";
 import { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import { GitServer } from "../../test/e2e/support/git_server.ts";
 import { executable } from "../../test/e2e/support/node_under_test.ts";
 import { UserShell } from "../../test/e2e/support/user_shell.ts";
+import { readCommandLine } from "../options.ts";
 import {
   anonymousSize,
   bytesWritten,
@@ -37,39 +36,15 @@ Options:
   --only PART       Measure only "push" (a small app from Git) or "readme" (the README's app)
   --json            Print JSON`;
 
-function usageError(text: string): never {
-  console.error(`error: ${text}\n\n${usage}`);
-  process.exit(2);
-}
-
-function parse() {
-  try {
-    return parseArgs({
-      options: {
-        runs: { type: "string", default: "3" },
-        seconds: { type: "string", default: "3" },
-        "rest-seconds": { type: "string", default: "130" },
-        megabytes: { type: "string", default: "1" },
-        quick: { type: "boolean", default: false },
-        only: { type: "string" },
-        json: { type: "boolean", default: false },
-        help: { type: "boolean", short: "h", default: false },
-      },
-    });
-  } catch (error) {
-    usageError(describeError(error));
-  }
-}
-
-const { values } = parse();
-if (values.help) {
-  console.log(usage);
-  process.exit(0);
-}
-const count = (name: "runs" | "seconds" | "rest-seconds" | "megabytes") =>
-  /^[1-9]\d*$/.test(values[name])
-    ? Number(values[name])
-    : usageError(`--${name} "${values[name]}" must be a whole number above 0`);
+const { values, count, usageError } = readCommandLine(usage, {
+  runs: { type: "string", default: "3" },
+  seconds: { type: "string", default: "3" },
+  "rest-seconds": { type: "string", default: "130" },
+  megabytes: { type: "string", default: "1" },
+  quick: { type: "boolean", default: false },
+  only: { type: "string" },
+  json: { type: "boolean", default: false },
+});
 const [runs, seconds, restSeconds, megabytes] = [
   count("runs"),
   count("seconds"),
