@@ -14,6 +14,10 @@ interface LimitedApp {
 
 export const defaultApacheWorkers = 16;
 
+const runtimeVariableNames = ["NODE_OPTIONS", "GOMEMLIMIT", "GOMAXPROCS", "WEB_CONCURRENCY"] as const;
+
+export const isRuntimeVariable = (name: string): boolean => runtimeVariableNames.some((one) => one === name);
+
 /**
  * Returns entries for the service's `environment`. The owner's variables, and the ENV lines of an edited Dockerfile,
  * win. ../../deploy/generate/DESIGN.md says what each runtime does by itself.
@@ -34,7 +38,7 @@ export function runtimeVariables({ dockerfile, variables = {}, memory, cpus }: L
     GOMEMLIMIT: recipe === "go" && mib && !variables.GOMEMLIMIT && `${Math.floor(mib * 0.9)}MiB`,
     GOMAXPROCS: recipe === "go" && cores && !variables.GOMAXPROCS && `${Math.ceil(cores)}`,
     WEB_CONCURRENCY: recipe === "php" && mib && !variables.WEB_CONCURRENCY && `${apacheWorkers(mib)}`,
-  };
+  } satisfies Record<(typeof runtimeVariableNames)[number], unknown>;
   return Object.fromEntries(
     Object.entries(wanted).flatMap(([name, value]) => (value && !ownLines.includes(name) ? [[name, value]] : [])),
   );

@@ -1,6 +1,7 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { databasesOf, passwordVariables } from "../../compose/databases.ts";
 import { keyVariables, mayBeProvided } from "../../compose/source_code/frameworks.ts";
+import { isRuntimeVariable } from "../../compose/source_code/runtime_limits.ts";
 import type { Bundle } from "../bundle.ts";
 import { readRecord } from "../record/store.ts";
 
@@ -23,7 +24,8 @@ export async function withDroppedVariables(
     const { interpolated = [], variables = [], description } = deployed.find(({ name }) => name === service.name) ?? {};
     const hadFramework = description?.recipe === "php" || description?.recipe === "java";
     // If the app had a Compose file, that may have set variables of web itself.
-    const isOfWherry = (name: string) => name === "PORT" || (hadFramework && mayBeProvided(name));
+    const isOfWherry = (name: string) =>
+      name === "PORT" || (hadFramework && mayBeProvided(name)) || (description?.recipe && isRuntimeVariable(name));
     const literal = service.name === "web" ? variables.filter((name) => !isOfWherry(name)) : [];
     const had = [...interpolated, ...literal].filter((name) => !ofDatabases.includes(name) && !isRemoved(name));
     return { ...service, variables: { ...Object.fromEntries(had.map((name) => [name, false])), ...service.variables } };

@@ -82,9 +82,16 @@ scenario("status and why name the limit at which a service was killed", async (s
   }
 });
 
+const nodeApp = { "package.json": JSON.stringify({ scripts: { start: "node server.js" } }), "server.js": "" };
+
+scenario("a limit goes without a question, with the variables that Wherry derived from it", async (shop) => {
+  await deploy(shop, "--memory 512M", nodeApp);
+  expect(await deploy(shop, "--no-memory", nodeApp)).toMatchObject({ code: 0 });
+  expect(await shop.mustRun("get deployment web -n shop -o yaml")).not.toContain("NODE_OPTIONS");
+});
+
 scenario("a printed Compose file does not fix the heap that follows from a limit", async (shop) => {
-  const files = { "package.json": JSON.stringify({ scripts: { start: "node server.js" } }), "server.js": "" };
-  await deploy(shop, "--memory 512M", files);
+  await deploy(shop, "--memory 512M", nodeApp);
   expect(await shop.mustRun("get deployment web -n shop -o yaml")).toContain("max-old-space-size");
   expect(await shop.mustRun("deploy --print-compose")).not.toContain("max-old-space-size");
 });
