@@ -21,6 +21,12 @@ export function limitExitText(pod: Observed<Pod>, status: ReadonlyContainerStatu
   const { reason, exitCode = 0 } = lastTermination(status) ?? {};
   if (size === undefined) return undefined;
   if (reason === "OOMKilled") return `it ran out of memory at its limit of ${size}, which --memory sets`;
-  if (!fullHeapExitCodes.includes(exitCode)) return undefined;
-  return `it exited with code ${exitCode}, perhaps at its limit of ${size}, which --memory sets`;
+  const hint = fullHeapHint(pod, status.name, exitCode);
+  return hint && `it exited with code ${exitCode}, ${hint}`;
+}
+
+/** Follows the mention of an exit code that a full heap may have caused. */
+export function fullHeapHint(pod: Observed<Pod>, name: string, exitCode: number): string | undefined {
+  const size = fullHeapExitCodes.includes(exitCode) ? memorySettingOf(pod, name) : undefined;
+  return size && `perhaps at its limit of ${size}, which --memory sets`;
 }

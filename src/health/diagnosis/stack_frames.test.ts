@@ -16,6 +16,18 @@ test.each([
     [...times("    at Module._load (node:internal/modules/cjs/loader:1038:27)"), "}", "", "Node.js v20.20.2"],
   ],
   [
+    "Node with a full heap",
+    "FATAL ERROR: Reached heap limit Allocation failed - JavaScript heap out of memory",
+    [
+      "----- Native stack trace -----",
+      "",
+      ...times(
+        " 1: 0xb78db3 node::OOMErrorHandler(char const*, v8::OOMDetails const&) [node]",
+        "10: 0x195e476  [node]",
+      ),
+    ],
+  ],
+  [
     "Java",
     "java.lang.IllegalStateException: no data source",
     [...times(" at org.example.App.main(App.java:3)"), "Caused by: x", ...times(" at a.B.c(B.java:1)"), " ... 9 more"],

@@ -4,6 +4,8 @@ const framePatterns = [
   // JavaScript, Java and .NET
   /^\s+at \S/,
   /^\s+\.\.\. \d+ (more|common frames omitted|levels\.\.\.)/,
+  // The native frames of Node.js, as after a full heap
+  /^\s*\d+: 0x[\da-f]+ /,
   // Ruby. The first line of a trace goes on with the message.
   /:\d+:in [`'][^']*'$/,
   // PHP and Rust

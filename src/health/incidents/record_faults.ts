@@ -18,6 +18,7 @@ import { helperLabel, releaseCommandAnnotation, scheduledForLabel } from "../../
 import { hasMemorySetting } from "../../wherry_api/deploy/memory_setting.ts";
 import { ceilingOf } from "../../wherry_api/node/memory_ceiling.ts";
 import { ceilingKillText, type Termination, terminationText } from "../diagnosis/exit_code.ts";
+import { fullHeapHint } from "../diagnosis/memory_limit.ts";
 import { lastSeenMs } from "../diagnosis/pod_view.ts";
 import { incidentEntry } from "../history/incident_entries.ts";
 import { appAndServiceOf, workloadNameOf } from "../logs/origin.ts";
@@ -72,10 +73,11 @@ export async function recordContainerFault(
   const { service } = appAndServiceOf(metadata, container, () => [], undefined);
   const limit = spec.containers.find(({ name }) => name === container)?.resources?.limits?.memory;
   const victim = `${exit ? "" : "a process of "}${service}${limit ? `, which has a limit of ${limit},` : ""}`;
+  const hint = exit && fullHeapHint(pod, container, exit.exitCode);
   const [id, text] =
     exit === undefined || exit.reason === "OOMKilled"
       ? [incidentIds.outOfMemory, `${victim} was killed for lack of memory${await killDetails(client, pod, container)}`]
-      : [incidentIds.crash, `${service} crashed with ${terminationText(exit)}`];
+      : [incidentIds.crash, `${service} crashed with ${terminationText(exit)}${hint ? `, ${hint}` : ""}`];
   const fault = { id, namespace: metadata.namespace ?? "", name: workloadNameOf(metadata), text, startMs: atMs };
   await record(incidents, spec.nodeName ?? "", fault);
 }
