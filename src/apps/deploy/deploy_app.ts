@@ -35,7 +35,7 @@ import { updateRelease } from "./releases/ledger.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
 import { maxTrialWorkloads } from "./releases/release.ts";
 import type { PolicyChange } from "./route/protocol.ts";
-import { watchVariables } from "./settings/changed_meanwhile.ts";
+import { watchSettings } from "./settings/changed_meanwhile.ts";
 import { type Conclusion, failedApplyText, type TrialRequest } from "./trial/conclusion.ts";
 import { changedObjects } from "./trial/open.ts";
 import { type Policy, resolvePolicy } from "./updates/policy.ts";
@@ -104,8 +104,8 @@ export async function deployApp(given: DeployContext, app: App): Promise<DeployR
 
 /** The steps that change nothing in the app. */
 async function prepare(context: DeployContext, given: App, policy: Policy) {
-  const requireSameVariables = await watchVariables(context.api, given.bundle);
-  const onChecked = (checked: Preview) => requireSameVariables().then(() => given.options.onChecked?.(checked));
+  const requireSameSettings = await watchSettings(context.api, given.bundle);
+  const onChecked = (checked: Preview) => requireSameSettings().then(() => given.options.onChecked?.(checked));
   const app = { ...given, options: { ...given.options, onChecked } };
   const reviewed = await planFiles(context, app);
   await app.review?.(reviewed.preview);

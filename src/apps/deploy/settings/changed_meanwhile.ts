@@ -1,4 +1,4 @@
-/** A deploy reads the saved variables before its build, so it must not undo a `wherry env` that ran meanwhile. */
+/** A deploy reads the saved settings before its build, so it must not undo a command that changed one meanwhile. */
 
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
@@ -6,26 +6,37 @@ import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { parseSettingsSecret, settingsAmong, settingsPath } from "./saved.ts";
+import { isMap, type SavedSettings, settingNames } from "./schema.ts";
+import { settingTable } from "./table.ts";
 
-/** Notes the saved variables. The result throws if the bundle would return one that has changed since to that value. */
-export async function watchVariables(api: RestClient, bundle: Bundle): Promise<() => Promise<void>> {
+/** Notes the saved settings. The result throws if the bundle would return one that has changed since to that value. */
+export async function watchSettings(api: RestClient, bundle: Bundle): Promise<() => Promise<void>> {
   if (bundle.projectName === undefined) return () => Promise.resolve();
   const project = { name: bundle.projectName, namespace: bundle.namespace };
   const objects = bundle.manifests.map(({ object }) => object);
-  const planned = settingsAmong(objects, project)?.variables;
+  const planned = settingsAmong(objects, project);
   const read = async () =>
-    parseSettingsSecret(await findObject(api, settingsPath(project)).catch(ignoreForbiddenOrNotFound))?.variables;
+    parseSettingsSecret(await findObject(api, settingsPath(project)).catch(ignoreForbiddenOrNotFound));
   const before = planned && (await read());
   return async () => {
     const now = before && (await read());
-    if (planned === undefined || before === undefined || now === undefined) return;
-    const undone = Object.keys({ ...before, ...now }).filter(
-      (name) => now[name] !== before[name] && planned[name] === before[name],
-    );
+    const undone = planned && before && now ? undoneSettings(before, now, planned) : [];
     if (undone.length === 0) return;
     throw new DeployError(
       `another command has changed ${undone.join(", ")} since this deploy began, and the deploy would undo that. Nothing was changed. Run it again`,
       "Conflict",
     );
   };
+}
+
+/** Returns the names of variables, and the flags of other settings. */
+function undoneSettings(...versions: readonly [before: SavedSettings, now: SavedSettings, planned: SavedSettings]) {
+  const entriesOf = (value: unknown) => (isMap(value) ? value : { "": JSON.stringify(value) });
+  const names = settingNames.flatMap((name) => {
+    const [before = {}, now = {}, planned = {}] = versions.map((settings) => entriesOf(settings[name]));
+    return Object.keys({ ...before, ...now })
+      .filter((key) => now[key] !== before[key] && planned[key] === before[key])
+      .map((key) => (name === "variables" ? key : settingTable[name].flag));
+  });
+  return [...new Set(names)];
 }

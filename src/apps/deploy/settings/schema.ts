@@ -129,7 +129,7 @@ export function settingsOf(fields: Settings): Settings {
   return Object.fromEntries([...set, ...optIns].map((name) => [name, fields[name]]));
 }
 
-const isMap = (value: unknown): value is Readonly<Record<string, string | null>> =>
+export const isMap = (value: unknown): value is Readonly<Record<string, string | null>> =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
 /**

@@ -277,12 +277,16 @@ scenario("a variable that fails a Git app is taken back, so that the next commit
   expect(await shop.levelEnvByService()).toEqual({ web: "2" });
 });
 
-for (const [change, expected] of [
-  ["LEVEL=2", /LEVEL +web +2/],
-  ["ADDED=1", /ADDED +web +1/],
-  ["LEVEL-", /^(?![\s\S]*LEVEL)/],
+const withSavedFiles = "deploy --saved-files --name shop";
+
+for (const [command, changed, query, expected] of [
+  ["env shop LEVEL=2", "LEVEL", "env shop --values", /LEVEL +web +2/],
+  ["env shop ADDED=1", "ADDED", "env shop --values", /ADDED +web +1/],
+  ["env shop LEVEL-", "LEVEL", "env shop --values", /^(?![\s\S]*LEVEL)/],
+  [`${withSavedFiles} --memory 256M`, "--memory", "deploy", /--memory 256M/],
+  [`${withSavedFiles} --probe /up`, "--probe", "deploy", /--probe \/up/],
 ] as const)
-  scenario(`a deploy does not undo "env ${change}" that ran during its build`, async (shop, cluster) => {
+  scenario(`a deploy does not undo "${command}" that ran during its build`, async (shop, cluster) => {
     const write = (step: string) =>
       cluster.writeProjectFiles(projectDir, {
         Dockerfile: `FROM scratch\nRUN ${step}\nCMD ["sim", "sleep", "99999999"]`,
@@ -292,8 +296,8 @@ for (const [change, expected] of [
     await write("sleep 40");
     const deploying = cluster.wherry(projectDir, ["deploy"], 900_000);
     while (cluster.node.builder.builds.length < 2) await cluster.sleep(1000);
-    await shop.mustRun(`env shop ${change}`);
-    expect(await deploying).toMatchObject(failure(change.replace(/[=-].*/, "")));
+    await shop.mustRun(command);
+    expect(await deploying).toMatchObject(failure(`has changed ${changed} since`));
     expect(await cluster.wherry(projectDir, ["deploy"], 900_000)).toMatchObject({ code: 0 });
-    expect(await shop.mustRun("env shop --values")).toMatch(expected);
+    expect(await shop.mustRun(query)).toMatch(expected);
   });
