@@ -367,6 +367,14 @@ test("a health check that failed during a start is not blamed once the container
   expect(causes.map(({ id }) => id)).not.toContain("FailingProbe");
 });
 
+test("the timeline has only the server's conditions that are faults", () => {
+  const types = ["Ready", "IngressReady", "PodsExceedMemory", "DiskPressure"];
+  const conditions = types.map((type) => ({ type, status: "True", lastTransitionTime: timeAgo(1) }));
+  const nodes = [{ metadata: { name: "n1" }, spec: {}, status: { conditions } }];
+  const { timeline } = diagnose(observeShop({ observation: { nodes } }));
+  expect(timeline.flatMap(({ text }) => /became (\w+)/.exec(text)?.[1] ?? [])).toEqual(["DiskPressure"]);
+});
+
 test("the wait for a port is no failed health check", () => {
   const { timeline } = diagnose(
     observeShop({

@@ -3,6 +3,7 @@ import { firstDifference } from "../../../kinds/machinery/equality.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { changeEventReason, changeOf, crashReason } from "../../../wherry_api/cluster/event_history.ts";
+import { memoryShortType } from "../../../wherry_api/node/memory_short.ts";
 import { evictionText } from "../app_health.ts";
 import { isAddedStartupProbe } from "../closed_ports.ts";
 import type { TimelineStep } from "../diagnosis.ts";
@@ -119,6 +120,8 @@ function terminationSteps(pod: Observation["pods"][number]): TimelineStep[] {
   });
 }
 
+const harmlessConditions = ["IngressReady", memoryShortType];
+
 function nodeSteps({ nodes, pods, subject, terms }: Observation): TimelineStep[] {
   const relevantNodes = nodes.filter(
     ({ metadata: { name } }) => name === subject.name || pods.some(({ spec }) => spec.nodeName === name),
@@ -126,7 +129,7 @@ function nodeSteps({ nodes, pods, subject, terms }: Observation): TimelineStep[]
   return relevantNodes.flatMap(({ metadata: { name }, status }) =>
     (status.conditions ?? []).flatMap(({ type, status: value, lastTransitionTime }) => {
       const atMs = timeMs(lastTransitionTime);
-      const isUnhealthy = type === "Ready" ? value !== "True" : value === "True" && type !== "IngressReady";
+      const isUnhealthy = type === "Ready" ? value !== "True" : value === "True" && !harmlessConditions.includes(type);
       if (atMs === undefined || !isUnhealthy) return [];
       return [{ atMs, text: `the ${terms.node} ${name} became ${type === "Ready" ? "not ready" : type}`, count: 1 }];
     }),
