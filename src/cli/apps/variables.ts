@@ -4,7 +4,7 @@ import { secretArgumentPrefix } from "../../apps/compose/context.ts";
 import { stopRecordOf } from "../../apps/deploy/execute/pinned_images.ts";
 import { isStopped } from "../../apps/deploy/execute/stopped.ts";
 import { startOfStoppedText } from "../../apps/deploy/plan/hazards/protection_changes.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../../apps/deploy/record/store.ts";
 import { readReleases } from "../../apps/deploy/releases/ledger.ts";
 import { appliedReleases } from "../../apps/deploy/releases/release.ts";
 import { readSettings } from "../../apps/deploy/settings/saved.ts";
@@ -86,8 +86,10 @@ type Options = Pick<DeployRequest, "allow" | "timeoutMs" | "waitsForVerdict">;
 
 /** Names the services whose Compose file has a value of its own for a variable that was just set. */
 export async function overriddenNotes(cli: Cli, selection: Selection, variables: Change): Promise<Notice[]> {
+  // The selection has the record from before the change.
+  const record = await readRecord((await cli.session()).api, selection.id);
   const usesVariable = (service: string, name: string) =>
-    selection.record?.services.some((one) => one.workload === service && one.interpolated?.includes(name));
+    record?.services.some((one) => one.workload === service && one.interpolated?.includes(name));
   return (await listVariables(cli, selection, true)).flatMap(({ name, value, services }) =>
     services
       .filter((service) => Object.hasOwn(variables, name) && variables[name] !== value && !usesVariable(service, name))

@@ -90,6 +90,12 @@ scenario("a limit goes without a question, with the variables that Wherry derive
   expect(await shop.mustRun("get deployment web -n shop -o yaml")).not.toContain("NODE_OPTIONS");
 });
 
+scenario("the owner's NODE_OPTIONS joins the heap's size, and is not said to be overridden", async (shop) => {
+  await deploy(shop, "--memory 512M", nodeApp);
+  expect(await shop.mustRun("env shop NODE_OPTIONS=--enable-source-maps")).not.toContain("keeps the value");
+  expect(await shop.mustRun("env shop --values")).toContain("--max-old-space-size=384 --enable-source-maps");
+});
+
 scenario("a printed Compose file does not fix the heap that follows from a limit", async (shop) => {
   await deploy(shop, "--memory 512M", nodeApp);
   expect(await shop.mustRun("get deployment web -n shop -o yaml")).toContain("max-old-space-size");
