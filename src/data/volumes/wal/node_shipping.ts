@@ -9,6 +9,7 @@ import { BackupError } from "../../backup/backup_error.ts";
 import { isSameDestination } from "../../backup/schedule.ts";
 import { Mutex } from "../backup/restic_queue.ts";
 import type { VolumeLocation } from "../listing/volume_room.ts";
+import { allowanceOf } from "./allowance.ts";
 import { type ArchiveEffects, logOf, withArchive } from "./archive.ts";
 import { Conversation } from "./conversation.ts";
 import {
@@ -34,8 +35,6 @@ export interface NodeShippingEffects extends ArchiveEffects, Pick<Env, "random" 
 /** Call it after a consistent capture. It gives undefined if the copy is no base after all. */
 export type FinishBase = (capturedAtMs: number) => Promise<WalBase | undefined>;
 
-/** The allowance changes in steps, because each change is a write to the volume. */
-const [allowanceStepKib, maxAllowanceKib] = [64 * 1024, 2 * 1024 * 1024];
 const minRoomBytes = 2 ** 29;
 
 export class NodeShipping {
@@ -43,6 +42,8 @@ export class NodeShipping {
   readonly #signal: AbortSignal;
   readonly #turns = new Mutex();
   readonly #shippers = new Map<Shipper, AbortController>();
+  /** The size of each buffer when its shipper last looked. */
+  readonly #usedKib = new WeakMap<Shipper, number>();
   /** Includes a stopped shipper until its last upload has ended. */
   readonly #unfinished = new Set<Shipper>();
   /** The pods whose buffers were removed. */
@@ -127,10 +128,12 @@ export class NodeShipping {
       if (to.startsWith("/") && (await roomOf({ path: to })) < minRoomBytes && (await roomOf(location)) < minRoomBytes)
         throw new BackupError(`the disks of ${to} and of the database are nearly full. Free some space`);
     };
-    const allowanceKib = async (location: VolumeLocation, usedKib: number) => {
+    const allowanceKib = async (location: VolumeLocation, usedKib: number): Promise<number> => {
       const roomBytes = await roomOf(location);
-      const steps = Math.floor((roomBytes / 1024 + usedKib) / 2 / this.#shippers.size / allowanceStepKib);
-      return Math.min(Math.max(steps, 1) * allowanceStepKib, maxAllowanceKib);
+      this.#usedKib.set(shipper, usedKib);
+      const others = [...this.#shippers.keys()].filter((one) => one !== shipper);
+      const othersKib = others.map((one) => this.#usedKib.get(one) ?? 0);
+      return allowanceOf(roomBytes / 1024, usedKib, othersKib);
     };
     const openFeeder = () => this.#open(assignment, feederCommand, running.signal);
     const effects = { ...this.#effects, turns: this.#turns, allowanceKib, checkRoom, openFeeder };
