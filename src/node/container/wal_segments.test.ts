@@ -4,7 +4,7 @@ import { TestNode, web } from "../kubelet.test_support.ts";
 import type { ContainerConfig } from "./runtime.ts";
 import { withSmallSegments } from "./wal_segments.ts";
 
-const small = "--wal-segsize=1 -c max_wal_size=1GB -c min_wal_size=80MB";
+const small = "--wal-segsize=1 -c max_wal_size=1GB -c min_wal_size=80MB -c wal_buffers=4MB";
 
 test.each<[string, { args?: string[]; major?: number; ofImage?: string; env?: object }, string | undefined]>([
   ["continuous backups", {}, small],

@@ -3,8 +3,8 @@ import { hasArchiveArgs } from "../../wherry_api/deploy/databases.ts";
 import type { ContainerConfig, ObservedImage } from "./runtime.ts";
 
 const name = "POSTGRES_INITDB_ARGS";
-/** initdb scales these defaults with the segments, and can be told otherwise from version 16. */
-const usualLimits = "-c max_wal_size=1GB -c min_wal_size=80MB";
+/** These defaults shrink with the segments. initdb can set them from version 16. */
+const usualLimits = "-c max_wal_size=1GB -c min_wal_size=80MB -c wal_buffers=4MB";
 
 /** The image's entrypoint reads the variable only if the data directory is empty. */
 export function withSmallSegments(config: ContainerConfig, image: ObservedImage): ContainerConfig {
