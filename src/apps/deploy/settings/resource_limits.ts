@@ -32,6 +32,7 @@ export const limitKinds = [
   {
     setting: "memory",
     resource: "memory",
+    placeholder: "SIZE",
     isValid: isMemoryLimit,
     expected: `a size of at least ${minMemoryMib}M with the unit M or G, such as 512M or 1.5G`,
     quantityOf(text: string) {
@@ -42,6 +43,7 @@ export const limitKinds = [
   {
     setting: "cpus",
     resource: "cpu",
+    placeholder: "CORES",
     isValid: isCpuLimit,
     expected: `a number of cores of at least ${minCpus}, such as 0.5 or 2`,
     quantityOf(text: string) {
@@ -103,7 +105,7 @@ function chooseLimits(converted: ConvertedProject, kind: LimitKind, entries: Val
     const exemption = own ? `has a limit in the Compose file` : isDatabase(info, container, earlier) && "is a database";
     if (entry === undefined && exemption) {
       notes.push(
-        noteOf`LimitSkipped: ${flag} ${value} leaves out ${name}, because it ${exemption}. To set its limit, add ${flag} ${name}=${value}`,
+        noteOf`LimitSkipped: ${flag} ${value} leaves out ${name}, because it ${exemption}. To set its limit, add ${flag} ${name}=${kind.placeholder}`,
       );
       continue;
     }

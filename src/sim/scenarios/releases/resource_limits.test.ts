@@ -34,7 +34,7 @@ const none = [0, 0, false];
 
 scenario("limits skip the database, are remembered, and are rolled back and removed", async (shop) => {
   const first = await deploy(shop, "--host shop.test --with postgres --memory 512M --cpus 0.5");
-  expect(first).toMatchObject({ code: 0, output: expect.stringContaining("--memory postgres=512M") });
+  expect(first).toMatchObject({ code: 0, output: expect.stringContaining("--memory postgres=SIZE") });
   expect(limitsOf(shop)).toEqual({ web: [512, 0.5, true], postgres: none });
   expect((await deploy(shop, "")).output).toMatch(/--memory 512M.*up to date/s);
   await deploy(shop, "--memory postgres=1g --no-cpus");
