@@ -281,7 +281,7 @@ const withSavedFiles = "deploy --saved-files --name shop";
 
 for (const [command, changed, query, expected] of [
   ["env shop LEVEL=2", "LEVEL", "env shop --values", /LEVEL +web +2/],
-  ["env shop ADDED=1", "ADDED", "env shop --values", /ADDED +web +1/],
+  ["env shop LEVEL=2 ADDED=1", "LEVEL, ADDED", "env shop --values", /ADDED +web +1/],
   ["env shop LEVEL-", "LEVEL", "env shop --values", /^(?![\s\S]*LEVEL)/],
   [`${withSavedFiles} --memory 256M`, "--memory", "deploy", /--memory 256M/],
   [`${withSavedFiles} --probe /up`, "--probe", "deploy", /--probe \/up/],
