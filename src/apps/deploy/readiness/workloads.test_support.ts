@@ -61,7 +61,13 @@ export function deploymentWith(states: readonly PodState[], oldPods: readonly Po
     ref: webRef,
     object: { kind: "Deployment", metadata: { generation: 1 }, spec: { replicas: wanted, template }, status },
     rollout: oldPods.length > 0 ? { state: "progressing", reason: "its pods are being replaced" } : undefined,
-    health: { state: "starting", ready: status.availableReplicas, wanted, pods } as unknown as LiveWorkload["health"],
+    health: {
+      state: "starting",
+      ready: status.availableReplicas,
+      wanted,
+      pods,
+      failingPods: [],
+    } as unknown as LiveWorkload["health"],
     currentPods: pods.slice(0, states.length),
   };
 }

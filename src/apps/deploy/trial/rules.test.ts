@@ -291,3 +291,14 @@ test.each<[string, object, RegExp]>([
   const timing = { nowMs, appliedAtMs: nowMs - 10_000, timeoutMs: 300_000 };
   expect(JSON.stringify(judgeTrial({ startedAt: "", workloads: [webRef] }, observation, timing))).toMatch(expected);
 });
+
+test.each([
+  ["web-old", "its pods are being replaced"],
+  ["web-1", "it crashed"],
+])("while a new version starts, a failure of the pod %s is reported as %j", (name, message) => {
+  const workload = deploymentWith([{}], [ready(60)]);
+  Object.assign(workload.health ?? {}, { reason: "it crashed", failingPods: [{ metadata: { name } }] });
+  const observation = { workloads: [workload], issues: [], ...noSite };
+  const timing = { nowMs, appliedAtMs: nowMs - 5000, timeoutMs: 300_000 };
+  expect(JSON.stringify(judgeTrial({ startedAt: "", workloads: [webRef] }, observation, timing))).toContain(message);
+});

@@ -205,7 +205,7 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
   for (const issue of observation.issues) (isWatched(issue.object) ? found.own : found.others).push(issue);
   const refused: (NonNullable<Readiness["refusal"]> & { readonly object: ObjectRef })[] = [];
   for (const workload of observation.workloads) {
-    const { ref: object, health, rollout } = workload;
+    const { ref: object, health } = workload;
     const { stage, failure, obstacle, refusal, stableSinceMs: sinceMs } = readinessOf(workload, nowMs);
     const isOfWorkload = (one: { workload: ObjectRef | undefined }) =>
       one.workload && includesRef([object], one.workload);
@@ -254,7 +254,7 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     } else if (obstacle?.isNodeLost) issues.push({ object, isFailing: true, message: obstacle.problem });
     else if (isStarting) {
       const isOverdue = isWatched(object) || (health !== undefined && hasProblem(health.state));
-      const issue = { object, isFailing: false, message: health?.reason ?? rollout?.reason ?? "it is starting" };
+      const issue = { object, isFailing: false, message: startText(workload) };
       issues.push(portIssue ?? (isOverdue ? failIfLate(issue) : issue));
     } else if (port && portIssue && isWatched(object)) {
       const hasWorkingDomain = observation.domains.some((one) => isOfWorkload(one) && one.check.result === "answered");
@@ -345,3 +345,11 @@ function judgeDomains(
 
 const worstFirst = (issues: readonly RolloutIssue[]) =>
   issues.toSorted((a, b) => Number(b.isFailing) - Number(a.isFailing));
+
+/** An old pod's failure says nothing about the new version. */
+function startText({ health, rollout, currentPods }: LiveWorkload): string {
+  const blamesOldPod = health?.failingPods.some((pod) =>
+    currentPods?.every((one) => one.metadata.name !== pod.metadata.name),
+  );
+  return (blamesOldPod ? undefined : health?.reason) ?? rollout?.reason ?? "it is starting";
+}
