@@ -25,6 +25,7 @@ type State = Pick<StorageState, "nodes" | "pods" | "claims">;
  */
 export function markCovered<T extends Finding>(findings: readonly T[], state: State): T[] {
   const owned = findings.flatMap((finding) => {
+    if (finding.isCovered) return [];
     const app = appOf(finding, state);
     return app === undefined ? [] : { finding, app };
   });

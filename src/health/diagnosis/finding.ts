@@ -45,6 +45,6 @@ export interface Finding {
   readonly subjects?: { readonly data?: string | undefined; readonly users?: string };
   /** The app that `by_app.ts` has found for `about`. */
   readonly app?: string;
-  /** Set if another finding about the same app stands for this one. */
+  /** It raises no alert, because another finding about the same app stands for it, or because it is expected. */
   readonly isCovered?: boolean;
 }

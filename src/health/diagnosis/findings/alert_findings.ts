@@ -2,6 +2,7 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { waitingToStart } from "../../../wherry_api/node/memory_short.ts";
 import type { ClusterApp } from "../apps.ts";
 import { isSite } from "../causes/domain_causes.ts";
 import type { Finding } from "../finding.ts";
@@ -13,12 +14,21 @@ import { appFindings } from "./health_findings.ts";
  * therefore differ from those of `wherry status` in three cases: AppUnreachable, PodDown and a crash loop.
  */
 export function appAlertFindings(app: ClusterApp, nowMs: number): Finding[] {
+  if (app.status.reason === waitingToStart.message) return waitAfterReboot(app, nowMs);
   return appFindings(app).flatMap((finding) =>
     // The number of failures has already shown that this is no passing fault.
     finding.cause === "RequestsFail"
       ? { ...finding, id: finding.cause, isOutage: true }
       : healthAlert(finding, app, nowMs),
   );
+}
+
+/** The wait raises no alert, but it is no uptime either. */
+function waitAfterReboot(app: ClusterApp, nowMs: number): Finding[] {
+  if (app.status.ready > 0) return [];
+  const sinceMs = Math.max(...app.status.pods.map((pod) => failingSinceMs(pod, nowMs)));
+  const findings = appFindings({ ...app, ownStatus: { ...app.ownStatus, state: "down" } });
+  return findings.map((finding) => ({ ...finding, isOutage: isSite(app), isCovered: true, sinceMs }));
 }
 
 function healthAlert(finding: Finding, app: ClusterApp, nowMs: number): Finding[] {

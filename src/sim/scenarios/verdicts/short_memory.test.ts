@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { historyPath } from "../../../wherry_api/cluster/event_history.ts";
+import type { Incident } from "../../../wherry_api/cluster/incidents.ts";
 import { isMemoryShort } from "../../../wherry_api/node/memory_short.ts";
 import { simHostInfo } from "../../devices/host.ts";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
@@ -66,7 +67,7 @@ scenario("an unvisited app is left alone, until a visitor gets an error", async 
   expect((await countFor(11_000)).pages).toBe(1);
 });
 
-scenario("an app that waits after a reboot is no outage, and its release is not rolled back", async (shop, cluster) => {
+scenario("an app that waits after a reboot loses uptime, without an alert or a rollback", async (shop, cluster) => {
   const reports = await Reports.subscribe(shop);
   // They are never ready, so they take their whole turns: four rounds of 30 s.
   const healthcheck = { test: ["CMD", "sim", "exit", "1"], interval: "5m", start_interval: "5m" };
@@ -95,10 +96,13 @@ scenario("an app that waits after a reboot is no outage, and its release is not 
   expect(await reports.visit()).toBe(200);
   expect([await shop.releaseOutcomes(), reports.alerts]).toEqual([["2 deployed", "1 deployed"], []]);
   const { stdout } = await shop.run(`get --raw ${historyPath}?incidents=true&namespace=shop`);
-  const { incidents }: { incidents: { id: string; text: string }[] } = JSON.parse(stdout);
+  const { incidents }: { incidents: Incident[] } = JSON.parse(stdout);
   // The simulator issues no certificate.
   const ids = incidents.flatMap(({ id, text }) => (text.includes("certificate") ? [] : id));
-  expect(ids).toEqual(["ServersOff", "Release", "Release"]);
+  expect(ids.sort()).toEqual(["AppDown", "Release", "Release", "ServersOff"]);
+  const { startMs = 0, endMs = 0, ...wait } = incidents.find(({ id }) => id === "AppDown") ?? {};
+  expect(wait).toMatchObject({ isOutage: true, text: expect.stringContaining("waits for its turn") });
+  expect(endMs - startMs).toBeWithin(115_000, 160_000);
 });
 
 scenario("a deploy does not wait for the turn of a service that it depends on", async (shop, cluster) => {
