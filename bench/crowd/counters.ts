@@ -24,3 +24,16 @@ export function memorySummary(): string {
   const swap = `swap used ${inMb(meminfo("SwapTotal") - meminfo("SwapFree"))}`;
   return [...fields.map((field) => `${field} ${inMb(meminfo(field))}`), swap].join(", ");
 }
+
+/** The free memory that the kernel keeps from programs. It grows with the host's memory, whether or not that is locked. */
+export function kernelReserveBytes(): number {
+  const zones = readFileSync("/proc/zoneinfo", "utf8")
+    .split(/^Node /m)
+    .slice(1);
+  const pages = zones.map((zone) => {
+    const field = (name: string) => Number(new RegExp(`^ +${name} +(\\d+)`, "m").exec(zone)?.[1] ?? 0);
+    const protection = /protection: \((.*)\)/.exec(zone)?.[1]?.split(",").map(Number) ?? [];
+    return Math.min(field("managed"), field("high") - field("boost") + Math.max(0, ...protection));
+  });
+  return 4096 * pages.reduce((sum, one) => sum + one, 0);
+}

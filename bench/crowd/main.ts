@@ -13,7 +13,7 @@ import { cleanUpOnInterrupt } from "../../test/real_apps/interrupt.ts";
 import { buildImages } from "../../test/real_apps/load_images.ts";
 import { type App, appsOf, images } from "./apps.ts";
 import { ComposeProjects } from "./compose.ts";
-import { flushWrites, inMb, mebibyte, meminfo, memorySummary } from "./counters.ts";
+import { flushWrites, inMb, kernelReserveBytes, mebibyte, meminfo, memorySummary } from "./counters.ts";
 import { measure, type Scene, type Work } from "./measure.ts";
 import { MemoryLock } from "./memory_lock.ts";
 import { readOptions, usageError } from "./options.ts";
@@ -41,10 +41,12 @@ const deploysAtOnce = 5;
 const apps = appsOf(options.apps);
 const pick = (kind: string, index: number): App =>
   apps.filter((app) => app.kind.name === kind).at(index) ?? usageError(`there is no ${kind} app`);
-const [busyApp, changedApp, leakingApp] = [pick("wagtail", 0), pick("wagtail", -1), pick("node-red", -1)];
+const [busyApp, changedApp] = [pick("wagtail", 0), pick("wagtail", -1)];
+/** The first has a limit, unless it is also the last. */
+const [limitedApp, leakingApp] = [pick("node-red", 0), pick("node-red", -1)];
 /** The apps take over 130 MB on average, so Compose holds fewer than these. */
 const composeApps = apps.slice(0, Math.ceil(memoryBytes / (130 * mebibyte)));
-const results: Results = { apps: apps.length, leakingApp: leakingApp.name, phases: [] };
+const results: Results = { apps: apps.length, phases: [] };
 
 const id = `wcrowd${process.pid.toString(36)}`;
 const network = await TestNetwork.create(id);
@@ -107,11 +109,17 @@ async function prepareFullServer(scene: Scene): Promise<Work[]> {
   await full.install();
   await full.startWherry();
   await forEachApp(apps, "Wherry deployed", (app) =>
-    full.deploy(app, visitors, app === leakingApp ? leakingService : {}),
+    full.deploy(app, visitors, app === leakingApp || app === limitedApp ? leakingService : {}),
   );
   const work = [deployWithBuild(scene, changedApp), backup(full, busyApp)];
   await attempt("the dump", async () => work.push(await prepareImport(full, changedApp, options.importBytes)));
-  await attempt("the leak's flow", async () => work.push(await prepareLeak(scene, leakingApp, isTrial)));
+  await attempt("the leaks' flows", async () => {
+    if (limitedApp !== leakingApp) {
+      await full.owner(limitedApp).mustRun("deploy", "--memory", "512M");
+      work.push({ ...(await prepareLeak(scene, limitedApp, isTrial)), name: "leak, with --memory" });
+    }
+    work.push(await prepareLeak(scene, leakingApp, isTrial));
+  });
   log("  making the first backup");
   await attempt("the first backup", backup(full, busyApp, 1_800_000).run);
   return work;
@@ -122,10 +130,15 @@ async function pause(file: string): Promise<void> {
   await eventually(file, () => existsSync(file) && hostSwapProblem() === undefined, 6 * 3_600_000);
 }
 
-/** The load generator's memory is added to the server's, because a real server has none. */
+/** What the kernel reserves on a 2 GB server with transparent huge pages. */
+const serverReserveBytes = 75 * mebibyte;
+
+/** A real server has no load generator, nor a large host's reserve, so both are added to its memory. */
 async function shrinkHost(extraBytes = 0): Promise<void> {
-  await lock.leave(memoryBytes + visitors.memoryBytes + extraBytes);
-  const left = `${inMb(meminfo("MemTotal") - lock.bytes)} are left, with ${inMb(visitors.memoryBytes)} of load generator`;
+  const reserveBytes = Math.max(0, kernelReserveBytes() - serverReserveBytes);
+  await lock.leave(memoryBytes + visitors.memoryBytes + reserveBytes + extraBytes);
+  const added = `${inMb(visitors.memoryBytes)} of load generator and ${inMb(reserveBytes)} of the host's reserve`;
+  const left = `${inMb(meminfo("MemTotal") - lock.bytes)} are left, with ${added}`;
   log(`locked ${inMb(lock.bytes)}; ${left}. ${memorySummary()}`);
 }
 

@@ -58,7 +58,7 @@ export async function measure({ server, visitors, busy, rare }: Scene, { name, v
   if (!server.host.isRunning) casualties.push("Wherry exited");
 
   const phase = {
-    ...{ name, ...traffic, diskMbPerMinute, swapMbPerMinute, casualties },
+    ...{ name, victim, ...traffic, diskMbPerMinute, swapMbPerMinute, casualties },
     seconds: typeof ownSeconds === "number" ? ownSeconds : seconds,
     error: errors.length === 0 ? undefined : errors.join("\n"),
   };

@@ -10,13 +10,13 @@ const phase = (name: string, changes: Partial<Phase> = {}): Phase => ({
 
 function missedAims(changes: Partial<Results>): string[] {
   const restart = { seconds: 100, visits: [], missing: [] };
-  const results = { apps: 30, leakingApp: "leaky", phases: [phase("rest"), phase("leak")], baseline: phase("alone") };
+  const results = { apps: 30, phases: [phase("rest"), phase("leak")], baseline: phase("alone") };
   return aimsOf({ ...results, restart, ...changes }).flatMap(([name, , , isMet]) => (isMet === false ? [name] : []));
 }
 
 test("the leaking app may fail requests only during the leak", () => {
   const rare = [{ app: "leaky", ms: 1, failure: "status 502" }];
-  expect(missedAims({ phases: [phase("rest"), phase("leak", { rare })] })).toEqual([]);
+  expect(missedAims({ phases: [phase("rest"), phase("leak", { rare, victim: "leaky" })] })).toEqual([]);
   expect(missedAims({ phases: [phase("rest", { rare }), phase("leak")] })).toEqual([
     "Failed requests outside the leaking app",
   ]);

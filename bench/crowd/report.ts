@@ -5,6 +5,8 @@ export const log = (text: string): void => console.log(`${new Date().toTimeStrin
 
 export interface Phase extends Traffic {
   readonly name: string;
+  /** The app that leaks. */
+  readonly victim?: string | undefined;
   /** The duration of the phase's own work. */
   readonly seconds: number;
   readonly diskMbPerMinute: number;
@@ -17,7 +19,6 @@ export interface Phase extends Traffic {
 
 export interface Results {
   readonly apps: number;
-  readonly leakingApp: string;
   /** The phases on the full server before the restart. */
   readonly phases: Phase[];
   baseline?: Phase;
@@ -64,13 +65,11 @@ function notesOf({ name, busy, rare, casualties, error }: Phase): string[] {
 type Aim = readonly [name: string, aim: string, figure: string, isMet?: boolean];
 
 /** An aim whose phase failed or did not run is not met. */
-export function aimsOf({ apps, leakingApp, phases, baseline, restart, compose }: Results): Aim[] {
+export function aimsOf({ apps, phases, baseline, restart, compose }: Results): Aim[] {
   const passed = (name: string) => phases.find((phase) => phase.name === name && phase.error === undefined);
   const [rest, leak] = [passed("rest"), passed("leak")];
   const isComplete = leak !== undefined && phases.every(({ error }) => error === undefined);
-  const visits = phases.flatMap(({ name, busy, rare }) =>
-    [...busy, ...rare].filter(({ app }) => name !== "leak" || app !== leakingApp),
-  );
+  const visits = phases.flatMap(({ victim, busy, rare }) => [...busy, ...rare].filter(({ app }) => app !== victim));
   const failed = failuresOf(visits).length;
   const killed = phases.flatMap(({ casualties }) => casualties).length;
   const aloneMs = baseline?.error === undefined ? percentile(baseline?.busy ?? [], 0.99) : Number.NaN;

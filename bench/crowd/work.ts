@@ -78,7 +78,7 @@ return msg;`,
   ],
 };
 
-const leakLimitMs = 180_000;
+const leakLimitMs = 360_000;
 
 /** Adds the leak to Node-RED, and returns the work that starts it and waits for its end. */
 export async function prepareLeak({ server, visitors }: Scene, nodeRed: App, isTrial: boolean): Promise<Work> {
