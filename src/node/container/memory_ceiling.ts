@@ -92,8 +92,7 @@ export class MemoryCeiling {
     const ceiling = disk.totalBytes + zram.totalBytes > 0 ? hostInfo.memoryBytes : undefined;
     const services = ceiling === undefined ? [] : this.#serviceContainers();
     const unbounded = services.filter(({ id, hasLimit }) => !hasLimit && this.#isUnbounded(id));
-    if (cgroups.version === 2)
-      await this.#enforce(services.filter((one) => !one.hasLimit && !unbounded.includes(one)));
+    if (cgroups.version === 2) await this.#enforce(services.filter((one) => !one.hasLimit && !unbounded.includes(one)));
     const ownExemptions = exemptServicesOf(this.#ownNode);
     for (const { id, key } of unbounded)
       if (cgroups.memoryAndSwapBytes(id) > hostInfo.memoryBytes && !ownExemptions.includes(key))
