@@ -25,7 +25,7 @@ export function memorySummary(): string {
   return [...fields.map((field) => `${field} ${inMb(meminfo(field))}`), swap].join(", ");
 }
 
-/** The free memory that the kernel keeps from programs. It grows with the host's memory, whether or not that is locked. */
+/** The free memory that the kernel keeps from programs. It grows with the total, even if most of that is locked. */
 export function kernelReserveBytes(): number {
   const zones = readFileSync("/proc/zoneinfo", "utf8")
     .split(/^Node /m)
