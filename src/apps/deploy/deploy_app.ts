@@ -110,8 +110,8 @@ async function prepare(context: DeployContext, given: App, policy: Policy) {
   const reviewed = await planFiles(context, app);
   await app.review?.(reviewed.preview);
   const built = await build(context, app);
-  // The plan would take such a change for a hazard, and offer to undo it.
-  await requireSameSettings();
+  // The plan would take such a change for a hazard, and offer to undo it. A preview's digest catches it first.
+  if (app.options.digest === undefined) await requireSameSettings();
   const resolved = await resolveImages(context, built.bundle, built.options, app.images);
   const planned = await planWithImages(context, reviewed, resolved);
   await requireExtensions(context, planned);
