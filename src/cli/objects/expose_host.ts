@@ -3,7 +3,6 @@ import {
   ingressOrServiceTimeoutMs,
 } from "../../apps/deploy/execute/ingress_service_outcome.ts";
 import { awaitOutcome } from "../../apps/deploy/execute/outcome.ts";
-import { accessRestrictionTypes } from "../../apps/deploy/record/exposure.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readList, readObject } from "../../client/rest/object.ts";
@@ -21,6 +20,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
+import { accessRestrictionTypes } from "../../wherry_api/networking/access_restrictions.ts";
 import { withTcpPort } from "../../wherry_api/networking/exposed_service.ts";
 import {
   defaultHttpPort,

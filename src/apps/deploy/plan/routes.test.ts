@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { accessRestrictionTypes } from "../record/exposure.ts";
+import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
 import { routePortsOf } from "../record/route_ports.ts";
 import {
   type AppVersion,

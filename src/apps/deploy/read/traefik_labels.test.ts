@@ -3,9 +3,9 @@ import { ingressRoutes } from "../../../ingress/ingress_routes.ts";
 import { routeFor } from "../../../ingress/objects.test_support.ts";
 import { clusterWith } from "../../../ingress/traefik/objects.test_support.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
+import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
 import { readInThisProcess } from "../bundle.ts";
 import { ingressInFork, passwordSecretName } from "../fork/routes.ts";
-import { accessRestrictionTypes } from "../record/exposure.ts";
 import type { DeployInput } from "./input.ts";
 
 /** Traefik's keys in `labels` lack "traefik.http.". */

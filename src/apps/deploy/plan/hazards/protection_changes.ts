@@ -5,11 +5,12 @@ import { backupsOf, claimLosses, workloadLosses } from "../../../../cluster/inve
 import { canonicalJson } from "../../../../lib/json/fields.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
+import { accessRestrictionTypes } from "../../../../wherry_api/networking/access_restrictions.ts";
 import { stopRecordOf } from "../../execute/pinned_images.ts";
 import { isStopped, stepsThatStopped } from "../../execute/stopped.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { workloadKindOf } from "../../readiness/workloads.ts";
-import { accessRestrictionTypes, routesOf } from "../../record/exposure.ts";
+import { routesOf } from "../../record/exposure.ts";
 import { findByKindAndName, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
 import { readReleases } from "../../releases/ledger.ts";
 import { appliedReleases } from "../../releases/release.ts";

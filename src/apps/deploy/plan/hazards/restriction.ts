@@ -8,12 +8,11 @@ import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
 import { fieldOf, listAt } from "../../../../lib/record.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
+import { accessRestrictionTypes, allowsAllAddresses } from "../../../../wherry_api/networking/access_restrictions.ts";
 import { everyDomain } from "../../../compose/domain_text.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import {
-  accessRestrictionTypes,
-  allowsAllAddresses,
   allowsAllTraffic,
   backendRoutesOf,
   type Direction,
