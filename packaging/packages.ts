@@ -49,7 +49,7 @@ Architecture: ${architecture}
 Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
-Recommends: ${recommendedDocker}, restic (>= 0.14), btrfs-progs, git, openssh-client
+Recommends: ${recommendedDocker}, restic (>= 0.14), btrfs-progs, git, openssh-client, wireguard-tools
 Suggests: lego
 Section: admin
 Priority: optional${homepage === undefined ? "" : `\nHomepage: ${homepage}`}

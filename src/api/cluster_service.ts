@@ -96,11 +96,21 @@ export const PrepareJoinRequest = z.object({
   role: z.enum(joinRoles),
   /** The private address at which the host has reached the server. A cluster of one node moves to that network. */
   address: z.ipv4().optional(),
+  /**
+   * Set by a host with a public node IP and `--pod-network auto`. The server then checks the nodes for WireGuard, and
+   * does not move to `address`.
+   */
+  checksWireguard: z.boolean().optional(),
 });
 export type PrepareJoinRequest = z.infer<typeof PrepareJoinRequest>;
 
 /** The responding server's node IP, and the flags that the new node should share with it. */
-export const JoinSettings = z.object({ nodeIp: z.string(), settings: z.record(z.string(), z.string()) });
+export const JoinSettings = z.object({
+  nodeIp: z.string(),
+  settings: z.record(z.string(), z.string()),
+  /** The Ready nodes with which the host would use WireGuard, and what they lack for it. Absent unless requested. */
+  wireguard: z.object({ peers: z.array(z.string()), problems: z.array(z.string()) }).optional(),
+});
 export type JoinSettings = z.infer<typeof JoinSettings>;
 
 export const JoinTokenRequest = z.strictObject({

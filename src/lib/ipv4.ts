@@ -41,3 +41,23 @@ const privateRanges = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.
 /** Whether the address belongs to a private network (RFC 1918), or to the range that VPNs borrow from RFC 6598. */
 export const isPrivateIpv4 = (address: string): boolean =>
   parseIpv4(address) !== undefined && privateRanges.some((range) => cidrsOverlap(range, `${address}/32`));
+
+/** The other ranges that the internet does not route (RFC 6890), with multicast and the reserved class E. */
+const specialRanges = [
+  "0.0.0.0/8",
+  "127.0.0.0/8",
+  "169.254.0.0/16",
+  "192.0.0.0/24",
+  "192.0.2.0/24",
+  "192.88.99.0/24",
+  "198.18.0.0/15",
+  "198.51.100.0/24",
+  "203.0.113.0/24",
+  "224.0.0.0/3",
+];
+
+/** Whether the internet routes the address. A documentation address is neither routable nor private. */
+export const isRoutableIpv4 = (address: string): boolean =>
+  parseIpv4(address) !== undefined &&
+  !isPrivateIpv4(address) &&
+  !specialRanges.some((range) => cidrsOverlap(range, `${address}/32`));

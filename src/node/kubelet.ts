@@ -30,6 +30,7 @@ import { KubeletStats } from "./metrics/kubelet_stats.ts";
 import { meteredRuntime } from "./metrics/metered_runtime.ts";
 import { MeteredStorage } from "./metrics/metered_storage.ts";
 import { KubeletOperationMetrics } from "./metrics/operation_metrics.ts";
+import { HandshakeGate } from "./network/handshake_gate.ts";
 import { closeKeptConnections } from "./network/kept_connections.ts";
 import { NetworkRepair } from "./network/network_repair.ts";
 import { NetworkSetup } from "./network/network_setup.ts";
@@ -62,7 +63,7 @@ export interface Kubelet {
   readonly imageExchange: ImageExchange;
   readonly isRuntimeDown: () => boolean;
   readonly isMemoryShort: () => boolean;
-  /** Resolves when the Node is ready in the API. */
+  /** Resolves when the Node is ready in the API, or when its first WireGuard handshake is overdue. */
   readonly ready: Promise<void>;
   /** Deletes the usage history and the exemptions from the memory ceiling of a namespace that no longer exists. */
   readonly forgetNamespaceUsage: (namespace: string) => void;
@@ -138,6 +139,13 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   const network = new NetworkSetup({ ...options, log, onProblemChanged: triggerNodeStatusUpdate });
   const networkRepair = new NetworkRepair({ ...options, policies, log, onProblemsChanged: triggerNodeStatusUpdate });
   const pathMonitor = new PathMonitor({ ...options, log, onProblemsChanged: triggerNodeStatusUpdate });
+  const handshakeGate = new HandshakeGate({
+    ...options,
+    log,
+    onProblemChanged: triggerNodeStatusUpdate,
+    // A join must go on to start the service, because the cluster may need this server's vote.
+    onOverdue: () => ready.resolve(),
+  });
 
   // Pods
   const shutdown = new GracefulShutdown({
@@ -228,7 +236,9 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     ...{ events, runtime, log, pressures },
     adminClient: options.adminClient,
     problems: () =>
-      [runtimeProblem, network.problem, shutdown.notReadyReason].filter((problem) => problem !== undefined),
+      [runtimeProblem, network.problem, handshakeGate.problem, shutdown.notReadyReason].filter(
+        (problem) => problem !== undefined,
+      ),
     networkProblems: () => [...networkRepair.problems, ...pathMonitor.problems],
     networkFix: () => networkRepair.fixCommand ?? pathMonitor.fixCommand,
     devices: (capacity) => devices.refreshDeviceCounts(capacity),
@@ -293,7 +303,10 @@ export function createKubelet(options: KubeletOptions): Kubelet {
       networkRepair.run(signal),
       registration.run(signal),
       workers.start(directoryCreated),
-      runNodeRoutes({ ...options, log, localEndpoint, mode, pathMonitor, networkReady: () => network.ready }, signal),
+      runNodeRoutes(
+        { ...options, log, localEndpoint, mode, pathMonitor, handshakeGate, networkReady: () => network.ready },
+        signal,
+      ),
     ]);
     await workers.stopped();
   }

@@ -23,6 +23,7 @@ import type { DiskStats } from "./metrics/disk_stats.ts";
 import type { KernelFiles } from "./metrics/kernel_files.ts";
 import type { ContainerSample } from "./metrics/usage_history.ts";
 import type { EndpointGate } from "./network/endpoint_gate.ts";
+import type { PublicJoin } from "./network/handshake_gate.ts";
 import type { PodNetwork } from "./network/pod_network_link.ts";
 import type { PodNetworkMode } from "./network/pod_network_mode.ts";
 import type { PolicyGate } from "./network/policy_gate.ts";
@@ -93,6 +94,8 @@ export interface KubeletOptions {
   readonly clusterCidr: string;
   readonly serviceCidr: string;
   readonly podNetworkMode: PodNetworkMode;
+  /** Set if this node has joined at a public address, so that it uses WireGuard without a flag. */
+  readonly publicJoin?: PublicJoin | undefined;
   /** True if this node's address may change or be behind NAT. Set on agent (worker) nodes. */
   readonly mayRoam?: boolean;
   readonly mtu?: number;

@@ -193,6 +193,8 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/network-fix", "node", "Holds the command that `doctor` suggests for the node's network problem"],
     ["wherry.io/pod-network", "cluster", "Selects how other nodes reach this node's pods"],
     ["wherry.io/pod-network-default", "cluster", "Makes `--pod-network auto` use VXLAN for this node: `vxlan`"],
+    ["wherry.io/vxlan-chosen", "cluster", "Marks a node with `--pod-network vxlan`"],
+    ["wherry.io/wireguard-default", "cluster", "Makes `--pod-network auto` use WireGuard at public addresses: `true`"],
     ["wherry.io/wireguard-key", "node", "Holds the node's WireGuard public key"],
     ["wherry.io/wireguard-roaming", "node", "Marks an agent whose WireGuard endpoint can change"],
   ]),

@@ -22,6 +22,7 @@ import type { HostAddressManager } from "../node/load_balancer/host_addresses.ts
 import type { StorageDirectories } from "../node/local_path/storage_directories.ts";
 import type { DiskStats } from "../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../node/metrics/kernel_files.ts";
+import type { PublicJoin } from "../node/network/handshake_gate.ts";
 import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { ForkFirewall } from "../policy/forks/fork_view.ts";
 import type { PolicyFirewall } from "../policy/policy_view.ts";
@@ -72,6 +73,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly dialer: Dialer;
   readonly webSocketClient: WebSocketClient;
   readonly podNetwork: PodNetwork;
+  /** Set if this node has joined at a public address, so that it uses WireGuard without a flag. */
+  readonly publicJoin?: PublicJoin | undefined;
   /** The fencing process, which freezes a volume's pods when this node's lease on the volume expires. */
   readonly guard: Guard;
   /** Says why this host has no watchdog for fencing. Absent if none is wanted. */

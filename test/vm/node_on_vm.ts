@@ -29,11 +29,19 @@ export function untilReady(vm: VirtualMachine): Promise<string> {
   return until("the node", () => vm.run("wherry get --raw /readyz"));
 }
 
+/** Installs Wherry as `installWithoutStart` does, starts the service, and resolves when the node is ready. */
+export async function installNode(...options: Parameters<typeof installWithoutStart>): Promise<void> {
+  const [vm] = options;
+  await installWithoutStart(...options);
+  await vm.run("systemctl enable --now wherry");
+  await untilReady(vm);
+}
+
 /**
- * Installs the executable, the systemd unit and the test images, and resolves when the node is ready. `settings` are
- * environment variables for the service, such as WHERRY_POD_NETWORK.
+ * Installs the executable, the systemd unit and the test images. `settings` are environment variables for the service,
+ * such as WHERRY_POD_NETWORK.
  */
-export async function installNode(
+export async function installWithoutStart(
   vm: VirtualMachine,
   settings: Readonly<Record<string, string>> = {},
   { appliesFixes = false, addsSwap = false } = {},
@@ -47,6 +55,5 @@ export async function installNode(
   await vm.run("mkdir -p /etc/systemd/system/wherry.service.d");
   await vm.put("/etc/systemd/system/wherry.service.d/settings.conf", `[Service]\n${lines.join("")}`);
   await loadTestImages(new Docker({ socketPath: await vm.forward("/var/run/docker.sock") }));
-  await vm.run("systemctl daemon-reload && systemctl enable --now wherry");
-  await untilReady(vm);
+  await vm.run("systemctl daemon-reload");
 }

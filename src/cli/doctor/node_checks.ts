@@ -60,6 +60,7 @@ export async function readNodeChecks(cli: Cli, { nodes, servers }: Cluster): Pro
     checks: checks
       .map((one) => ({ ...one, paths: one.paths.filter(({ node }) => isJudged(one.node) && isJudged(node)) }))
       .sort((a, b) => a.node.localeCompare(b.node)),
+    nodes,
     servers: serverNames,
     memberCount: servers?.members.length,
     backupDirectory: backups?.directory,

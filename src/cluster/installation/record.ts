@@ -30,6 +30,8 @@ const InstallationRecord = z.looseObject({
   nodeName: z.string().optional(),
   /** The node IP, if the cluster was joined through a private network that is not the default route's. */
   privateAddress: z.string().optional(),
+  /** Set if the node has joined at a public address. It is "pending" until the first WireGuard handshake. */
+  publicJoin: z.enum(["pending", "established"]).optional(),
   /** The executable that was used for the last start. */
   executable: z.string().optional(),
   /** The version that was used for the last start. */

@@ -3,6 +3,8 @@
  * module does no I/O. pod_routes.ts configures the kernel.
  */
 import { tunnelPorts } from "../../wherry_api/node/host_report.ts";
+import { wireguardAdvice } from "../../wherry_api/node/wireguard.ts";
+import type { TrialPeer } from "../../wherry_api/node/wireguard_check.ts";
 import { gatewayOf, macOf } from "./ip_pool.ts";
 import type { NodeRoute } from "./pod_network_link.ts";
 
@@ -42,7 +44,9 @@ export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underla
   const kind = mode === "auto" ? (isOnLink ? "direct" : "vxlan") : mode === "routes" ? "direct" : mode;
   if (kind === "wireguard" && route.publicKey === undefined)
     throw new Error(
-      `node ${route.nodeName} has not published a WireGuard key: start it with --pod-network wireguard too`,
+      route.isPublicPair
+        ? `node ${route.nodeName} has not published a WireGuard key: check that it runs, with this version of Wherry. ${wireguardAdvice}`
+        : `node ${route.nodeName} has not published a WireGuard key: start it with --pod-network wireguard too`,
     );
   return { ...route, kind, mtu: mtu - overhead[kind], linkMtu: linkMtu - overhead[kind] };
 }
@@ -113,6 +117,7 @@ export function peersWithHandshake(output: string): Set<string> {
  * - If this node may be behind NAT, it sends keepalives.
  * - If a peer may be behind NAT and has completed a handshake, its endpoint is omitted. The kernel then keeps the
  *   endpoint that it learned from the peer's packets.
+ * - A trial peer has no allowed IPs, so it exchanges only handshakes and the keepalives that start them.
  */
 export function wireguardConfig(
   privateKey: string,
@@ -120,7 +125,12 @@ export function wireguardConfig(
   {
     mayRoam: mayBeBehindNat = false,
     handshakenPeers = new Set(),
-  }: { readonly mayRoam?: boolean | undefined; readonly handshakenPeers?: ReadonlySet<string> } = {},
+    trialPeers = [],
+  }: {
+    readonly mayRoam?: boolean | undefined;
+    readonly handshakenPeers?: ReadonlySet<string>;
+    readonly trialPeers?: readonly TrialPeer[];
+  } = {},
 ): string {
   const peers = nodePaths.map(({ publicKey = "", podCidr, via, mayRoam: peerMayBeBehindNat }) => {
     const endpoint =
@@ -128,5 +138,8 @@ export function wireguardConfig(
     const keepalive = mayBeBehindNat ? `PersistentKeepalive = ${keepaliveSeconds}\n` : "";
     return `[Peer]\nPublicKey = ${publicKey}\nAllowedIPs = ${podCidr}\n${endpoint}${keepalive}`;
   });
+  for (const { publicKey, via } of trialPeers)
+    if (!nodePaths.some((nodePath) => nodePath.publicKey === publicKey))
+      peers.push(`[Peer]\nPublicKey = ${publicKey}\nEndpoint = ${via}:${wireguard.port}\nPersistentKeepalive = 1\n`);
   return `[Interface]\nPrivateKey = ${privateKey}\nListenPort = ${wireguard.port}\n${peers.join("")}`;
 }

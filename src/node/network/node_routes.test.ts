@@ -1,4 +1,6 @@
 import { expect, test } from "bun:test";
+import { nodeAt } from "../../wherry_api/node/node.test_support.ts";
+import { hasWireguardDefault, isPublicAndAutomatic } from "../../wherry_api/node/wireguard.ts";
 import { preferredMode, routesOf } from "./node_routes.ts";
 import type { PodNetworkMode } from "./pod_network_mode.ts";
 
@@ -64,4 +66,34 @@ test("both ends of a path choose VXLAN if either node is new, unless the owner h
   expect(modesOf(added, added)).toEqual(["vxlan", "vxlan"]);
   for (const configured of ["routes", "vxlan", "wireguard"] as const)
     for (const isNew of [false, true]) expect(modesOf({ isNew, configured }, added)).toEqual([configured, configured]);
+});
+
+test("a pair uses WireGuard if both are public and automatic, and either has joined that way", () => {
+  const automatic = { "wherry.io/pod-network": "vxlan", "wherry.io/pod-network-default": "vxlan" };
+  const joined = { ...automatic, "wherry.io/wireguard-default": "true" };
+  const joinedNode = nodeAt(1, "11.0.0.2", joined);
+  const modesWith = (other: ReturnType<typeof nodeAt>, configured: PodNetworkMode = "auto", second = joinedNode) => {
+    const nodes = [other, second];
+    return nodes.flatMap((own) => {
+      const { name } = own.metadata;
+      const side = { isPublicAndAutomatic: isPublicAndAutomatic(own), hasWireguardDefault: hasWireguardDefault(own) };
+      const mode = preferredMode(nodes, name, own === other ? configured : "auto");
+      return routesOf(nodes, name, mode, side).map((route) => route.mode);
+    });
+  };
+  expect(modesWith(nodeAt(0, "11.0.0.1", automatic))).toEqual(["wireguard", "wireguard"]);
+  expect(modesWith(nodeAt(0, "11.0.0.1"))).toEqual(["wireguard", "wireguard"]);
+  for (const address of ["192.168.1.5", "100.64.0.1", "192.0.2.1"])
+    expect(modesWith(nodeAt(0, address, automatic))).toEqual(["vxlan", "vxlan"]);
+  const chosen = nodeAt(0, "11.0.0.1", { ...automatic, "wherry.io/vxlan-chosen": "true" });
+  expect(modesWith(chosen, "vxlan")).toEqual(["vxlan", "vxlan"]);
+  const routed = nodeAt(0, "11.0.0.1", { "wherry.io/pod-network": "routes" });
+  const following = nodeAt(1, "11.0.0.2", { "wherry.io/wireguard-default": "true" });
+  expect(modesWith(routed, "routes", following)).toEqual(["routes", "routes"]);
+  // An earlier version has joined these.
+  expect(modesWith(nodeAt(0, "11.0.0.1", automatic), "auto", nodeAt(1, "11.0.0.2", automatic))).toEqual([
+    "vxlan",
+    "vxlan",
+  ]);
+  expect(modesWith(nodeAt(0, "11.0.0.1"), "auto", nodeAt(1, "11.0.0.2"))).toEqual(["auto", "auto"]);
 });

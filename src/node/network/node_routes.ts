@@ -5,7 +5,16 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { isRoutableIpv4 } from "../../lib/ipv4.ts";
 import { defaultModeAnnotation, modeAnnotation } from "../../wherry_api/node/pod_network.ts";
+import {
+  hasWireguardDefault,
+  internalIpOf,
+  isPublicAndAutomatic,
+  vxlanChosenAnnotation,
+  wireguardDefaultAnnotation,
+} from "../../wherry_api/node/wireguard.ts";
+import type { HandshakeGate, PublicJoin } from "./handshake_gate.ts";
 import type { PathMonitor } from "./path_monitor.ts";
 import type { LocalEndpoint, NodeRoute, PodNetwork } from "./pod_network_link.ts";
 import { commonMode, type PodNetworkMode, podNetworkModes } from "./pod_network_mode.ts";
@@ -23,6 +32,8 @@ export interface NodeRoutesOptions {
   readonly localEndpoint: LocalEndpoint;
   readonly mode: PodNetworkMode;
   readonly pathMonitor: Pick<PathMonitor, "run">;
+  readonly handshakeGate: Pick<HandshakeGate, "run">;
+  readonly publicJoin?: PublicJoin | undefined;
   /** Resolves when this node's pod network is set up. */
   readonly networkReady: () => Promise<unknown>;
 }
@@ -57,21 +68,35 @@ export function preferredMode(
   return prefersVxlan && !areRoutesChosen ? "vxlan" : "auto";
 }
 
+/** The local node's half of the decision for public pairs. It comes from its settings, because its Node may lag. */
+export interface OwnSide {
+  readonly isPublicAndAutomatic: boolean;
+  readonly hasWireguardDefault: boolean;
+}
+
 /** The routes to the pods of all other nodes, sorted by pod CIDR. `ownMode` is the local node's preferred mode. */
 export function routesOf(
   nodes: readonly Observed<Node>[],
   localNodeName: string,
   ownMode: PodNetworkMode,
+  own: OwnSide = { isPublicAndAutomatic: false, hasWireguardDefault: false },
 ): NodeRoute[] {
   return nodes
-    .flatMap(({ metadata: { name, annotations }, spec, status }) => {
-      const via = status.addresses?.find(({ type }) => type === "InternalIP")?.address;
+    .flatMap((node): NodeRoute[] => {
+      const { name, annotations } = node.metadata;
+      const { spec } = node;
+      const via = internalIpOf(node);
       if (name === localNodeName || !spec.podCIDR || via === undefined) return [];
       const publicKey = annotations?.[keyAnnotation];
       const peerMode = podNetworkModes.find((one) => one === annotations?.[modeAnnotation]) ?? "auto";
-      const mode = commonMode(ownMode, peerMode);
+      const isPublicPair =
+        own.isPublicAndAutomatic &&
+        isPublicAndAutomatic(node) &&
+        (own.hasWireguardDefault || hasWireguardDefault(node));
+      const mode = isPublicPair ? "wireguard" : commonMode(ownMode, peerMode);
       const roaming = annotations?.[roamingAnnotation] === "true" ? { mayRoam: true } : {};
-      return [{ nodeName: name, podCidr: spec.podCIDR, via, mode, ...(publicKey ? { publicKey } : {}), ...roaming }];
+      const route = { nodeName: name, podCidr: spec.podCIDR, via, mode };
+      return [{ ...route, ...(isPublicPair && { isPublicPair }), ...(publicKey ? { publicKey } : {}), ...roaming }];
     })
     .sort((a, b) => (a.podCidr < b.podCidr ? -1 : 1));
 }
@@ -87,6 +112,14 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
   const informerRun = nodes.run(signal);
   await Promise.race([Promise.all([nodes.synced, networkReady()]), informerRun]);
   const monitorRun = options.pathMonitor.run(() => nodes.list(), signal);
+  const currentRoutes = () => {
+    const ownNode = nodes.get(undefined, nodeName);
+    return routesOf(nodes.list(), nodeName, preferredMode(nodes.list(), nodeName, options.mode), {
+      isPublicAndAutomatic: options.mode === "auto" && isRoutableIpv4(localEndpoint.nodeIp),
+      hasWireguardDefault: options.publicJoin !== undefined || (ownNode !== undefined && hasWireguardDefault(ownNode)),
+    });
+  };
+  const gateRun = options.handshakeGate.run(() => nodes.list(), currentRoutes, signal);
   // The routes that were last applied, as JSON. Setting this to any other text forces the routes to be applied again.
   let appliedRoutesJson = "none yet";
   let resyncTimer: Timer | undefined;
@@ -96,16 +129,18 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
       wake = resolve;
     });
     const mode = preferredMode(nodes.list(), nodeName, options.mode);
-    const routes = routesOf(nodes.list(), nodeName, mode);
+    const routes = currentRoutes();
     const ownNode = nodes.get(undefined, nodeName);
     // A Node that was created after the routes were set lacks this node's settings.
-    const routesJson = JSON.stringify([routes, routes.length > 0 && [mode, ownNode?.metadata.uid]]);
+    // A single node publishes a chosen mode too, because it decides what a joining host needs.
+    const publishes = routes.length > 0 || options.mode !== "auto";
+    const routesJson = JSON.stringify([routes, publishes && [mode, ownNode?.metadata.uid]]);
     if (routesJson === appliedRoutesJson) {
       await woken;
       continue;
     }
     try {
-      await publishSettings({ ...options, mode }, routes, ownNode);
+      await publishSettings(options, mode, routes, ownNode);
       await podNetwork.setRoutes(routes, localEndpoint);
       appliedRoutesJson = routesJson;
       resyncTimer?.cancel();
@@ -123,18 +158,21 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
     }
   }
   resyncTimer?.cancel();
-  await Promise.all([informerRun, monitorRun]);
+  await Promise.all([informerRun, monitorRun, gateRun]);
 }
 
 /** Publishes this node's mode and WireGuard settings as annotations, so that other nodes can configure their side. */
 async function publishSettings(
-  { client, podNetwork, nodeName, mode, localEndpoint }: NodeRoutesOptions,
+  { client, podNetwork, nodeName, mode: configuredMode, localEndpoint, publicJoin }: NodeRoutesOptions,
+  mode: PodNetworkMode,
   routes: readonly NodeRoute[],
   node: Observed<Node> | undefined,
 ): Promise<void> {
   const isEncrypted = mode === "wireguard" || routes.some((route) => route.mode === "wireguard");
   const desiredAnnotations = {
     [modeAnnotation]: mode === "auto" ? undefined : mode,
+    [vxlanChosenAnnotation]: configuredMode === "vxlan" ? "true" : undefined,
+    ...(publicJoin && { [wireguardDefaultAnnotation]: "true" }),
     [keyAnnotation]: isEncrypted ? await podNetwork.publicKey() : undefined,
     [roamingAnnotation]: isEncrypted && localEndpoint.mayRoam ? "true" : undefined,
   };

@@ -1,4 +1,5 @@
 import type { PathCheck } from "../../wherry_api/node/pod_network.ts";
+import type { WireguardCheck, WireguardCheckRequest } from "../../wherry_api/node/wireguard_check.ts";
 import type { ClientConnection } from "./client_connections.ts";
 import type { PodNetworkMode } from "./pod_network_mode.ts";
 
@@ -23,6 +24,10 @@ export interface PodNetwork {
   checkPaths(): Promise<readonly PathCheck[]>;
   /** This node's WireGuard public key. The key pair is generated on first use. */
   publicKey(): Promise<string>;
+  /** The public keys of the nodes with which a WireGuard handshake has succeeded. Never throws. */
+  handshakenPeers(): Promise<ReadonlySet<string>>;
+  /** Checks this host for WireGuard. No route changes. */
+  checkWireguard(request: WireguardCheckRequest): Promise<WireguardCheck>;
   /**
    * Configures the network namespace of process `pid`: loopback, eth0 with `address`, and a default route. Idempotent.
    * With `mayUseIpv6`, the pod also reaches IPv6 hosts while no NetworkPolicy restricts its egress.
@@ -67,6 +72,8 @@ export interface NodeRoute {
   readonly via: string;
   /** The mode that both nodes use. */
   readonly mode: PodNetworkMode;
+  /** True if the mode is WireGuard because both nodes have public addresses, and not because of a flag. */
+  readonly isPublicPair?: boolean;
   /** The node's WireGuard key, if it has published one. */
   readonly publicKey?: string;
   /** True if the node may be behind NAT, so its WireGuard packets may come from an address other than `via`. */

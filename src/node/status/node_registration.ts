@@ -12,9 +12,11 @@ import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { defaultModeAnnotation, networkFixAnnotation } from "../../wherry_api/node/pod_network.ts";
+import { wireguardDefaultAnnotation } from "../../wherry_api/node/wireguard.ts";
 import type { ContainerRuntime, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import type { HostInfo } from "../host.ts";
+import type { PublicJoin } from "../network/handshake_gate.ts";
 import type { NodeSettings } from "../node_settings.ts";
 import { declaredMetadata } from "./declared_metadata.ts";
 import { type DeviceCounts, statusPatch } from "./node_resources.ts";
@@ -42,6 +44,7 @@ export interface RegistrationOptions {
   /** Network problems that do not make the node NotReady. */
   networkProblems(): readonly string[];
   networkFix(): string | undefined;
+  readonly publicJoin?: PublicJoin | undefined;
   readonly settings: NodeSettings;
   /** Returns the number of devices for each device plugin resource. `capacity` is the Node's current capacity. */
   devices?(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts>;
@@ -68,7 +71,10 @@ const leaseNamespace = "kube-node-lease";
 const leaseSeconds = 40;
 const renewIntervalMs = 10_000;
 /** Many providers drop packets with a pod's address, so new nodes use a tunnel. Existing nodes keep their routes. */
-const newNodeAnnotations = { [defaultModeAnnotation]: "vxlan" };
+const newNodeAnnotations = ({ publicJoin }: RegistrationOptions) => ({
+  [defaultModeAnnotation]: "vxlan",
+  ...(publicJoin && { [wireguardDefaultAnnotation]: "true" }),
+});
 
 interface ReportResult {
   readonly node: Observed<Node>;
@@ -226,7 +232,11 @@ export class NodeRegistration {
       const declared = declaredMetadata({}, settings, adminClient !== undefined);
       const labels = { ...declared.labels, ...nodeLabels(nodeName, hostInfo) };
       const created = await (adminClient ?? client).create(nodeKind, {
-        metadata: { name: nodeName, labels, annotations: { ...declared.annotations, ...newNodeAnnotations } },
+        metadata: {
+          name: nodeName,
+          labels,
+          annotations: { ...declared.annotations, ...newNodeAnnotations(this.#options) },
+        },
         spec: { podCIDR: podCidr, podCIDRs: [podCidr], taints: declared.taints },
         status,
       });
@@ -266,7 +276,10 @@ export class NodeRegistration {
     const isNew = (node.status.addresses ?? []).length === 0;
     if (missing.length === 0 && !isNew) return node;
     const body = {
-      metadata: { labels: Object.fromEntries(missing), ...(isNew && { annotations: newNodeAnnotations }) },
+      metadata: {
+        labels: Object.fromEntries(missing),
+        ...(isNew && { annotations: newNodeAnnotations(this.#options) }),
+      },
     };
     return client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
   }

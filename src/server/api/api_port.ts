@@ -118,7 +118,13 @@ export async function serveApi(
       datastore.cluster === undefined
         ? externalEtcdClusterService(ca)
         : createClusterService({
-            prepareJoin: prepareJoin({ ...env, client: api.admin, config, servers: datastore.servers }),
+            prepareJoin: prepareJoin({
+              ...env,
+              client: api.admin,
+              config,
+              servers: datastore.servers,
+              nodeRpc: rpc.nodeRpc,
+            }),
             store: datastore.cluster,
             config,
             client: api.admin,

@@ -29,7 +29,7 @@ export const networkFlags: readonly Setting[] = [
   {
     name: "pod-network",
     value: "MODE",
-    help: "Transport for pod traffic between nodes: auto, routes, vxlan or wireguard; auto uses VXLAN, but keeps the routes between nodes that an earlier release added",
+    help: "Transport for pod traffic between nodes: auto, routes, vxlan or wireguard; auto uses WireGuard between public addresses and otherwise VXLAN, but keeps the paths between nodes that an earlier release added",
     default: "auto",
   },
   {

@@ -28,6 +28,7 @@ async function prepare(
     disk: await diskWith({ "/var/lib/wherry/installation.json": JSON.stringify({ settings }) }),
     config: readConfig({ argv, environment: {}, readYaml: () => ({}), hostName: () => "a", hostAddress: () => nodeIp }),
     servers: { otherNames: () => servers },
+    nodeRpc: { call: () => Promise.reject(new Error("unexpected call")) },
     localAddresses: () => [nodeIp, "10.0.0.1", "10.0.0.9", "198.51.100.1"],
     moveToPrivateAddress: (address) => moves.push(address),
   });
@@ -49,6 +50,8 @@ test("each role gets only the settings that it must share", async () => {
 test("only a single node with a public default address moves, and only to its own private address", async () => {
   const request = { role: "server", address: "10.0.0.1" } as const;
   expect(await prepare(request)).toEqual({ response: expect.stringContaining("is moving"), moves: ["10.0.0.1"] });
+  const check = await prepare({ ...request, checksWireguard: true });
+  expect(check).toMatchObject({ response: { wireguard: { peers: [], problems: [] } }, moves: [] });
   const others = await Promise.all([
     prepare(request, { tokenSecret: "fedcba9876543210" }),
     prepare(request, { nodes: ["a", "agent"] }),

@@ -3,6 +3,7 @@
 import type { ClusterService } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
 import { readInstallationRecord } from "../../cluster/installation/record.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Env } from "../../env/env.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -11,6 +12,7 @@ import type { Config } from "../config/config.ts";
 import { readRestoredSettings } from "../config/restore_flags.ts";
 import { checkJoinToken } from "./join_tokens.ts";
 import type { Servers } from "./membership.ts";
+import { checkWireguardPeers } from "./wireguard_peers.ts";
 
 export interface PrivateAddressEnv {
   /** The host's IPv4 addresses, sorted. */
@@ -23,6 +25,7 @@ export interface PrepareJoinOptions extends PrivateAddressEnv, Pick<Env, "clock"
   readonly client: Client;
   readonly config: Config;
   readonly servers: Pick<Servers, "otherNames">;
+  readonly nodeRpc: Pick<NodeRpcClient, "call">;
 }
 
 /** The settings that servers should agree on, and that name no file and hold no secret. */
@@ -34,9 +37,10 @@ export function prepareJoin(options: PrepareJoinOptions): NonNullable<ClusterSer
   const { config, disk } = options;
   return async (tokenText, readRequest) => {
     const token = await checkJoinToken(options, tokenText);
-    const { role, address } = await readRequest();
+    const { role, address, checksWireguard } = await readRequest();
     token.requireRole(role);
-    if (role !== "witness" && address !== undefined && (await shouldMove(options, address))) {
+    const wouldMove = role !== "witness" && address !== undefined && (await shouldMove(options, address));
+    if (wouldMove && !checksWireguard) {
       options.moveToPrivateAddress?.(address);
       const message = `the server is moving to its private address ${address}`;
       throw new StatusError(503, "ServiceUnavailable", message, { retryAfterSeconds: 1 });
@@ -46,7 +50,11 @@ export function prepareJoin(options: PrepareJoinOptions): NonNullable<ClusterSer
       ...(await readInstallationRecord(disk, config.dataDir))?.settings,
     };
     const settings = Object.fromEntries(Object.entries(own).filter(([name]) => sharedSettings[role]?.test(name)));
-    return { nodeIp: config.nodeIp, settings };
+    if (!checksWireguard || role === "witness") return { nodeIp: config.nodeIp, settings };
+    const wireguard = wouldMove
+      ? { peers: [], problems: [] }
+      : await checkWireguardPeers(options.client, options.nodeRpc);
+    return { nodeIp: config.nodeIp, settings, wireguard };
   };
 }
 

@@ -173,6 +173,7 @@ export async function startKubelet(
     clusterCidr: config.clusterCidr,
     serviceCidr: config.serviceCidr,
     podNetworkMode: config.podNetwork,
+    publicJoin: env.publicJoin,
     // An agent's address may change, or be behind NAT.
     mayRoam: config.agent,
     clusterDns: config.clusterDns,

@@ -2,6 +2,7 @@
 
 import type { ImageService } from "../../api/image_service.ts";
 import { Informer } from "../../client/informer.ts";
+import { checkWireguardOperation } from "../../cluster/rpc/wireguard_operation.ts";
 import { upgradeOperation } from "../../cluster/upgrade/node_protocol.ts";
 import { describeImageOperation } from "../../data/volumes/groups/images.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
@@ -176,6 +177,7 @@ export async function startNode(
   let closeConnections: Kubelet["closeConnections"] = async () => {};
   handlers.handle(closeConnectionsOperation, ({ uid, clients }) => closeConnections(uid, clients).then(() => ({})));
   serveConnections(handlers, pods, env);
+  handlers.handle(checkWireguardOperation, (request) => env.podNetwork.checkWireguard(request));
   serveAppImages(handlers, { runtime, origins: imageOrigins, log: env.log.with({ area: "images" }) });
   const prefetcher = Promise.withResolvers<ImagePrefetcher>();
   servePrefetch(handlers, client, prefetcher.promise);

@@ -4,8 +4,10 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { parse as parseYaml } from "yaml";
+import type { JoinSettings, PrepareJoinRequest } from "../../api/cluster_service.ts";
 import { renderHelp } from "../../cli/help/render.ts";
 import { textWidth } from "../../cli/output/word_wrap.ts";
+import { readInstallationRecord } from "../../cluster/installation/record.ts";
 import { nodeService, type ServiceKind, type Settings, witnessService } from "../../cluster/installation/service.ts";
 import { containsNode } from "../../cluster/installation/service_setup.ts";
 import { abortAfter, sleep } from "../../env/clock.ts";
@@ -14,8 +16,11 @@ import { realClock } from "../../env/real/clock.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { run, runOrThrow } from "../../env/real/host/run_tool.ts";
 import { realHttpClient } from "../../env/real/http/client.ts";
+import { resolveIpv4, sourceAddressTo } from "../../env/real/net/host_routing.ts";
+import { hostAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { realTerminal } from "../../env/real/terminal.ts";
-import type { JoinRole } from "../../wherry_api/cluster/bootstrap_token.ts";
+import { findWireguardProblem } from "../../node/network/real/wireguard_support.ts";
+import { wireguardAdvice } from "../../wherry_api/node/wireguard.ts";
 import { joinPage } from "../config/join_command.ts";
 import { readConfig } from "../config/read_config.ts";
 import { ConfigError, flagAndEnvSettings, givenSettings } from "../config/settings.ts";
@@ -24,11 +29,13 @@ import { readWitnessConfig, witnessCommand } from "../config/witness_config.ts";
 import { JoinError, requestJoinSettings } from "../members/join.ts";
 import { hostAddress, hostName, resolvePath } from "./host.ts";
 import { planJoin } from "./join_plan.ts";
+import { findPublicJoinProblem } from "./public_join.ts";
 
 const reachTimeoutMs = 20_000;
 const joinTimeoutMs = 300_000;
 /** A service that cannot start exits within this time. */
 const serviceStartMs = 3000;
+const handshakeWaitMs = 15_000;
 
 const print = (line: string) => void process.stdout.write(`${line}\n`);
 const printError = (line: string) => void process.stderr.write(`${line}\n`);
@@ -67,8 +74,20 @@ async function join(allArguments: readonly string[]): Promise<number> {
   const { server = "", token } = config;
 
   if (!plan.hasJoined) {
-    const shared = await checkToken({ server, token, role });
+    const shared = (await prepareJoin({ server, token, role }))?.settings ?? {};
     const copied = Object.entries(shared).filter(([name]) => !(name in given || name in plan.serviceSettings));
+    if (!isWitness) {
+      const values = { ...Object.fromEntries(copied), ...plan.serviceSettings, "data-dir": plan.dataDir };
+      const problem = await findPublicJoinProblem(readConfig({ ...sources, inherited: { ...inherited, values } }), {
+        disk: realDisk,
+        hostAddresses,
+        resolveIpv4,
+        sourceAddressTo,
+        findWireguardProblem,
+        prepareJoin: (request) => prepareJoin({ ...request, server, token }),
+      });
+      if (problem !== undefined) throw new ConfigError(problem);
+    }
     print(`Joining ${server} as ${role === "agent" ? "an" : "a"} ${role}...`);
     if (copied.length > 0) print(`Using the cluster's ${copied.map((entry) => `--${entry.join(" ")}`).join(" ")}`);
     await startOnce(kind, { ...Object.fromEntries(copied), ...flagAndEnvSettings(command, sources) }, plan.dataDir);
@@ -77,6 +96,7 @@ async function join(allArguments: readonly string[]): Promise<number> {
   await sleep(realClock, serviceStartMs);
   if ((await run("systemctl", ["is-active", kind.unit])).code !== 0)
     throw new Error(`this host has joined, but its service does not run. See: journalctl -u ${kind.unit} -n 30`);
+  await requireHandshake(kind, plan.dataDir);
   print(`This host has ${plan.hasJoined ? "already " : ""}joined, and ${kind.unit} starts at boot.`);
   if (role === "agent") print('To check its pod network, run "wherry doctor --nodes" on a server.');
   return role === "server" ? checkNodes() : 0;
@@ -90,8 +110,22 @@ async function isRunning({ unit, command }: ServiceKind): Promise<boolean> {
   return !["inactive", "failed"].includes(result.stdout.trim());
 }
 
-/** Returns the settings to copy from the cluster. Throws ConfigError if it cannot be reached, or rejects the token. */
-async function checkToken(request: { server: string; token: string | undefined; role: JoinRole }): Promise<Settings> {
+/** Throws if this node still waits for its first WireGuard handshake. Its service keeps trying. */
+async function requireHandshake({ unit, environmentFile }: ServiceKind, dataDir: string): Promise<void> {
+  for (const endMs = realClock.monotonicMs() + handshakeWaitMs; realClock.monotonicMs() < endMs; ) {
+    if ((await readInstallationRecord(realDisk, dataDir))?.publicJoin !== "pending") return;
+    await sleep(realClock, 500);
+  }
+  throw new Error(
+    `this host has joined, but gets no pods until its WireGuard handshake with the other nodes succeeds. ${wireguardAdvice}: ` +
+      `add WHERRY_POD_NETWORK=vxlan to ${environmentFile}, and restart ${unit}. To check again, repeat this command`,
+  );
+}
+
+/** Asks the server how this host must start. Throws ConfigError if it cannot be reached, or rejects the token. */
+async function prepareJoin(
+  request: PrepareJoinRequest & { server: string; token: string | undefined },
+): Promise<JoinSettings | undefined> {
   let cause = "no response";
   const { signal, cancel } = abortAfter(realClock, reachTimeoutMs);
   const ignore = () => {};
@@ -101,7 +135,7 @@ async function checkToken(request: { server: string; token: string | undefined; 
   const log: Log = { debug: ignore, info: ignore, warn, error: warn, with: () => log };
   try {
     const env = { httpClient: realHttpClient, clock: realClock, log };
-    return (await requestJoinSettings(request, env, signal))?.settings ?? {};
+    return await requestJoinSettings(request, env, signal);
   } catch (error) {
     if (!(error instanceof JoinError)) throw error;
     const advice = "Check the address, that the server is running, and that no firewall blocks its port";

@@ -50,7 +50,7 @@ export async function withPrivateAddress(config: Config, env: AddressEnv): Promi
 /** The private address from which this host reaches the server's node IP. Undefined if that is its default address. */
 async function addressTowardsServer(config: Config & { readonly server: string }, env: AddressEnv) {
   const { server, token, agent } = config;
-  const { hostAddresses, resolveIpv4, sourceAddressTo } = env;
+  const { hostAddresses, resolveIpv4 } = env;
   const resolved = await resolveIpv4(new URL(server).hostname);
   const address = resolved !== undefined && isPrivateIpv4(resolved) ? resolved : undefined;
   if (address === undefined && !hostAddresses().some((one) => one !== config.nodeIp && isPrivateIpv4(one)))
@@ -60,7 +60,15 @@ async function addressTowardsServer(config: Config & { readonly server: string }
   const response = await requestJoinSettings(request, env, new AbortController().signal).catch((error: unknown) => {
     if (!(error instanceof JoinError)) throw error;
   });
-  if (!response) return undefined;
-  const source = (await sourceAddressTo(response.nodeIp)) ?? config.nodeIp;
+  return response ? privateSourceTo(response.nodeIp, config, env) : undefined;
+}
+
+/** The private address from which this host reaches `address`. Undefined if that is its default address. */
+export async function privateSourceTo(
+  address: string,
+  config: Config,
+  { hostAddresses, sourceAddressTo }: Pick<AddressEnv, "hostAddresses" | "sourceAddressTo">,
+): Promise<string | undefined> {
+  const source = (await sourceAddressTo(address)) ?? config.nodeIp;
   return source !== config.nodeIp && isPrivateIpv4(source) && hostAddresses().includes(source) ? source : undefined;
 }

@@ -59,6 +59,7 @@ import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import { hostIpv6Reader } from "../../node/network/real/host_ipv6.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
+import { findWireguardProblem } from "../../node/network/real/wireguard_support.ts";
 import { KernelForks } from "../../policy/real/kernel_forks.ts";
 import { KernelPolicies } from "../../policy/real/kernel_policies.ts";
 import { enableFlowAccounting, readKernelFlows } from "../../proxy/dataplane/conntrack/flow_stats.ts";
@@ -75,6 +76,7 @@ import { ConfigError, givenSettings, serverHelp } from "../config/settings.ts";
 import { upCommand } from "../config/up_command.ts";
 import { upgradeBlockedReason } from "../config/upgrade_flags.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
+import { JoinError, requestJoinSettings } from "../members/join.ts";
 import type { Server } from "../running_server.ts";
 import {
   DataDirectoryInUse,
@@ -94,6 +96,7 @@ import { recordStart } from "./installation.ts";
 import { keptNodeName, saveNodeName } from "./node_name.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
 import { atPrivateAddress, savePrivateAddress, withPrivateAddress } from "./private_address.ts";
+import { findPublicJoinProblem, openPublicJoin } from "./public_join.ts";
 
 /**
  * Runs a node until SIGTERM or SIGINT. Resolves with the exit code: 0 after a signal, 2 if a restart with the same
@@ -148,6 +151,28 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     return 2;
   }
 
+  const env = realEnv({ logLevel: config.logLevel, logFormat: config.logFormat });
+  const { server: joinedServer = "", token } = config;
+  const publicJoinProblem = await findPublicJoinProblem(config, {
+    disk: realDisk,
+    hostAddresses,
+    resolveIpv4,
+    sourceAddressTo,
+    findWireguardProblem,
+    // The join itself reports a rejection.
+    prepareJoin: (request) =>
+      requestJoinSettings({ ...request, server: joinedServer, token }, env, new AbortController().signal).catch(
+        (error: unknown) => {
+          if (error instanceof JoinError) return undefined;
+          throw error;
+        },
+      ),
+  });
+  if (publicJoinProblem !== undefined) {
+    print(`error: ${publicJoinProblem}`);
+    return 2;
+  }
+
   // Manages in-place upgrades of this node's executable.
   const installation = installationOfProcess({
     dataDir: config.dataDir,
@@ -159,7 +184,6 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const exitCode = await installation.beforeStart();
   if (exitCode !== undefined) return exitCode;
 
-  const env = realEnv({ logLevel: config.logLevel, logFormat: config.logFormat });
   const unlockCallbacks: (() => Promise<void>)[] = [];
   const unlock = async () => {
     for (const release of unlockCallbacks.reverse()) await release();
@@ -233,6 +257,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
 
   const defaultAddress = config.nodeIp;
   config = await withPrivateAddress(config, { ...env, hostAddresses, resolveIpv4, sourceAddressTo });
+  const publicJoin = await openPublicJoin(config, env.disk);
   let isOnPrivateAddress = config.nodeIp !== defaultAddress;
   // Resolves if a host joins this server through a private address, which then becomes the node IP.
   const move = Promise.withResolvers<{ readonly privateAddress: string }>();
@@ -300,6 +325,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       dockerVolumes: (clusterUid) => dockerVolumes(new DockerConnection(dockerHost, env.clock), clusterUid),
       installation,
       podNetwork,
+      publicJoin,
       restic: lazyRestic({ cacheDirectory: join(config.dataDir, "restic-cache") }),
       freezer: dockerFreezer({
         dockerHost,

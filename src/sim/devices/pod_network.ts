@@ -9,6 +9,7 @@ import type {
   PodNetwork,
 } from "../../node/network/pod_network_link.ts";
 import type { PathCheck } from "../../wherry_api/node/pod_network.ts";
+import type { WireguardCheck } from "../../wherry_api/node/wireguard_check.ts";
 
 export class SimPodNetwork implements PodNetwork {
   readonly #clock: Clock;
@@ -72,6 +73,14 @@ export class SimPodNetwork implements PodNetwork {
 
   publicKey(): Promise<string> {
     return Promise.reject(new Error("There is no WireGuard in the simulator"));
+  }
+
+  async handshakenPeers(): Promise<ReadonlySet<string>> {
+    return new Set();
+  }
+
+  async checkWireguard(): Promise<WireguardCheck> {
+    return { problem: "has a kernel without the WireGuard module" };
   }
 
   async restore(): Promise<NetworkRepairResult> {

@@ -5,7 +5,16 @@ import { VirtualMachine } from "../virtual_machine.ts";
 import { apply, type CheckContext, lanAddress, pod, untilServed } from "./check.ts";
 
 /** firewalld needs libpam-systemd, but debootstrap does not resolve that dependency. */
-const packages = ["nfs-kernel-server", "e2fsprogs", "quota", "ufw", "firewalld", "libpam-systemd", "wireguard-tools"];
+export const packages = [
+  "nfs-kernel-server",
+  "e2fsprogs",
+  "quota",
+  "ufw",
+  "firewalld",
+  "libpam-systemd",
+  "wireguard-tools",
+  "iperf3",
+];
 
 /** Starts a VM with an additional empty disk. The caller must remove the VM. */
 export async function createContext(system: DiskImageOptions): Promise<CheckContext> {

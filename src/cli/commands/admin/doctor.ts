@@ -43,6 +43,7 @@ import { nodeReportLines, readNodeChecks, readSettledNodeChecks } from "../../do
 import { addSwap, offerSwap } from "../../doctor/swap_offer.ts";
 import { readTemplateFindings } from "../../doctor/template_findings.ts";
 import { tokenFindings } from "../../doctor/token_findings.ts";
+import { checkWireguard } from "../../doctor/wireguard_check.ts";
 import { writeBundle } from "../../doctor/write_bundle.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { textWidth, wrapText } from "../../output/word_wrap.ts";
@@ -72,6 +73,12 @@ export function define(cli: Cli) {
         "Check only that the nodes work together: pod traffic, the backup directory, btrfs and a watchdog",
       ).conflicts(["fix", "bundle", "beforeInstall", "dataDir", "dockerHost"]),
     )
+    .addOption(
+      new Option(
+        "--wireguard",
+        "Check only that a WireGuard handshake between the nodes succeeds; pod traffic keeps its path",
+      ).conflicts(["fix", "bundle", "beforeInstall", "dataDir", "dockerHost", "nodes", "swap", "output"]),
+    )
     .option("--data-dir <dir>", "The node's data directory (default: that of the running node, or /var/lib/wherry)")
     .option(
       "--docker-host <url>",
@@ -85,6 +92,7 @@ export function define(cli: Cli) {
     .action(async ({ fix, yes, bundle, output, beforeInstall, nodes, ...flags }) => {
       if (yes === true && fix !== true && flags.swap !== true) throw new UsageError("--yes requires --fix");
       if (nodes === true) return checkNodes(cli, output);
+      if (flags.wireguard === true) return checkWireguard(cli);
       const dataDir = cli.env.isClient ? undefined : await dataDirectory(cli, flags.dataDir);
       const ask = questionsOnTerminal(cli);
       if (flags.swap === true) await addSwap(cli, dataDir);

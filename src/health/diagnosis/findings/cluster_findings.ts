@@ -25,6 +25,7 @@ import type { BackupScheduleStatus } from "../storage/volume_protection.ts";
 import { stuckPodFindings } from "../stuck_pods.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
 import { imageCopyFindings } from "./image_copy_findings.ts";
+import { publicPairFindings } from "./public_pair_findings.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {
@@ -75,6 +76,7 @@ export function clusterFindings(all: ClusterSnapshot): Finding[] {
     ...memberDiskFullFindings(snapshot),
     ...snapshot.nodes.flatMap(nodeFindings),
     ...imageCopyFindings(snapshot.nodes),
+    ...publicPairFindings(snapshot.nodes),
     ...outsideForks(volumeFindings(snapshot), namespaces),
     ...heldVolumeFindings(snapshot),
     ...keptDataFindings(snapshot.keptData ?? []),

@@ -82,7 +82,7 @@ const cluster = {
   PodStuckOnLostNode: withAlert("medium; high for a StatefulSet", "Pods stay `Terminating` on an unreachable node", "Start the node, or [release its pods](../guides/high-availability.md#a-lost-node)"),
   ImageNotCopied: withAlert("medium", "An app's image cannot be copied to a server", "Check that server's disk space and Docker. The copy is retried"),
   PodsCutOff: withAlert("high", "A node has a network problem that affects its pods", "Follow the Node's `NetworkProblem` condition"),
-  PodTrafficUnencrypted: withoutAlert("low", "Nodes exchange pod traffic at public addresses, without WireGuard", "[Use a private network or WireGuard](../guides/high-availability.md#use-a-private-network)"),
+  PodTrafficUnencrypted: withAlert("high; low if you chose `--pod-network`, or if only one address is public", "Nodes exchange pod traffic at public addresses, without WireGuard", "[Check the handshake, and switch to WireGuard](../guides/high-availability.md#servers-at-public-addresses)"),
   BackupsNotShared: withoutAlert("high", "A server lacks the backup directory, or has another one at that path", "Mount the same share on every server, or back up to an S3 bucket"),
   NoBtrfs: withoutAlert("low", "One of several servers cannot store replicated volumes", "Install btrfs-progs"),
   NoWatchdog: withoutAlert("low", "One of several servers has no watchdog for automatic failover", "Use a kernel with the softdog module"),

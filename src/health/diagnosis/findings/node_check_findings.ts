@@ -1,26 +1,32 @@
 /** Findings about whether the nodes of a cluster can work together, from each node's own checks. */
 
+import type { Node } from "../../../kinds/core/node.ts";
+import type { Observed } from "../../../kinds/kind.ts";
 import { isPrivateIpv4 } from "../../../lib/ipv4.ts";
 import { legacyLacksBtrfsProgs } from "../../../wherry_api/node/legacy_text.ts";
 import type { NodeCheck } from "../../../wherry_api/node/node_check.ts";
 import { checkNodesCommand, pathCommand, pathProblems } from "../../../wherry_api/node/pod_network.ts";
+import { checkHandshakeCommand } from "../../../wherry_api/node/wireguard.ts";
 import { quoted } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
+import { publicPairFindings } from "./public_pair_findings.ts";
 
 export interface NodeChecks {
   readonly checks: readonly NodeCheck[];
+  readonly nodes?: readonly Observed<Node>[];
   /** The names of the nodes that are servers. */
   readonly servers: readonly string[];
   readonly backupDirectory?: string | undefined;
 }
 
-export function nodeCheckFindings({ checks, servers, backupDirectory }: NodeChecks): Finding[] {
+export function nodeCheckFindings({ checks, nodes = [], servers, backupDirectory }: NodeChecks): Finding[] {
+  const publicPairs = publicPairFindings(nodes);
   const ofServers = servers.length > 1 ? checks.filter(({ node }) => servers.includes(node)) : [];
   return [
     ...checks.flatMap(pathFindings),
     ...(backupDirectory === undefined ? [] : backupFindings(ofServers, backupDirectory)),
     ...prerequisiteFindings(ofServers),
-    ...encryptionFindings(checks),
+    ...(publicPairs.length > 0 ? publicPairs : encryptionFindings(checks)),
   ];
 }
 
@@ -96,6 +102,7 @@ function prerequisiteFindings(checks: readonly NodeCheck[]): Finding[] {
   ];
 }
 
+/** The other unencrypted paths: the owner has chosen them, or an address is not publicly routable. */
 function encryptionFindings(checks: readonly NodeCheck[]): Finding[] {
   const exposed = checks
     .flatMap(({ paths }) => paths)
@@ -108,8 +115,7 @@ function encryptionFindings(checks: readonly NodeCheck[]): Finding[] {
       severity: "low",
       finding: `pod traffic crosses a public network unencrypted, to ${nodes.join(", ")}`,
       risk: "others on that network can read visitors' requests and database queries between nodes. Use WireGuard, or set --node-ip to addresses on a private network",
-      command:
-        "apt-get install wireguard-tools   # on every node; then on each in turn: echo WHERRY_POD_NETWORK=wireguard >>/etc/default/wherry && systemctl restart wherry",
+      command: `${checkHandshakeCommand}   # needs wireguard-tools on every node; then on each in turn: echo WHERRY_POD_NETWORK=wireguard >>/etc/default/wherry && systemctl restart wherry`,
       autoFixable: false,
     },
   ];

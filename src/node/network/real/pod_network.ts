@@ -15,6 +15,7 @@ import { openNetlink } from "../../../env/real/net/netlink.ts";
 import { RulesGeneration } from "../../../env/real/net/rules_generation.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
 import type { PathCheck } from "../../../wherry_api/node/pod_network.ts";
+import type { WireguardCheck, WireguardCheckRequest } from "../../../wherry_api/node/wireguard_check.ts";
 import { type ClientConnection, parseClientConnections, ssArguments, ssCloseArguments } from "../client_connections.ts";
 import { gatewayOf, macOf } from "../ip_pool.ts";
 import type {
@@ -37,6 +38,7 @@ import {
 import { netnsOf, PodIpv6 } from "./pod_ipv6.ts";
 import { PodRoutes } from "./pod_routes.ts";
 import { loadOrCreatePrivateKey, publicKeyOf } from "./wireguard_key.ts";
+import { findWireguardProblem } from "./wireguard_support.ts";
 
 /**
  * The metric of the `unreachable` routes. It is high, so these routes apply only if no other route matches. They stop
@@ -286,6 +288,19 @@ class LinuxPodNetwork implements PodNetwork {
 
   async publicKey(): Promise<string> {
     return publicKeyOf(await loadOrCreatePrivateKey(this.#keyFile));
+  }
+
+  handshakenPeers(): Promise<ReadonlySet<string>> {
+    return this.#routes.handshakenPeers();
+  }
+
+  async checkWireguard({ wantsKey, peers }: WireguardCheckRequest): Promise<WireguardCheck> {
+    const problem = await findWireguardProblem();
+    if (problem !== undefined) return { problem };
+    return {
+      publicKey: wantsKey ? await this.publicKey() : undefined,
+      reached: peers && (await this.#routes.tryHandshakes(peers)).map(({ node }) => node),
+    };
   }
 
   async attach(podUid: string, pid: number, address: string, mayUseIpv6 = false): Promise<void> {

@@ -3,11 +3,14 @@
  * node_paths.ts.
  */
 
-import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, rm, writeFile } from "node:fs/promises";
+import { setTimeout as delay } from "node:timers/promises";
 import { describeError, type Log } from "../../../env/log.ts";
 import { batchInput, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { measurePathMtu } from "../../../env/real/net/path_mtu.ts";
 import type { PathCheck } from "../../../wherry_api/node/pod_network.ts";
+import { wireguardAdvice } from "../../../wherry_api/node/wireguard.ts";
+import type { TrialPeer } from "../../../wherry_api/node/wireguard_check.ts";
 import {
   ipRouteArguments,
   kernelRouteText,
@@ -27,11 +30,15 @@ import type { LocalEndpoint, NodeRoute } from "../pod_network_link.ts";
 import { checkPath } from "./path_check.ts";
 import { addTunnelFirewallRules, removeTunnelFirewallRules } from "./tunnel_firewall.ts";
 import { loadOrCreatePrivateKey } from "./wireguard_key.ts";
+import { hasDevice } from "./wireguard_support.ts";
 
 /** How long a measured path MTU is cached. It expires because the network can change. */
 const pathMtuTtlMs = 600_000;
 /** How long the result of a check is reused, so that checks stay below the other nodes' rate limit for ICMP errors. */
 const checkTtlMs = 3000;
+/** WireGuard repeats a handshake every five seconds, so this allows for three attempts. */
+const trialMs = 14_000;
+const trialPollMs = 250;
 
 export class PodRoutes {
   readonly #log: Log;
@@ -44,6 +51,9 @@ export class PodRoutes {
   /** The nodes for which the last `set` could not add a route. */
   #unrouted: readonly PathCheck[] = [];
   #lastCheck: { readonly atMs: number; readonly result: Promise<PathCheck[]> } | undefined;
+  #trialPeers: readonly TrialPeer[] = [];
+  /** The latest change of the devices. Each change waits for the one before it. */
+  #lastChange: Promise<unknown> = Promise.resolve();
 
   /** `keyFile` stores this node's WireGuard private key, and is created if it is missing. */
   constructor(log: Log, keyFile: string) {
@@ -52,7 +62,17 @@ export class PodRoutes {
   }
 
   /** Replaces all routes. A route that cannot be set does not block the others: the error is thrown at the end. */
-  async set(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void> {
+  set(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void> {
+    return this.#serialize(() => this.#set(routes, localEndpoint));
+  }
+
+  #serialize(change: () => Promise<void>): Promise<void> {
+    const done = this.#lastChange.then(change);
+    this.#lastChange = done.catch(() => undefined);
+    return done;
+  }
+
+  async #set(routes: readonly NodeRoute[], localEndpoint: LocalEndpoint): Promise<void> {
     const failures: string[] = [];
     const tryOrRecordFailure = async <T>(name: string, work: () => T | Promise<T>): Promise<T | undefined> => {
       try {
@@ -117,6 +137,37 @@ export class PodRoutes {
     return [...(await this.#lastCheck.result), ...this.#unrouted];
   }
 
+  /** The public keys of the peers with which a handshake has succeeded. */
+  async handshakenPeers(): Promise<ReadonlySet<string>> {
+    const output = await run("wg", ["show", wireguard.device, "latest-handshakes"]).catch(() => undefined);
+    return peersWithHandshake(output?.stdout ?? "");
+  }
+
+  /** Adds the peers to the WireGuard device for some seconds, without a route, and returns those that have answered. */
+  async tryHandshakes(peers: readonly TrialPeer[]): Promise<TrialPeer[]> {
+    const localEndpoint = this.#localEndpoint;
+    if (localEndpoint === undefined) throw new Error("the pod network is not set up yet");
+    if (this.#trialPeers.length > 0) throw new Error("another check of the handshake is running");
+    const configure = () =>
+      this.#serialize(async () => {
+        await this.openFirewalls();
+        const encrypted = this.#nodePaths.filter(({ kind }) => kind === "wireguard");
+        await this.#prepareWireguard(encrypted, localEndpoint);
+      });
+    this.#trialPeers = peers;
+    try {
+      await configure();
+      for (const endMs = performance.now() + trialMs; ; await delay(trialPollMs)) {
+        const keys = await this.handshakenPeers();
+        const reached = peers.filter(({ publicKey }) => keys.has(publicKey));
+        if (reached.length === peers.length || performance.now() >= endMs) return reached;
+      }
+    } finally {
+      this.#trialPeers = [];
+      await configure();
+    }
+  }
+
   async #inspectUnderlay({ via }: NodeRoute): Promise<Underlay> {
     const output = await runOrThrow("ip", ["-4", "route", "get", via]);
     const [, router, device] = /^\S+(?: via (\S+))? dev (\S+)/.exec(output) ?? [];
@@ -177,7 +228,8 @@ export class PodRoutes {
   async #prepareWireguard(nodePaths: readonly NodePath[], { mayRoam }: LocalEndpoint): Promise<void> {
     const { device } = wireguard;
     const exists = await hasDevice(device);
-    if (nodePaths.length === 0) {
+    const trialPeers = this.#trialPeers;
+    if (nodePaths.length === 0 && trialPeers.length === 0) {
       if (exists) await run("ip", ["link", "del", device]);
       return;
     }
@@ -185,8 +237,7 @@ export class PodRoutes {
       const created = await run("ip", ["link", "add", device, "type", "wireguard"]);
       if (created.code !== 0)
         throw new Error(
-          `this kernel does not support WireGuard (it needs Linux 5.6 or later, or the module): ${created.stderr.trim()}. ` +
-            "Install the distribution's kernel, or start all servers with --pod-network auto, which does not encrypt",
+          `this kernel does not support WireGuard (${created.stderr.trim()}): install the distribution's kernel. ${wireguardAdvice}`,
         );
     }
     // This throws only if `wg` cannot be started, which is reported below.
@@ -195,22 +246,17 @@ export class PodRoutes {
     const config = wireguardConfig(await loadOrCreatePrivateKey(this.#keyFile), nodePaths, {
       mayRoam,
       handshakenPeers,
+      trialPeers,
     });
     try {
       await syncWireguard(config);
     } catch {
       // Do not include the original error, because it may quote the private key.
-      if (output === undefined) throw new Error("the wg command is missing: install the package wireguard-tools");
+      if (output === undefined) throw new Error(`the wg command is missing. ${wireguardAdvice}`);
       throw new Error("wg rejected this node's configuration");
     }
-    await runOrThrow("ip", [
-      "link",
-      "set",
-      device,
-      "mtu",
-      String(Math.max(...nodePaths.map((nodePath) => nodePath.mtu))),
-      "up",
-    ]);
+    const mtu = nodePaths.length === 0 ? [] : ["mtu", String(Math.max(...nodePaths.map((nodePath) => nodePath.mtu)))];
+    await runOrThrow("ip", ["link", "set", device, ...mtu, "up"]);
   }
 
   /** Describes the routes that another process has removed. `kernelRoutes` is the result of `readKernelRoutes`. */
@@ -229,7 +275,10 @@ export class PodRoutes {
 
   /** Opens the host's firewalls for tunnels, and returns the rules that were added. */
   async openFirewalls(): Promise<readonly string[]> {
-    const { addedRules, problems } = await addTunnelFirewallRules(this.#nodePaths);
+    const { addedRules, problems } = await addTunnelFirewallRules(
+      this.#nodePaths,
+      this.#trialPeers.map(({ via }) => via),
+    );
     this.#firewallProblems = problems;
     return addedRules;
   }
@@ -266,8 +315,4 @@ async function syncWireguard(config: string): Promise<void> {
   } finally {
     await rm(path, { force: true }).catch(() => undefined);
   }
-}
-
-async function hasDevice(name: string): Promise<boolean> {
-  return new RegExp(`^\\s*${name}:`, "m").test(await readFile("/proc/net/dev", "utf8"));
 }

@@ -80,12 +80,14 @@ async function updateVxlanFilter(nodePaths: readonly NodePath[]): Promise<boolea
 
 /**
  * Allows the nodes' tunnel packets through every firewall that could drop them. Returns the rules that were added, and
- * the problems that remain.
+ * the problems that remain. `trialAddresses` are the IPs of further nodes that may send WireGuard.
  */
 export async function addTunnelFirewallRules(
   nodePaths: readonly NodePath[],
+  trialAddresses: readonly string[] = [],
 ): Promise<{ addedRules: string[]; problems: string[] }> {
-  const sources = allowedSourcesOf(nodePaths);
+  const trialSources = trialAddresses.map((address) => ({ address, port: wireguard.port }));
+  const sources = [...allowedSourcesOf(nodePaths), ...trialSources];
   const [addedRules, problems]: [string[], string[]] = [
     (await updateVxlanFilter(nodePaths)) ? [`nft table ${tableName}`] : [],
     [],
