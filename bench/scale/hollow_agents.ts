@@ -14,6 +14,7 @@ import { SimDocker } from "../../src/sim/devices/docker.ts";
 import { SimGuard } from "../../src/sim/devices/guard.ts";
 import { SimDialer, SimPodFiles, SimShutdownInhibitor, simHostInfo } from "../../src/sim/devices/host.ts";
 import { SimDiskStats, SimKernelFiles } from "../../src/sim/devices/kernel_files.ts";
+import { SimLinkLocalFirewall } from "../../src/sim/devices/link_local_firewall.ts";
 import { SimAddresses } from "../../src/sim/devices/load_balancer_addresses.ts";
 import { SimPlugins } from "../../src/sim/devices/plugins.ts";
 import { SimPodNetwork } from "../../src/sim/devices/pod_network.ts";
@@ -47,6 +48,7 @@ function hollowHost(nodeName: string, dataDir: string, random: SeededRandom): Se
     addressManager: new SimAddresses(() => []),
     policyFirewall: new SimPolicies(),
     forkFirewall: new SimForkFirewall(),
+    linkLocalFirewall: new SimLinkLocalFirewall(),
     shutdownInhibitor: new SimShutdownInhibitor(),
     podFiles: files,
     plugins: new SimPlugins(clock),

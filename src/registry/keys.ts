@@ -218,6 +218,8 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/copy-of", "shared", "Names the namespace that a restore copied, and keeps the copy off the Compose networks of other namespaces"],
     ["wherry.io/updates", "namespace", "Holds the schedule and the results of the automatic updates of the namespace's apps"],
     ["wherry.io/recoverable-periods", "namespace", "Records the periods to which the namespace's databases with continuous backups can be recovered"],
+    ["wherry.io/link-local-allowed", "shared", "Lists the namespace's apps that an admin has allowed to reach link-local addresses"],
+    ["wherry.io/link-local-kept", "shared", "Lists the namespace's apps that reach link-local addresses because an earlier version deployed them"],
     ["wherry.io/drills", "namespace", "Records the results of the restore drills of the namespace's apps"],
     ["wherry.io/fork", "shared", "Records a fork's purpose, backup, expiry, domains and allowed destinations"],
     ["wherry.io/original-addresses", "shared", "Lists the ports, domains and scheduled commands that a copy leaves to its original"],
@@ -230,6 +232,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/ingress-class", "cluster", "Records that the IngressClass was created, so that it is not re-created"],
     ["wherry.io/gateway-class", "cluster", "Records the same for the GatewayClass"],
     ["wherry.io/local-path-class", "cluster", "Records the same for the `local-path` StorageClass"],
+    ["wherry.io/link-local-default", "cluster", "Closes link-local addresses to apps that no namespace lists: `closed`"],
   ]),
   ...group("annotation", "Secret in kube-system", "admin", [["wherry.io/alerts-trial", "cluster", "Requests a test alert"]]),
   ...group("annotation", "ConfigMap in kube-system", "admin", [

@@ -23,6 +23,7 @@ import { recordFindings } from "../health/incidents/record_findings.ts";
 import { untilAborted } from "../lib/abort.ts";
 import { formatHexId } from "../store/membership/members_file.ts";
 import { endMarkedBindings } from "./access/ending_bindings.ts";
+import { closeLinkLocalForNewApps } from "./access/link_local_upgrade.ts";
 import type { AgentHub } from "./agent_hub/agent_hub.ts";
 import { collectAlertFindings, type FindingSources } from "./alerts/alert_findings.ts";
 import { type AlertOptions, runAlerts } from "./alerts/alert_loop.ts";
@@ -170,6 +171,7 @@ export function startReleaseTasks(
         signal,
       ),
       publishKeptImages(options, records, signal),
+      closeLinkLocalForNewApps(options, signal),
       runBuildCleanUp({ ...options, nodeRpc, log: log.with({ area: "builds" }) }, records, signal),
     ]);
   };

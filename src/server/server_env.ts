@@ -25,6 +25,7 @@ import type { KernelFiles } from "../node/metrics/kernel_files.ts";
 import type { PublicJoin } from "../node/network/handshake_gate.ts";
 import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { ForkFirewall } from "../policy/forks/fork_view.ts";
+import type { LinkLocalFirewall } from "../policy/link_local/guard.ts";
 import type { PolicyFirewall } from "../policy/policy_view.ts";
 import type { HostIpv6 } from "../proxy/ipv6_ports.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
@@ -84,6 +85,7 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   /** Applies NetworkPolicies in the kernel. */
   readonly policyFirewall: PolicyFirewall;
   readonly forkFirewall: ForkFirewall;
+  readonly linkLocalFirewall: LinkLocalFirewall;
   readonly shutdownInhibitor: ShutdownInhibitor;
   /** Whether the host is shutting down or rebooting. Never throws. */
   readonly isHostShuttingDown?: () => Promise<boolean>;

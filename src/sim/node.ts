@@ -37,6 +37,7 @@ import { BackupShare, hostDisk } from "./devices/host_disk.ts";
 import { createFetchRelay, SimulatedHttp } from "./devices/http.ts";
 import { SimDiskStats, SimKernelFiles } from "./devices/kernel_files.ts";
 import type { SimLayers } from "./devices/layers.ts";
+import { SimLinkLocalFirewall } from "./devices/link_local_firewall.ts";
 import { SimAddresses } from "./devices/load_balancer_addresses.ts";
 import { type SimulatedHost, SimulatedNetwork } from "./devices/network.ts";
 import { SimulatedPki } from "./devices/pki.ts";
@@ -148,6 +149,7 @@ export class SimulatedNode {
   restoreOverrides: { readonly restic: Restic; readonly restoreFiles: RestoreFiles } | undefined;
   readonly policies = new SimPolicies();
   readonly forkFirewall = new SimForkFirewall();
+  readonly linkLocalFirewall = new SimLinkLocalFirewall();
   readonly files = new SimPodFiles();
   readonly plugins: SimPlugins;
   /** The storage pool, which holds the node's replicated volumes and their snapshots. */
@@ -313,6 +315,7 @@ export class SimulatedNode {
         addressManager: lifetime.bind(this.addresses),
         policyFirewall: lifetime.bind(this.policies),
         forkFirewall: lifetime.bind(this.forkFirewall),
+        linkLocalFirewall: lifetime.bind(this.linkLocalFirewall),
         shutdownInhibitor: new SimShutdownInhibitor(),
         isHostShuttingDown: async () => this.#isShuttingDown,
         podFiles: lifetime.bind(this.files),

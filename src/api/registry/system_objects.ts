@@ -7,6 +7,7 @@ import { type ServiceCIDR, serviceCidrKind } from "../../kinds/networking/servic
 import { systemPriorityClasses } from "../../kinds/scheduling/priority_class.ts";
 import { formatIpv4 } from "../../lib/ipv4.ts";
 import { isRecord } from "../../lib/record.ts";
+import { linkLocalDefaultAnnotation } from "../../wherry_api/networking/link_local.ts";
 import type { ApiCore, CoreRequest, Identity } from "../core.ts";
 import { serviceAddresses } from "./services/address_range.ts";
 import { ipAddressFieldsOf } from "./services/allocator.ts";
@@ -27,7 +28,11 @@ const coreV1 = { group: "", version: "v1" };
  * `kubernetes`. Also updates that Service's endpoints. Safe to call at every start, and from several servers.
  */
 export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOptions): Promise<void> {
-  for (const name of namespaces) await ensureObject(api, { ...coreV1, plural: "namespaces" }, undefined, name, {});
+  for (const name of namespaces) {
+    // A new cluster has no apps of earlier versions.
+    const metadata = name === "kube-system" ? { annotations: { [linkLocalDefaultAnnotation]: "closed" } } : {};
+    await ensureObject(api, { ...coreV1, plural: "namespaces" }, undefined, name, { metadata });
+  }
   for (const [name, priorityClass] of Object.entries(systemPriorityClasses))
     await ensureObject(
       api,

@@ -30,9 +30,8 @@ export interface PodNetwork {
   checkWireguard(request: WireguardCheckRequest): Promise<WireguardCheck>;
   /**
    * Configures the network namespace of process `pid`: loopback, eth0 with `address`, and a default route. Idempotent.
-   * With `mayUseIpv6`, the pod also reaches IPv6 hosts while no NetworkPolicy restricts its egress.
    */
-  attach(podUid: string, pid: number, address: string, mayUseIpv6?: boolean): Promise<void>;
+  attach(podUid: string, pid: number, address: string, permissions?: PodPermissions): Promise<void>;
   /** Lists the connections to the listening ports in the network namespace of process `pid`. Empty if that fails. */
   clientConnections(pid: number): Promise<readonly ClientConnection[]>;
   /** Resets some of those connections. Does nothing if the kernel cannot (CONFIG_INET_DIAG_DESTROY). */
@@ -46,6 +45,13 @@ export interface PodNetwork {
   restore(): Promise<NetworkRepairResult>;
   /** Removes everything that `prepareNode` created. */
   tearDownNode(): Promise<void>;
+}
+
+export interface PodPermissions {
+  /** The pod also reaches IPv6 hosts while no NetworkPolicy restricts its egress. */
+  readonly mayUseIpv6?: boolean;
+  /** The pod's source addresses are not checked. */
+  readonly mayRouteForOthers?: boolean;
 }
 
 export interface NodeNetworkConfig {

@@ -57,6 +57,52 @@ ${neighbourSnatChain}  chain postrouting {
 `;
 }
 
+/** The pods' addresses by the names of their veths. Such a veth carries no other source address. */
+export type PodSources = ReadonlyMap<string, string>;
+
+/** Replaces the elements of the sets that `sourceCheckRules` declares. */
+export function podSourcesScript(sources: PodSources): string {
+  const elementsBySet = {
+    checked: [...sources.keys()].map((veth) => `"${veth}"`),
+    macs: [...sources].map(([veth, address]) => `"${veth}" . ${macOf(address)}`),
+    sources: [...sources].map(([veth, address]) => `"${veth}" . ${address}`),
+  };
+  return Object.entries(elementsBySet)
+    .map(([name, elements]) => {
+      const flush = `flush set bridge ${podTable} ${name}\n`;
+      return elements.length === 0
+        ? flush
+        : `${flush}add element bridge ${podTable} ${name} { ${elements.join(", ")} }\n`;
+    })
+    .join("");
+}
+
+/** Reads the output of `nft list set` for the set `sources`. */
+export function parsePodSources(listing: string): Map<string, string> {
+  const elements = listing.matchAll(/"(whr[0-9a-f]{12})" \. (\d+\.\d+\.\d+\.\d+)/g);
+  return new Map([...elements].map(([, veth = "", address = ""]) => [veth, address]));
+}
+
+/**
+ * Builds the rules that drop frames with a false source, in the table of `bridgeRules`. A false MAC address is dropped
+ * with every protocol, because the bridge would learn it. So is a VLAN tag, because a receiver strips the tag 0.
+ */
+export const sourceCheckRules = `table bridge ${podTable} {
+  set checked { type ifname; }
+  set macs { type ifname . ether_addr; }
+  set sources { type ifname . ipv4_addr; }
+  chain check_sources {
+    type filter hook prerouting priority dstnat - 5; policy accept;
+    iifname != @checked accept
+    iifname . ether saddr != @macs drop
+    ether type { 0x8100, 0x88a8 } drop
+    ether type ip iifname . ip saddr != @sources drop
+    ether type arp iifname . arp saddr ip != @sources drop
+    ether type arp iifname . arp saddr ether != @macs drop
+  }
+}
+`;
+
 /**
  * Builds the rules that redirect frames between this node's pods to the host, so that they are routed instead of
  * bridged. nftables and conntrack therefore see all pod traffic, with or without br_netfilter.

@@ -1,10 +1,12 @@
 /** Resolves a pod's RuntimeClass to a Docker runtime, and handles runtimes that take over the pod's network. */
+
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
 import { ConfigError } from "../container/environment.ts";
 import type { ObservedSandbox } from "../container/runtime.ts";
+import { mayRouteForOthers } from "../network/pod_privileges.ts";
 import { runningSandbox } from "./actions.ts";
 import type { PodContext } from "./worker_context.ts";
 
@@ -62,7 +64,10 @@ export async function ensurePodAddress(podContext: PodContext, pod: Observed<Pod
   await runtimeCache.refresh(podContext.identity.uid);
   const sandbox = runningSandbox(podContext.observation());
   const state = await addressState(podContext, sandbox);
-  if (state === "lost") await podNetwork.attach(podContext.identity.uid, sandbox?.pid ?? 0, sandbox?.podAddress ?? "");
+  if (state === "lost")
+    await podNetwork.attach(podContext.identity.uid, sandbox?.pid ?? 0, sandbox?.podAddress ?? "", {
+      mayRouteForOthers: mayRouteForOthers(pod),
+    });
   if (state === "takenByContainer")
     throw new ConfigError(
       `the runtime of RuntimeClass "${pod.spec.runtimeClassName}" gives the pod's network to one container at a time, ` +

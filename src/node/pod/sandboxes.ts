@@ -5,6 +5,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
 import { sandboxConfig } from "../container/config.ts";
 import { ConfigError } from "../container/environment.ts";
+import { mayRouteForOthers } from "../network/pod_privileges.ts";
 import { hasStorageThatMayHang } from "../volumes/hanging_storage.ts";
 import { addressState, handlerLabel, runtimeHandlerOf } from "./runtime_class.ts";
 import type { PodContext } from "./worker_context.ts";
@@ -104,8 +105,9 @@ export class PodSandboxes {
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
       // Such a runtime would also keep an IPv6 address when a NetworkPolicy takes it away.
       const mayUseIpv6 = pod !== undefined && !isFork(pod) && !pod.spec.runtimeClassName;
+      const permissions = { mayUseIpv6, mayRouteForOthers: pod !== undefined && mayRouteForOthers(pod) };
       if ((await addressState(this.#podContext, sandbox)) !== "takenByContainer")
-        await context.podNetwork.attach(identity.uid, pid, address, mayUseIpv6);
+        await context.podNetwork.attach(identity.uid, pid, address, permissions);
     }
     this.#attachedId = sandboxId;
   }

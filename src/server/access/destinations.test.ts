@@ -72,7 +72,7 @@ test.each([
   ["192.0.2.1 587/TCP 169.254.43.1", "mail:587"],
   ["192.0.2.1 53/UDP 10.42.0.3", "mail:53/udp"],
   ["192.0.2.1 26/TCP 10.42.0.3", "mail:26"],
-  ["169.254.7.7 80/TCP", "never"],
+  ["169.254.7.7 80/TCP", "--link-local"],
 ])("the connection %s needs the allowance %p", (connection, expected) => {
   expect(opener(connection)).toBe(expected);
 });

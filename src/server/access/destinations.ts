@@ -12,12 +12,14 @@ import { proxyAddress } from "../../policy/ingress_proxy.ts";
 import { serverPortsOf, shortPort } from "../../wherry_api/access/connections.ts";
 import {
   type Limits,
+  linkLocalAccess,
   namespaceAccess,
   networkAccess,
   networksOfLabels,
   publishedPortAccess,
 } from "../../wherry_api/access/limits.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { linkLocalCidr } from "../../wherry_api/networking/link_local.ts";
 import { internalNames } from "./internal_names.ts";
 import type { Connection } from "./operations.ts";
 
@@ -76,7 +78,10 @@ export class Destinations {
     const atAddress = `port ${shortPort(port)} of ${address}`;
     const forGood = [{ to: atAddress, anonymous: atAddress, command: undefined }];
     if (isRelayed && openProxyPorts.includes(port)) return [];
-    if (!isRelayed && !endsIn(this.#limits.clusterCidr)) return endsIn("169.254.0.0/16") ? forGood : [];
+    if (!isRelayed && !endsIn(this.#limits.clusterCidr)) {
+      if (!endsIn(linkLocalCidr) || this.#limits.allowed.includes(linkLocalAccess)) return [];
+      return [{ to: atAddress, anonymous: atAddress, command: this.#allowCommand(["--link-local"]) }];
+    }
     const internal = this.#at(address);
     // The userspace proxy hides the pod behind a Service from the rules.
     if (internal !== undefined) return isRelayed ? forGood : this.#closed(internal, port);
@@ -153,10 +158,15 @@ export class Destinations {
       app !== undefined && this.#isFoundByName(app, namespace)
         ? ["--connect-to", published ? `${app}:${shortPort(published)}` : app]
         : [access];
-    const own = { name: limits.apps[0] ?? limits.namespace, namespace: limits.namespace };
     const prefix = port === undefined ? "" : `port ${shortPort(port)} of `;
-    const command = wherryCommand(["access", "allow", own.name, ...target], namespaceToName(own));
+    const command = this.#allowCommand(target);
     return [{ to: prefix + (app ?? namespace), anonymous: `${prefix}another app`, command }];
+  }
+
+  #allowCommand(what: readonly string[]): string {
+    const { apps, namespace } = this.#limits;
+    const own = { name: apps[0] ?? namespace, namespace };
+    return wherryCommand(["access", "allow", own.name, ...what], namespaceToName(own));
   }
 
   #podsOf(owner: Owner): Observed<Pod>[] {

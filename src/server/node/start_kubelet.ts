@@ -27,6 +27,7 @@ import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import type { StoragePlugin } from "../../node/volumes/storage_plugin.ts";
 import { PolicyController } from "../../policy/controller.ts";
 import { ForkIsolation } from "../../policy/forks/isolation.ts";
+import { LinkLocalGuard } from "../../policy/link_local/guard.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
 import { httpMetricFamilies } from "../../proxy/http_metrics.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
@@ -298,7 +299,9 @@ function startFirewalls(
     }),
   });
   lifecycle.trackTask("isolation of forks", forks.run(lifecycle.stopSignal));
-  return allGates([policies, forks]);
+  const linkLocal = new LinkLocalGuard({ clock, log: common.log, namespaces, firewall: env.linkLocalFirewall });
+  lifecycle.trackTask("link-local addresses", linkLocal.run(lifecycle.stopSignal));
+  return allGates([policies, forks, linkLocal]);
 }
 
 /** Starts the provisioner for local-path volumes on this node. */

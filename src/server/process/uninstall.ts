@@ -42,6 +42,7 @@ import { type DockerVolumes, dockerVolumes, volumesOfCluster } from "../../node/
 import { bridgeName } from "../../node/network/pod_rules.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { removeForkRules } from "../../policy/real/kernel_forks.ts";
+import { removeLinkLocalRules } from "../../policy/real/kernel_link_local.ts";
 import { removePolicies } from "../../policy/real/kernel_policies.ts";
 import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
@@ -281,6 +282,7 @@ async function removeNetwork(dataDir: string, log: Log, print: (line: string) =>
   await removePolicies();
   await removeHostLocalNodeIp();
   await removeForkRules();
+  await removeLinkLocalRules();
   await print("Removed the pod network.");
   for (const path of [logindDropInPath, oldLogindDropInPath]) await rm(path, { force: true });
   await removeShutdownDropIns();

@@ -61,6 +61,7 @@ import { hostIpv6Reader } from "../../node/network/real/host_ipv6.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { findWireguardProblem } from "../../node/network/real/wireguard_support.ts";
 import { KernelForks } from "../../policy/real/kernel_forks.ts";
+import { KernelLinkLocal } from "../../policy/real/kernel_link_local.ts";
 import { KernelPolicies } from "../../policy/real/kernel_policies.ts";
 import { enableFlowAccounting, readKernelFlows } from "../../proxy/dataplane/conntrack/flow_stats.ts";
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
@@ -365,6 +366,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       moveToPrivateAddress: (privateAddress) => move.resolve({ privateAddress }),
       policyFirewall: new KernelPolicies((addresses) => podNetwork.restrictIpv6(addresses)),
       forkFirewall: new KernelForks(),
+      linkLocalFirewall: new KernelLinkLocal(),
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),
       isHostShuttingDown,
       podFiles: realPodFiles,

@@ -68,8 +68,8 @@ try {
   const startNetwork = async () => {
     const started = createPodNetwork(log, "169.254.43.1", "/nowhere/wireguard.key");
     await started.prepareNode(cidrs);
-    await started.attach("web", web, "10.42.0.2/24", true);
-    await started.attach("other", other, "10.42.0.3/24", true);
+    await started.attach("web", web, "10.42.0.2/24", { mayUseIpv6: true });
+    await started.attach("other", other, "10.42.0.3/24", { mayUseIpv6: true });
     return started;
   };
   const isForwarding = () => readFileSync("/proc/sys/net/ipv6/conf/all/forwarding", "utf8") === "1\n";

@@ -3,6 +3,7 @@ import * as z from "zod/mini";
 import type { NetworkPolicy, NetworkPolicyPeer } from "../../kinds/networking/network_policy.ts";
 import { tryParseJson } from "../../lib/json/try_parse.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { linkLocalCidr } from "../networking/link_local.ts";
 import { accessLabel, limitsAnnotation, limitsPolicyName } from "./names.ts";
 
 /** What a workload's own settings keep in backups (`cluster/inventory/backup_settings.ts`). */
@@ -49,6 +50,7 @@ export const networksOfLabels = (labels: unknown): string[] =>
   );
 
 export const apiTokenAccess = "a token for the API";
+export const linkLocalAccess = "connections to link-local addresses";
 export const networkAccess = (name: string): string => `access to other apps on the network ${name}`;
 export const namespaceAccess = (name: string): string => `connections to the namespace ${name}`;
 /** `port` is a port of the servers, such as "587/TCP". */
@@ -86,10 +88,12 @@ export function limitsPolicy(limits: Limits): NetworkPolicy {
   const inNamespace = (name: string) => ({
     namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": name } },
   });
+  // A cloud's metadata service, which has the server's credentials, has a link-local address. So does Wherry's proxy,
+  // which would lead to other apps.
+  const closedLinkLocal = allowed.includes(linkLocalAccess) ? "169.254.43.1/32" : linkLocalCidr;
   const peers: NetworkPolicyPeer[] = [
     { podSelector: {} },
-    // A cloud's metadata service, which has the server's credentials, has a link-local address.
-    { ipBlock: { cidr: "0.0.0.0/0", except: [clusterCidr, "169.254.0.0/16"] } },
+    { ipBlock: { cidr: "0.0.0.0/0", except: [clusterCidr, closedLinkLocal] } },
     ...named(namespaceAccess("")).map(inNamespace),
     ...named(networkAccess("")).flatMap((network) =>
       networkLabelPrefixes.map((prefix) => ({

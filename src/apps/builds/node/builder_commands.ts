@@ -4,6 +4,7 @@
  */
 import { buildStepIpv6Cidr, podIpv6Cidr } from "../../../lib/node_ipv6.ts";
 import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import { metadataIpv6Addresses } from "../../../wherry_api/networking/link_local.ts";
 import type { EgressPolicy, RegistryLogin } from "../operations.ts";
 import { type BuildSpec, contextDirectory } from "../protocol.ts";
 import { dockerConfigOf } from "./docker_config.ts";
@@ -31,9 +32,6 @@ export const containerdCacheMarker = "buildkit/containerd-overlayfs";
 const stepNetwork = { cidr: "169.254.200.0/24", gateway: "169.254.200.1/24" };
 
 const unrestricted: EgressPolicy = { rules: ["return"], dnsProtocols: ["tcp", "udp"] };
-
-/** The metadata services of AWS, Google Cloud, Akamai and Scaleway, which are link-local in IPv4. */
-const metadataIpv6Addresses = ["fd00:ec2::254", "fd20:ce::254", "fd00:a9fe:a9fe::1", "fd00:42::42"];
 
 /** The flags that give the steps IPv6. */
 export const daemonIpv6Flags = ["--ipv6", `--fixed-cidr-v6=${buildStepIpv6Cidr}`];

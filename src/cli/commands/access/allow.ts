@@ -1,13 +1,23 @@
 import { Command } from "@commander-js/extra-typings";
-import { resourcePath } from "../../../client/rest/api_connection.ts";
-import { findObject, readList } from "../../../client/rest/object.ts";
+import { objectName } from "../../../apps/compose/names.ts";
+import type { DeploymentId } from "../../../apps/deploy/record/record.ts";
+import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject, readList, readObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { serverPortsOf, shortPort } from "../../../wherry_api/access/connections.ts";
-import { limitsOf, limitsPolicy, namespaceAccess, publishedPortAccess } from "../../../wherry_api/access/limits.ts";
+import {
+  limitsOf,
+  limitsPolicy,
+  linkLocalAccess,
+  namespaceAccess,
+  publishedPortAccess,
+} from "../../../wherry_api/access/limits.ts";
 import { limitsPolicyName } from "../../../wherry_api/access/names.ts";
+import { linkLocalDecision } from "../../../wherry_api/networking/link_local.ts";
 import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -27,26 +37,36 @@ export function define(cli: Cli) {
       "Other app that this one may connect to, or APP:PORT[/udp] for only a port that it publishes; repeatable",
       commaSeparated,
     )
+    .option("--link-local", "Let the app connect to link-local addresses, such as a cloud's metadata service")
+    .option("--no-link-local", "Close link-local addresses to the app, as they are to a new one")
     .addHelpText(
       "after",
-      '\nExamples:\n  wherry access allow shop "read access to the server\'s /srv/photos"\n  wherry access allow shop --connect-to search\n  wherry access allow shop --connect-to mail:587',
+      '\nExamples:\n  wherry access allow shop "read access to the server\'s /srv/photos"\n  wherry access allow shop --connect-to search\n  wherry access allow shop --connect-to mail:587\n  wherry access allow shop --link-local',
     )
-    .action(async (app, access, { connectTo = [] }) => {
-      if (access.length + connectTo.length === 0) throw new UsageError("specify what to allow, or --connect-to");
+    .action(async (app, access, { connectTo = [], linkLocal }) => {
+      if (access.length + connectTo.length === 0 && linkLocal === undefined)
+        throw new UsageError("specify what to allow, --connect-to or --link-local");
+      if (linkLocal === false && access.includes(linkLocalAccess))
+        throw new UsageError(`--no-link-local contradicts "${linkLocalAccess}"`);
       const { api } = await cli.session();
       rejectEmptyNamespace(cli.flags);
-      const { name, namespace } = (await findApp(cli, app)).id;
+      const { id } = await findApp(cli, app);
+      const { name, namespace } = id;
+      if (linkLocal === false && id.type !== "compose")
+        throw new Error(`${app} consists of Kubernetes manifests, whose connections only a NetworkPolicy can limit`);
       const inAnyNamespace = { ...cli, flags: { ...cli.flags, namespace: undefined } };
-      const added = [...access];
+      const added = [...new Set([...access, ...(linkLocal ? [linkLocalAccess] : [])])];
       for (const other of connectTo) added.push(await connectionAccess(inAnyNamespace, other));
       const path = resourcePath(networkPolicyKind, namespace, limitsPolicyName);
       await retryOnConflict(async () => {
         const stored = await findObject(api, path);
+        if (stored === undefined && added.length === 0) return;
         const limits = {
           ...limitsOf(namespace, stored),
           ...(stored === undefined && { apps: [name], isPending: true }),
         };
-        const { metadata, spec } = limitsPolicy({ ...limits, allowed: [...limits.allowed, ...added] });
+        const kept = limits.allowed.filter((one) => one !== linkLocalAccess || linkLocal !== false);
+        const { metadata, spec } = limitsPolicy({ ...limits, allowed: [...kept, ...added] });
         const body = { ...stored, metadata: { ...stored?.metadata, ...metadata }, spec };
         await api.json(
           stored
@@ -54,8 +74,25 @@ export function define(cli: Cli) {
             : { method: "POST", path: resourcePath(networkPolicyKind, namespace), body },
         );
       });
-      await cli.print(printable(`${app}, and everyone who may deploy it, can now have ${added.join(", ")}.`));
+      if (linkLocal === false || added.includes(linkLocalAccess)) await decideLinkLocal(api, id, linkLocal !== false);
+      if (added.length > 0)
+        await cli.print(printable(`${app}, and everyone who may deploy it, can now have ${added.join(", ")}.`));
+      if (linkLocal === false) await cli.print(printable(`${app} can no longer connect to link-local addresses.`));
     });
+}
+
+/** The decision is stored in the Namespace, which only an admin can change, so no deploy or rollback undoes it. */
+function decideLinkLocal(api: RestClient, { name, namespace }: DeploymentId, isAllowed: boolean): Promise<void> {
+  return retryOnConflict(async () => {
+    const stored = await readObject(api, namespaceKind, undefined, namespace);
+    const annotations = linkLocalDecision(stored, objectName(name), isAllowed);
+    await api.json({
+      method: "PATCH",
+      path: resourcePath(namespaceKind, undefined, namespace),
+      contentType: "application/merge-patch+json",
+      body: { metadata: { resourceVersion: stored.metadata.resourceVersion, annotations } },
+    });
+  });
 }
 
 /** `target` is APP, APP:PORT or APP:PORT/PROTOCOL. */

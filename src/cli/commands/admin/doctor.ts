@@ -20,6 +20,7 @@ import { diskForecastFindings } from "../../../health/diagnosis/findings/forecas
 import { isPodFinding } from "../../../health/diagnosis/findings/health_findings.ts";
 import { hostFindings } from "../../../health/diagnosis/findings/host_findings.ts";
 import { ipv6Findings } from "../../../health/diagnosis/findings/ipv6_findings.ts";
+import { linkLocalFindings } from "../../../health/diagnosis/findings/link_local_findings.ts";
 import { manifestFindings } from "../../../health/diagnosis/findings/manifest_findings.ts";
 import { memoryWaitFindings } from "../../../health/diagnosis/findings/memory_findings.ts";
 import { nodeCheckFindings } from "../../../health/diagnosis/findings/node_check_findings.ts";
@@ -150,6 +151,7 @@ export function define(cli: Cli) {
         ...outsideForks([...unfinishedRollbackFindings(records), ...closedRouteFindings(closedRoutes)], namespaces),
         ...outsideForks(await readTemplateFindings(cli, records), namespaces),
         ...(canListObjects ? await readAlertSetupFindings((await cli.session()).api) : []),
+        ...(canListObjects ? linkLocalFindings(namespaces ?? [], clusterOrError.pods) : []),
         ...plainHttpFindings(appsReport?.ingresses ?? []),
         ...manifestFindings(manifestsReports),
         ...buildxFindings(hostInfo?.hasBuildx),

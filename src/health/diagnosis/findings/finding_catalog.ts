@@ -48,6 +48,7 @@ const apps = {
   ServiceWithoutEndpoints: withoutAlert("medium", "A published Service selects no pod", "Correct its selector"),
   PlainHttp: withoutAlert("low", "A domain has a certificate from Wherry, but [does not redirect HTTP to HTTPS](../guides/domains.md#https)", "Run the command that it shows"),
   ConnectionRefused: withoutAlert("medium", "An app's [limits](../guides/people-and-jobs.md#an-apps-limits) have refused a connection in the last hour", "An admin runs the `wherry access allow` command that it shows"),
+  ReachesLinkLocal: withoutAlert("low", "An app that an earlier version deployed can connect to [link-local addresses](../security-model.md#link-local-addresses), such as a cloud's metadata service", "`wherry access allow APP --no-link-local`, or `--link-local` to keep them"),
   RefusalsUnknown: withoutAlert("low", "A node of an app with limits did not say which connections they have refused", "`wherry status`"),
   NoMemoryCeiling: withoutAlert("low", "A service is exempt from [the memory ceiling](../guides/memory.md#the-ceiling), because it was above it", "Limit it with `--memory`"),
   RouteClosed: withoutAlert("high", "An Ingress is [closed](../kubernetes/reference/ingress-annotations.md#closed-routes)", "Change its annotations"),

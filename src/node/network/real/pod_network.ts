@@ -24,10 +24,12 @@ import type {
   NodeNetworkConfig,
   NodeRoute,
   PodNetwork,
+  PodPermissions,
 } from "../pod_network_link.ts";
-import { bridgeName, bridgeRules, natRules, podTable } from "../pod_rules.ts";
+import { bridgeName, natRules, podTable } from "../pod_rules.ts";
 import { sourceTable } from "../source_rules.ts";
 import { hostVethNameOf } from "../veth_name.ts";
+import { BridgeTable } from "./bridge_table.ts";
 import {
   ensureSourceFilter,
   openFirewallsForPods,
@@ -83,7 +85,7 @@ class LinuxPodNetwork implements PodNetwork {
   #restoreCount = 0;
   #firewallQueue: Promise<string[]> = Promise.resolve([]);
   #firewall: Pick<NetworkRepairResult, "problems" | "fixCommand"> = { problems: [] };
-  #bridgeProblems: readonly string[] = [];
+  readonly #bridgeTable = new BridgeTable();
   readonly #proxyAddress: string;
 
   constructor(log: Log, proxyAddress: string, keyFile: string) {
@@ -103,7 +105,7 @@ class LinuxPodNetwork implements PodNetwork {
       const firewallSetup = ensureSourceFilter({ clusterCidr, serviceCidr, nodes }).then(() =>
         openForwardChain(clusterCidr),
       );
-      await Promise.all([this.#prepareBridge(config), natSetup, this.#applyBridgeRules(config), firewallSetup]);
+      await Promise.all([this.#prepareBridge(config), natSetup, this.#bridgeTable.write(config), firewallSetup]);
       await this.#ipv6.maintain(true);
       await this.#applySysctls();
       await this.#keepHalfClosedConnections();
@@ -111,13 +113,6 @@ class LinuxPodNetwork implements PodNetwork {
     } catch (error) {
       throw new Error("Cannot prepare the pod network of this node", { cause: error });
     }
-  }
-
-  async #applyBridgeRules(config: NodeNetworkConfig): Promise<void> {
-    const { code, stderr } = await run("nft", ["-f", "-"], bridgeRules(config));
-    const nftError = `nft: ${stderr.trim().split("\n")[0]}`;
-    const problem = `this kernel does not support nftables on bridges (CONFIG_NF_TABLES_BRIDGE), so Services and NetworkPolicies may not work between pods on this node: use the distribution's kernel (${nftError})`;
-    this.#bridgeProblems = code === 0 ? [] : [problem];
   }
 
   /** Returns the MTU of the default route's interface. With a larger pod MTU, outgoing packets would be fragmented. */
@@ -198,7 +193,7 @@ class LinuxPodNetwork implements PodNetwork {
       restored.push(...(await this.#routes.openFirewalls()));
       restored.push(...(await this.#openFirewallsForPods(config)));
     }
-    const problems = [...this.#bridgeProblems, ...this.#firewall.problems, ...this.#routes.problems];
+    const problems = [...this.#bridgeTable.problems, ...this.#firewall.problems, ...this.#routes.problems];
     return { restored, problems, fixCommand: this.#firewall.fixCommand, rulesMayHaveChanged: shouldCheckRules };
   }
 
@@ -239,11 +234,9 @@ class LinuxPodNetwork implements PodNetwork {
     routes: ReadonlySet<string>,
     shouldCheckRules: boolean,
   ): Promise<string[]> {
-    const [rules, bridgeChain] = await Promise.all([
+    const [rules, isBridgeTableMissing] = await Promise.all([
       shouldCheckRules ? run("nft", ["list", "chain", "ip", podTable, "postrouting"]) : undefined,
-      shouldCheckRules && this.#bridgeProblems.length === 0
-        ? run("nft", ["list", "chain", "bridge", podTable, "prerouting"])
-        : undefined,
+      shouldCheckRules && this.#bridgeTable.isMissing(),
     ]);
     // Read synchronously, because each asynchronous read would wake this thread three times.
     const devices = readFileSync("/proc/net/dev", "utf8");
@@ -257,10 +250,7 @@ class LinuxPodNetwork implements PodNetwork {
         missing.push(`link ${hostVethNameOf(uid)}`);
     const wanted = [`${podCidr} dev ${bridgeName}`, `${clusterCidr} unreachable`, `${serviceCidr} unreachable`];
     for (const route of wanted) if (!routes.has(route)) missing.push(`route ${route}`);
-    const isTableMissing = [rules?.stdout.includes("masquerade"), bridgeChain?.stdout.includes("daddr set")].includes(
-      false,
-    );
-    if (isTableMissing) missing.push(`nft table ${podTable}`);
+    if (rules?.stdout.includes("masquerade") === false || isBridgeTableMissing) missing.push(`nft table ${podTable}`);
     for (const [at, [path, value]] of sysctls.entries())
       if (sysctlValues[at]?.trim() !== value && !this.#unwritableSysctls.has(path)) missing.push(`sysctl ${path}`);
     return missing;
@@ -303,8 +293,11 @@ class LinuxPodNetwork implements PodNetwork {
     };
   }
 
-  async attach(podUid: string, pid: number, address: string, mayUseIpv6 = false): Promise<void> {
+  async attach(podUid: string, pid: number, address: string, permissions: PodPermissions = {}): Promise<void> {
+    const { mayUseIpv6 = false, mayRouteForOthers = false } = permissions;
     const netns = await netnsOf(pid);
+    const source = mayRouteForOthers ? undefined : address.replace(/\/.*/, "");
+    await this.#bridgeTable.setSource(hostVethNameOf(podUid), source);
     await this.#attachWithRetry(podUid, pid, address);
     const pod = { pid, address, netns, mayUseIpv6 };
     this.#pods.set(podUid, pod);
@@ -394,6 +387,7 @@ class LinuxPodNetwork implements PodNetwork {
     this.#pods.delete(podUid);
     this.#ipv6.detach(podUid);
     await this.#removeVeth(hostVethNameOf(podUid));
+    await this.#bridgeTable.setSource(hostVethNameOf(podUid), undefined);
   }
 
   async #removeVeth(veth: string): Promise<void> {
@@ -415,7 +409,8 @@ class LinuxPodNetwork implements PodNetwork {
     const networks = [...routes.stdout.matchAll(unreachableRoutePattern)].map((match) => match[1] ?? "");
     for (const network of networks)
       await run("ip", ["route", "del", "unreachable", network, "metric", String(lastResortMetric)]);
-    for (const family of ["ip", "bridge"]) await run("nft", ["delete", "table", family, podTable]);
+    await run("nft", ["delete", "table", "ip", podTable]);
+    await this.#bridgeTable.remove();
     await removePodFirewallRules(networks);
   }
 }
