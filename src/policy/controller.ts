@@ -13,6 +13,7 @@ import { backoffDelayMs } from "../lib/backoff.ts";
 import { isLimitsPolicy } from "../wherry_api/access/names.ts";
 import { type AdmittedClientsLookup, createAdmittedClientsLookup } from "./admitted_clients.ts";
 import { ComposePolicyWarnings } from "./compose_policy_warnings.ts";
+import { withoutLocalPorts } from "./local_ports.ts";
 import { buildPolicyView, type PolicyInputs, type PolicyPod } from "./policy_plan.ts";
 import { policyPod } from "./policy_pod.ts";
 import type { NodeNetwork, PolicyFirewall } from "./policy_view.ts";
@@ -204,13 +205,13 @@ export class PolicyController {
       return undefined;
     }
     const { node, clusterDns, serviceCidr } = this.#options;
-    const { namespaceLabels, frontends } = this.#referencedObjects;
+    const { namespaceLabels, frontends, services, pods } = this.#referencedObjects;
     return {
       node,
       clusterDns,
       serviceCidr,
       frontends,
-      policies,
+      policies: withoutLocalPorts(policies, services.list(), (namespace) => pods.list(namespace)),
       pods: this.#pods(this.#referencedObjects),
       namespaces: namespaceLabels,
     };

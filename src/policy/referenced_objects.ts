@@ -6,10 +6,12 @@ import type { Random } from "../env/random.ts";
 import { type Namespace, namespaceKind } from "../kinds/core/namespace.ts";
 import { type Node, nodeKind } from "../kinds/core/node.ts";
 import { type Pod, podKind } from "../kinds/core/pod.ts";
+import { type Service, serviceKind } from "../kinds/core/service.ts";
 import { type Gateway, gatewayKind } from "../kinds/gateway/gateway.ts";
 import { type GatewayClass, gatewayClassKind, gatewayControllerName } from "../kinds/gateway/gateway_class.ts";
 import type { KubeObject, Observed } from "../kinds/kind.ts";
 import type { Frontend } from "./ingress_proxy.ts";
+import { localTargetsOf } from "./local_ports.ts";
 import { policyPod } from "./policy_pod.ts";
 import { gatewayFrontends, nodeFrontends } from "./proxy_frontends.ts";
 
@@ -22,11 +24,12 @@ export interface ReferencedObjectsOptions {
 }
 
 /**
- * Watches the objects that NetworkPolicies refer to: pods, namespaces, Nodes and Gateways. The watches use memory, so
- * they run only while policies exist.
+ * Watches the objects that NetworkPolicies refer to: pods, namespaces, Services, Nodes and Gateways. The watches use
+ * memory, so they run only while policies exist.
  */
 export class ReferencedObjects {
   readonly pods: Informer<Pod>;
+  readonly services: Informer<Service>;
   readonly #namespaces: Informer<Namespace>;
   readonly #nodes: Informer<Node>;
   readonly #gateways: Informer<Gateway>;
@@ -49,6 +52,7 @@ export class ReferencedObjects {
       return informer;
     };
     this.pods = watch(new Informer(podKind, options), (pod) => policyPod(pod, options.nodeName));
+    this.services = watch(new Informer(serviceKind, options), localTargetsOf);
     this.#namespaces = watch(new Informer(namespaceKind, options), ({ metadata }) => metadata.labels);
     this.#nodes = watch(new Informer(nodeKind, options), nodeFrontends);
     this.#gateways = watch(new Informer(gatewayKind, options), (gateway) => [
@@ -58,7 +62,7 @@ export class ReferencedObjects {
     this.#gatewayClasses = watch(new Informer(gatewayClassKind, options), ({ spec }) => spec.controllerName);
     // Do not wait for the Gateway informer, which may never sync if a user has replaced the Gateway CRD. It is safe to
     // go on without Gateways, because a missing Gateway can only make the firewall rules stricter.
-    this.synced = Promise.all([this.pods.synced, this.#namespaces.synced, this.#nodes.synced]);
+    this.synced = Promise.all([this.pods.synced, this.#namespaces.synced, this.#nodes.synced, this.services.synced]);
   }
 
   /** The IPs and ports at which Ingresses and Gateways are served. */

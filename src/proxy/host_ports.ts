@@ -3,6 +3,7 @@
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { isStrictSubnet, parseCidr } from "../lib/ip.ts";
+import { equalJson } from "../lib/json/fields.ts";
 import { isReservedForHttp } from "../wherry_api/networking/held_ports.ts";
 import type { HostListeningPort, Listener } from "./state.ts";
 
@@ -25,8 +26,8 @@ export interface HostPortOptions {
   /** The sockets on which host processes listen. */
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
   /**
-   * The listeners of Services that are exposed on all addresses of the node. If a host process listens on the same
-   * port, the host process takes precedence and keeps its traffic.
+   * The listeners of Services that are exposed on all addresses of the node, or only at 127.0.0.1. If a host process
+   * listens on the same port, the host process takes precedence and keeps its traffic.
    */
   readonly wildcardListeners?: readonly Listener[] | undefined;
 }
@@ -109,6 +110,14 @@ export function computeHostPorts(
     const hostSockets = listeningPorts.filter(
       (socket) => socket.protocol === protocol && socket.port === frontend.port,
     );
+    if (frontend.type === "clusterIP") {
+      // Load balancers with addresses of their own can have the same port, and so can a pod.
+      const isTaken =
+        hostSockets.some((socket) => conflicts(socket, frontend.address)) ||
+        listeners.some((other) => other.protocol === protocol && equalJson(other.frontend, frontend));
+      if (!isTaken) listeners.push(listener);
+      continue;
+    }
     if (hostSockets.some(({ address }) => address === "0.0.0.0")) continue;
     exemptPorts.push(...hostSockets);
     listeners.push(listener);

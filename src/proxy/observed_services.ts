@@ -10,6 +10,7 @@ import { isMarkedAsCopy } from "../wherry_api/storage/namespace_copy.ts";
 import {
   healthCheckOf,
   localEndpointAddresses,
+  loopbackListenersOf,
   type RuleOptions,
   restrictedPodProblems,
   serviceListeners,
@@ -27,8 +28,8 @@ import type { HealthCheck, Listener } from "./state.ts";
 export interface ServicesView {
   readonly listeners: readonly Listener[];
   /**
-   * Additional listeners that publish a Service's ports on all addresses of the node. If a host process already listens
-   * on such a port, the traffic still goes to that process.
+   * Additional listeners that publish a Service's ports on all addresses of the node, or only at 127.0.0.1. If a host
+   * process already listens on such a port, the traffic still goes to that process.
    */
   readonly wildcardListeners: readonly Listener[];
   /** The IPs of the endpoints on this node. */
@@ -202,7 +203,10 @@ export class ObservedServices {
     const namespace = this.#namespaces?.get(undefined, service.metadata.namespace ?? "");
     return {
       listeners,
-      wildcardListeners: wildcardListenersOf(service, listeners, this.#options),
+      wildcardListeners: [
+        ...wildcardListenersOf(service, listeners, this.#options),
+        ...loopbackListenersOf(service, listeners, this.#options),
+      ],
       ownEndpoints: localEndpointAddresses(slices, this.#options.nodeName),
       healthChecks: check === undefined ? [] : [check],
       dnsRecords: clusterRecordsOf({ namespaces: namespace ? [namespace] : [], services: [service], slices }).services,

@@ -11,6 +11,7 @@ import {
   dnsAddressesOf,
   hasReadyEndpoint,
   healthCheckOf,
+  loopbackListenersOf,
   type RuleOptions,
   restrictedPodProblems,
   serviceListeners,
@@ -520,6 +521,55 @@ test("hasReadyEndpoint requires an endpoint that is ready and not terminating", 
   const otherPodEndpoint = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "theirs" } };
   expect(hasReadyEndpoint([slice("web", [otherPodEndpoint])], "192.0.2.7", "mine")).toBe(false);
   expect(hasReadyEndpoint([slice("web", [otherPodEndpoint, ownEndpoint])], "192.0.2.7", "mine")).toBe(true);
+});
+
+describe("a local port", () => {
+  const options = { nodeName: "a", nodeIp: "192.0.2.1" };
+  const listenersOf = (annotations: Record<string, string> = {}, extraOptions: RuleOptions = {}) => {
+    const ports = [
+      { name: "db", port: 5432, nodePort: 30001 },
+      { name: "web", port: 80 },
+    ];
+    const plain = service("web", { type: "LoadBalancer", ports, externalIPs: ["198.51.100.1"] });
+    const marks = { "wherry.io/all-addresses": "true", "wherry.io/local-ports": "5432/TCP", ...annotations };
+    const loadBalancer = {
+      ...plain,
+      metadata: { ...plain.metadata, annotations: marks },
+      status: { loadBalancer: { ingress: [{ ip: "192.0.2.1" }, { ip: "192.0.2.2" }] } },
+    };
+    const slices = [slice("web", [endpoint("10.42.1.5")], ports)];
+    const allOptions = { ...options, ...extraOptions };
+    const regular = serviceListeners(loadBalancer, slices, allOptions);
+    const loopback = loopbackListenersOf(loadBalancer, regular, allOptions);
+    return { loopback, all: [...regular, ...wildcardListenersOf(loadBalancer, regular, allOptions), ...loopback] };
+  };
+
+  test("is served only at the cluster IP and at 127.0.0.1, and the Service's other ports stay public", () => {
+    const { all } = listenersOf();
+    expect(all.filter(({ key }) => key.includes(":db/")).map(({ frontend }) => frontend)).toEqual([
+      { type: "clusterIP", address: "10.43.0.9", port: 5432 },
+      { type: "clusterIP", address: "127.0.0.1", port: 5432 },
+    ]);
+    expect(all.map(({ frontend }) => frontend)).toContainEqual({ type: "nodePort", port: 80 });
+  });
+
+  test("is not served while its database is replaced, or if it is the server's own", () => {
+    expect(listenersOf({ "wherry.io/closed": "db" }).loopback).toEqual([]);
+    expect(listenersOf({}, { serverPorts: [5432] }).loopback).toEqual([]);
+  });
+
+  test.each([
+    ["127.0.0.1", 0],
+    ["0.0.0.0", 0],
+    ["127.0.0.53", 1],
+  ])("with a host process at %s, two Services get %d listeners", (address, count) => {
+    const { listeners } = computeHostPorts([], {
+      serviceCidr: "10.43.0.0/16",
+      listeningPorts: [{ protocol: "TCP", address, port: 5432 }],
+      wildcardListeners: [...listenersOf().loopback, ...listenersOf().loopback],
+    });
+    expect(listeners).toHaveLength(count);
+  });
 });
 
 describe("a LoadBalancer Service that is exposed on all of the node's addresses", () => {

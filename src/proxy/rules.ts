@@ -7,6 +7,7 @@ import type { Observed } from "../kinds/kind.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { isClosed } from "../wherry_api/networking/closed_service.ts";
 import { formatPort, heldPortEntry, heldPortsOf, isReservedForHttp } from "../wherry_api/networking/held_ports.ts";
+import { localPortsOf, loopbackAddress } from "../wherry_api/networking/local_ports.ts";
 import { parseProxyAnnotations } from "./service_annotations.ts";
 import { candidatesFor, type NodeTopology, usableEndpoints } from "./service_endpoints.ts";
 import type { EndpointAddress, HealthCheck, Listener } from "./state.ts";
@@ -100,6 +101,34 @@ export function wildcardListenersOf(
 }
 
 /**
+ * Implements the annotation wherry.io/local-ports: returns the listeners at 127.0.0.1 that take the place of a load
+ * balancer's. As in `wildcardListenersOf`, a port without endpoints gets none.
+ */
+export function loopbackListenersOf(
+  service: Observed<Service>,
+  regularListeners: readonly Listener[],
+  options: RuleOptions,
+): Listener[] {
+  if (isClosed(service.metadata)) return [];
+  const isPortGranted = portGrantChecker(service, options);
+  const addresses = loadBalancerAddresses(service, options);
+  return (service.spec.ports ?? []).flatMap((port): Listener[] => {
+    const isHeld = addresses.some((address) => isPortGranted(address, port));
+    if (!isLocalPort(service, port) || !isHeld || isServerPort(formatPort(port), options)) return [];
+    const listener = regularListeners.find(({ key }) => key === listenerKey(service, port));
+    if (listener === undefined || listener.endpoints.length === 0) return [];
+    const frontend = { type: "clusterIP", address: loopbackAddress, port: port.port } as const;
+    return [{ ...listener, key: `${listener.key}/local`, frontend, exposure: "host" }];
+  });
+}
+
+const isLocalPort = (service: Observed<Service>, port: DeepReadonly<ServicePort>) =>
+  localPortsOf(service).includes(formatPort(port));
+
+const listenerKey = (service: Observed<Service>, { name = "", protocol = "TCP" }: DeepReadonly<ServicePort>) =>
+  `${keyOf(service)}:${name}/${protocol}`;
+
+/**
  * The port number in an `otherPorts` listener. Such a listener forwards all ports that the Service does not list, so
  * the number is only a placeholder. It must still be a valid port, so that the proxy of an earlier release can read the
  * saved state. Port 9 is the discard port.
@@ -172,7 +201,7 @@ function portListeners(
   const routeEndpoints = options.routedEndpoints?.(id, formatPort(port));
   if (routeEndpoints !== undefined) [cluster, local] = [[...routeEndpoints], []];
   const affinitySeconds = affinityOf(service);
-  const key = `${id}:${port.name ?? ""}/${protocol}`;
+  const key = listenerKey(service, port);
   const commonFields = { protocol, ...(affinitySeconds === undefined ? {} : { affinitySeconds }) } as const;
   /**
    * The endpoints for traffic policy Local. If only other nodes have endpoints, packets are dropped (`isSilent`)
@@ -196,6 +225,7 @@ function portListeners(
       ...(spec.internalTrafficPolicy === "Local" ? localOnly : { endpoints: cluster }),
     },
   ];
+  if (isLocalPort(service, port)) return listeners;
   if (
     hasNodePort(service) &&
     port.nodePort &&

@@ -80,6 +80,7 @@ export interface Listener {
    * suffix:
    * - "/node" for a node port;
    * - "/at/ADDRESS" for an external address;
+   * - "/local" for a port that is served only at 127.0.0.1;
    * - "/host" for a host port, where `name` is the pod's name.
    */
   readonly key: string;

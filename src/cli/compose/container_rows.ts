@@ -5,6 +5,7 @@ import { closedTargetPort } from "../../apps/deploy/record/exposure.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { publishedPortsOf } from "../../wherry_api/networking/held_ports.ts";
+import { localPortsOf, loopbackAddress, portIn } from "../../wherry_api/networking/local_ports.ts";
 import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";
 import { type Container, healthOf, type ServiceSelection, specOf } from "./containers.ts";
 import { workloadNameOf } from "./lifecycle.ts";
@@ -59,9 +60,14 @@ export function portMappingsOf({ kubernetesServices }: Pick<RowContext, "kuberne
   // Index 0 marks a one-off container of `compose run`, which no Service routes to.
   const loadBalancerPorts = (container.index === 0 ? [] : kubernetesServices)
     .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
-    .flatMap(publishedPortsOf)
-    .filter(({ targetPort }) => targetPort !== closedTargetPort)
-    .map(({ port, targetPort, protocol }) => portMapping("0.0.0.0", portNumberOf(targetPort), port, protocol));
+    .flatMap((service) =>
+      publishedPortsOf(service)
+        .filter(({ targetPort }) => targetPort !== closedTargetPort)
+        .map((one) => {
+          const address = localPortsOf(service).includes(portIn(one, "port")) ? loopbackAddress : "0.0.0.0";
+          return portMapping(address, portNumberOf(one.targetPort), one.port, one.protocol);
+        }),
+    );
   const hostPorts = (specOf(container)?.ports ?? []).flatMap(({ hostIP, hostPort, containerPort, protocol }) =>
     hostPort ? [portMapping(hostIP || "0.0.0.0", containerPort, hostPort, protocol)] : [],
   );

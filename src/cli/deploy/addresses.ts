@@ -11,6 +11,7 @@ import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { localPortsOf, loopbackAddress } from "../../wherry_api/networking/local_ports.ts";
 import { type HostReport, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
 import { type Notice, showNotices, warningOf } from "../output/events.ts";
@@ -51,6 +52,10 @@ export function publishedAddresses(service: Observed<Service>, nodes: readonly O
   for (const { port, protocol = "TCP" } of (ip && service.spec.ports) || []) {
     // Print ADDRESS:PORT instead of a URL, because the port might not serve HTTP.
     const suffix = `${port}${protocol === "TCP" ? "" : `/${protocol.toLowerCase()}`}`;
+    if (localPortsOf(service).includes(`${port}/${protocol}`)) {
+      addresses.push(`${loopbackAddress}:${suffix}`);
+      continue;
+    }
     const reason = whyClosedToIpv6(service, `${port}/${protocol}`, report);
     const ipv6Address = reason === undefined && ipv6 !== undefined ? `[${ipv6}]:${suffix}` : undefined;
     if (ip !== hostLocalNodeIp) {

@@ -1,6 +1,7 @@
 /** The connections that an app's limits close: the published ports that they can open, and what they have refused. */
 import * as z from "zod/mini";
 import { fieldOf, listAt } from "../../lib/record.ts";
+import { localPortsOf, portIn } from "../networking/local_ports.ts";
 import { containersOfSpec } from "./host_access.ts";
 
 /** GET returns `RefusedConnections`. Parameter: `namespace` (default: all). */
@@ -31,10 +32,11 @@ export function serverPortsOf(object: unknown): string[] {
   const spec = fieldOf(object, "spec");
   const numbered = (field: string) => (port: unknown) =>
     fieldOf(port, field) ? `${fieldOf(port, field)}/${fieldOf(port, "protocol") ?? "TCP"}` : [];
+  const ports = listAt(spec, "ports").filter((port) => !localPortsOf(object).includes(portIn(port, "port")));
   const isExternal = fieldOf(spec, "type") === "LoadBalancer" || listAt(spec, "externalIPs").length > 0;
   return [
-    ...(isExternal ? listAt(spec, "ports").flatMap(numbered("port")) : []),
-    ...listAt(spec, "ports").flatMap(numbered("nodePort")),
+    ...(isExternal ? ports.flatMap(numbered("port")) : []),
+    ...ports.flatMap(numbered("nodePort")),
     ...containersOfSpec(spec)
       .flatMap((container) => listAt(container, "ports"))
       .filter((port) => !String(fieldOf(port, "hostIP")).startsWith("127."))

@@ -4,13 +4,14 @@ import type { ClusterApp } from "../../../health/diagnosis/apps.ts";
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
+import { localPortsOf, loopbackAddress } from "../../../wherry_api/networking/local_ports.ts";
 import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 
 export interface Address {
   readonly text: string;
   /** Set if a browser can open the address. */
   readonly url?: string;
-  /** Set if only pods can reach the address. */
+  /** Set if only pods, or only the server itself, can reach the address. */
   readonly isInternal?: true;
 }
 
@@ -58,6 +59,8 @@ function serviceAddresses({ spec, status, metadata }: Observed<Service>): Addres
   const [external] = status.loadBalancer?.ingress ?? [];
   if (spec.type === "LoadBalancer" && external !== undefined)
     return ports.map(({ port, targetPort, protocol = "TCP", name = "", appProtocol }) => {
+      if (localPortsOf({ metadata }).includes(`${port}/${protocol}`))
+        return { text: `${loopbackAddress}:${port}${protocol === "TCP" ? "" : `/${protocol}`}`, isInternal: true };
       const host = external.ip?.includes(":") ? `[${external.ip}]` : external.ip || external.hostname;
       const text = `${host}:${port}`;
       const isPortIn = (numbers: readonly number[]) => numbers.some((one) => one === port || one === targetPort);

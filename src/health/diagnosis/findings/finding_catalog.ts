@@ -46,6 +46,7 @@ const apps = {
   PodsFail: withoutAlert("medium", "More than five pods are failing", "`wherry status --watch`"),
   DomainAnswers400: withoutAlert("low", "An app answers the check of a domain with status 400", "Add the domain to the app's allowed hosts, or check another path with `--probe`"),
   ServiceWithoutEndpoints: withoutAlert("medium", "A published Service selects no pod", "Correct its selector"),
+  PortOpen: withoutAlert("high", "An earlier release has [opened the port](../guides/compose.md#private-ports) of a database, a cache or a search engine to every host, or one that leads around a password or an allow-list", "Run the command that it shows, or write `0.0.0.0:` before the port"),
   PlainHttp: withoutAlert("low", "A domain has a certificate from Wherry, but [does not redirect HTTP to HTTPS](../guides/domains.md#https)", "Run the command that it shows"),
   ConnectionRefused: withoutAlert("medium", "An app's [limits](../guides/people-and-jobs.md#an-apps-limits) have refused a connection in the last hour", "An admin runs the `wherry access allow` command that it shows"),
   ReachesLinkLocal: withoutAlert("low", "An app that an earlier version deployed can connect to [link-local addresses](../security-model.md#link-local-addresses), such as a cloud's metadata service", "`wherry access allow APP --no-link-local`, or `--link-local` to keep them"),

@@ -8,6 +8,7 @@ import { hasProblem } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import { isWithinGracePeriod } from "../pod_view.ts";
 import { ingressesRoutingTo } from "../routing.ts";
+import { openPortFindings } from "./open_port_findings.ts";
 
 export function healthFindings(
   apps: readonly ClusterApp[],
@@ -18,6 +19,7 @@ export function healthFindings(
   return [
     ...apps.flatMap(appFindings),
     ...apps.flatMap(badRequestFindings),
+    ...apps.flatMap(openPortFindings),
     ...orphanDomainFindings(apps, domainChecks, nowMs),
     ...unmatchedServiceFindings(apps, objects, nowMs),
   ];
