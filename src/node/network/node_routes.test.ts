@@ -1,6 +1,8 @@
 import { expect, test } from "bun:test";
+import { nodeKind } from "../../kinds/core/node.ts";
 import { nodeAt } from "../../wherry_api/node/node.test_support.ts";
 import { hasWireguardDefault, isPublicAndAutomatic } from "../../wherry_api/node/wireguard.ts";
+import { TestNode } from "../kubelet.test_support.ts";
 import { preferredMode, routesOf } from "./node_routes.ts";
 import type { PodNetworkMode } from "./pod_network_mode.ts";
 
@@ -96,4 +98,26 @@ test("a pair uses WireGuard if both are public and automatic, and either has joi
     "vxlan",
   ]);
   expect(modesWith(nodeAt(0, "11.0.0.1"), "auto", nodeAt(1, "11.0.0.2"))).toEqual(["auto", "auto"]);
+});
+
+test("the earlier routes are applied again if a change fails and is then undone", async () => {
+  const own = new TestNode();
+  const { clock, client, network } = own;
+  const { metadata, spec, status } = nodeAt(1, "192.0.2.8");
+  await clock.complete(client.create(nodeKind, { metadata: { name: metadata.name }, spec, status }), 1000);
+  own.start();
+  await clock.advance(20_000);
+  const before = network.routes;
+  expect(before).toHaveLength(1);
+  const setPodCidr = (podCIDR: string) =>
+    clock.complete(client.patch(nodeKind, { name: "n1" }, "application/merge-patch+json", { spec: { podCIDR } }), 1000);
+  // A change that fails has already removed the earlier route.
+  network.remainingFailures = 1;
+  network.routes = [];
+  await setPodCidr("10.42.2.0/24");
+  await clock.advance(100);
+  await setPodCidr("10.42.1.0/24");
+  await clock.advance(20_000);
+  expect(network.routes).toEqual(before);
+  await own.stop();
 });

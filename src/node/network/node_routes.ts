@@ -151,6 +151,8 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
         });
       lastError = "";
     } catch (error) {
+      // The failed attempt may have removed routes, so the earlier ones must be applied again if they return.
+      appliedRoutesJson = "partly applied";
       const text = describeError(error);
       if (text !== lastError) log.warn("cannot set up routes to pods on other nodes; retrying", { error: text });
       lastError = text;
