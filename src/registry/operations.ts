@@ -99,6 +99,7 @@ export const operations: readonly NodeOperation[] = [
     "build-copy-image": "Makes a server fetch a built image",
     "build-image-archive": "Streams a built image",
     "build-check-image": "Reports whether the node has a built image",
+    "build-list-files": "Lists the files that a build has copied into an image",
     "build-remove-images": "Removes old built images",
     "build-remove-caches": "Deletes the build caches of deleted namespaces",
     "source-build-log": "Returns the log of a Git source's running build from the leader",

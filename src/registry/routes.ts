@@ -129,6 +129,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/builds/:namespace", "builders", "`create` on `builds.wherry` in the namespace", "Builds an image, and streams its log"],
     ["POST /wherry/v1/builds/:namespace/context", "builders", "The same, as the user who started the build", "Uploads a piece of a build's context"],
     ["POST /wherry/v1/builds/:namespace/lookup", "users", "`create` on `builds.wherry` or on Deployments in the namespace", "Finds the image that was built from the same inputs"],
+    ["POST /wherry/v1/builds/:namespace/files", "builders", "`create` on `builds.wherry` in the namespace", "Lists the files that were copied into an image of the namespace"],
 
     ["GET /wherry/v1/sources", "users", callerRights, "Lists the Git sources"],
     ["POST /wherry/v1/sources", "admins", "`create` on `sources.wherry`", "Adds a Git source, which deploys with the caller's rights"],

@@ -16,6 +16,8 @@ import {
   buildFailedError,
   buildsPath,
   type ContextPiece,
+  CopiedFilesResult,
+  copiedFilesTimeoutMs,
   type ImageQuery,
   ImageQueryResult,
   pieceBytes,
@@ -80,6 +82,30 @@ export async function findBuiltImage(api: RestClient, namespace: string, body: I
   } catch (error) {
     if (error instanceof StatusError && [403, 404].includes(error.code)) return undefined;
     throw error;
+  }
+}
+
+/** Returns the paths in its context of the files that were copied into an image. Throws if it cannot be read. */
+export async function listCopiedFiles(
+  api: RestClient,
+  clock: Clock,
+  { namespace, image }: { readonly namespace: string; readonly image: string },
+  signal?: AbortSignal,
+): Promise<string[]> {
+  const stop = signal === undefined ? new AbortController() : childAbortController(signal);
+  const timer = clock.schedule(copiedFilesTimeoutMs, () => stop.abort(new Error("the server has not answered")));
+  const path = `${buildsPath}/${encodeURIComponent(namespace)}/files`;
+  try {
+    for await (const line of readLines(await api.stream({ method: "POST", path, body: { image } }, stop.signal))) {
+      if (line === "") continue;
+      const result = CopiedFilesResult.parse(JSON.parse(line));
+      if ("problem" in result) throw new Error(result.problem);
+      return result.paths;
+    }
+    throw new Error("the response ended early");
+  } finally {
+    timer.cancel();
+    stop.abort();
   }
 }
 

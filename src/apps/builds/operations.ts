@@ -1,7 +1,7 @@
 /** The calls that a server makes to nodes for builds. */
 import { z } from "zod";
 import { DiffIds } from "../../lib/images/layers.ts";
-import { BuildSpec, BuiltImage, ContextPiece, Failure } from "./protocol.ts";
+import { BuildSpec, BuiltImage, ContextPiece, CopiedFiles, CopiedFilesQuery, Failure } from "./protocol.ts";
 
 const Empty = z.object({});
 
@@ -133,6 +133,14 @@ export const checkImage = {
   allowed: "servers",
   request: z.object({ image: z.string() }),
   result: z.object({ isPresent: z.boolean() }),
+} as const;
+
+/** Lists the files that the COPY and ADD steps of an image's build have taken from its context. */
+export const listImageFiles = {
+  name: "build-list-files",
+  allowed: "servers",
+  request: CopiedFilesQuery,
+  result: CopiedFiles,
 } as const;
 
 /** Deletes the caches of all other namespaces. */

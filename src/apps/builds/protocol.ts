@@ -105,6 +105,15 @@ export const ImageQuery = z.object({
 export type ImageQuery = z.infer<typeof ImageQuery>;
 export const ImageQueryResult = z.object({ built: BuiltImage.optional() });
 
+/** Asks which files of its context an image has, for an image whose build was not recorded. */
+export const CopiedFilesQuery = z.object({ image: imageReference });
+export const maxCopiedFiles = 5000;
+export const CopiedFiles = z.object({ paths: z.array(z.string()).max(maxCopiedFiles) });
+export const CopiedFilesResult = z.union([CopiedFiles, z.object({ problem: z.string() })]);
+export type CopiedFilesResult = z.infer<typeof CopiedFilesResult>;
+/** A node reads the entire image. */
+export const copiedFilesTimeoutMs = 5 * 60_000;
+
 export type FailureReason =
   | "InvalidContext"
   | "ContextTooLarge"

@@ -19,6 +19,7 @@ import { findFork } from "./fork/find.ts";
 import { k3sKindAdvice } from "./k3s_kinds.ts";
 import { locationOf } from "./location.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
+import type { Hazard } from "./plan/hazard.ts";
 import type { ParsedObject, Reader, ReadResult } from "./read/input.ts";
 import { withoutAppliedByAnnotation } from "./record/membership.ts";
 import type { Owner } from "./record/record.ts";
@@ -61,6 +62,8 @@ export interface Bundle {
    * replacement.
    */
   readonly replacedByDotEnv?: readonly string[] | undefined;
+  /** The open questions about the files of an upload's builds. */
+  readonly buildHazards?: readonly Hazard[] | undefined;
   /** The hostname that the user gave with `wherry deploy --host`. */
   readonly domain?: string | undefined;
   /** The files and settings that the objects were made from. The release stores them. */

@@ -1,10 +1,13 @@
 /** Prepares an image build from the flags of `wherry build`. */
 import type { BuildSecret } from "../../apps/compose/service_builds.ts";
+import type { BuildFiles } from "../../apps/deploy/builds/build_files.ts";
 import { InvalidBuildSetting, type PreparedBuild, prepareBuild } from "../../apps/deploy/builds/prepare.ts";
+import type { Selection } from "../../apps/deploy/builds/untracked/selection.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName } from "../path.ts";
 import { diskBuildFiles } from "./disk_files.ts";
+import { selectBuildFiles } from "./untracked_files.ts";
 
 /**
  * The flags of `wherry build`, which work like the `docker build` flags with the same names. Paths are relative to the
@@ -21,9 +24,15 @@ export interface BuildFlags {
   readonly pull?: boolean | undefined;
   readonly secret?: readonly string[] | undefined;
   readonly buildContext?: readonly string[] | undefined;
+  readonly allow?: readonly string[] | undefined;
 }
 
-export async function prepareBuildFromFlags(cli: Cli, contextPath: string, flags: BuildFlags): Promise<PreparedBuild> {
+/** The image's name stands in for an app, under which the answers about its files are stored. */
+export async function prepareBuildFromFlags(
+  cli: Cli,
+  contextPath: string,
+  flags: BuildFlags,
+): Promise<PreparedBuild & { readonly selection: Selection }> {
   const { workingDirectory, environment } = cli.env;
   const context = absolutePath(workingDirectory, contextPath);
   const build = {
@@ -37,8 +46,19 @@ export async function prepareBuildFromFlags(cli: Cli, contextPath: string, flags
     additional_contexts: Object.fromEntries((flags.buildContext ?? []).map((text) => parseContext(cli, text))),
   };
   const secrets = (flags.secret ?? []).map((text) => parseSecret(cli, text));
+  const name = flags.name ?? defaultImageName(context);
+  const prepare = (files: BuildFiles) => prepareBuild(files, name, { build, secrets });
   try {
-    return await prepareBuild(diskBuildFiles(cli), flags.name ?? defaultImageName(context), { build, secrets });
+    // A wrong flag is reported before the cluster is needed.
+    await prepare({ ...diskBuildFiles(cli), walk: () => [] });
+    const selection = await selectBuildFiles(cli, {
+      app: { name, namespace: (await cli.session()).namespace },
+      builds: [{ service: name, build }],
+      directory: context,
+      envFiles: [],
+      allow: flags.allow,
+    });
+    return { ...(await prepare(selection.files)), selection };
   } catch (error) {
     throw error instanceof InvalidBuildSetting ? new UsageError(error.message) : error;
   }

@@ -13,6 +13,7 @@ import type { PushResult } from "../images/push_image.ts";
 import { markDeployedBuilds, recordBuilds } from "./builds/history.ts";
 import { buildWithLocalDocker } from "./builds/local_docker.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
+import { selectProjectFiles } from "./builds/untracked_files.ts";
 import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, reloadServices } from "./deployment.ts";
 import { noteFirewallGaps } from "./firewall_notes.ts";
 import { isInFork, movedTagError } from "./fork_images.ts";
@@ -77,7 +78,8 @@ export async function applyProject(
   const build = async () => {
     if (converted.builds.length > 0 && (await isInFork(cli, target.namespace)))
       throw movedTagError(target.namespace, "--build", "Use wherry deploy, which builds in the cluster");
-    builtImages = await buildWithLocalDocker(cli, withBaseBuilds(converted.builds, deployment.services));
+    const builds = withBaseBuilds(converted.builds, deployment.services);
+    builtImages = await buildWithLocalDocker(cli, builds, await selectProjectFiles(cli, deployment, builds, allow));
     await recordBuilds(context.api, target, converted.builds, {});
     return { bundle };
   };

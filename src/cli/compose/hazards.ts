@@ -10,6 +10,7 @@ import type { Preview } from "../../apps/deploy/preview.ts";
 import { RehearsalError } from "../../apps/deploy/rehearsal/rehearse.ts";
 import { noUndoHazardId } from "../../apps/deploy/rehearsal/undo.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
+import { isUsedByBuild } from "../builds/untracked_files.ts";
 import type { Cli } from "../cli.ts";
 import { withFailure } from "../errors.ts";
 import { collect } from "../flags.ts";
@@ -74,8 +75,8 @@ export async function reportAllowedHazards(
   { hazards }: Pick<Preview, "hazards">,
   allow: readonly string[] = [],
 ) {
-  // A rehearsal finds its own hazard, which no preview has.
-  for (const id of allow.filter((one) => one !== noUndoHazardId)) {
+  // A rehearsal and a build find their own hazards, which no preview has.
+  for (const id of allow.filter((one) => one !== noUndoHazardId && !isUsedByBuild(cli, one))) {
     const hazard = hazards.find((candidate) => candidate.id === id);
     await showNotices(
       cli,

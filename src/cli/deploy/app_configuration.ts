@@ -34,5 +34,5 @@ export async function withAppConfiguration(
     readLive: (mount, isFile) => readLiveFiles(cli, target, mount, isFile),
   });
   const deployer: Cli = { ...withEnv, mountSources };
-  return { deployer, target, mountSources, ignored };
+  return { deployer, target, mountSources };
 }

@@ -4,6 +4,7 @@ import { posix } from "node:path";
 import type { LocalDirectories, LocalFile, MountSource } from "../../apps/compose/context.ts";
 import { placeholderFilePattern } from "../../apps/compose/volumes/binds.ts";
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
+import { isUsedByBuild } from "../builds/untracked_files.ts";
 import type { Cli } from "../cli.ts";
 import { localDirectories, readLocalFiles } from "../compose/files.ts";
 import { withFailure } from "../errors.ts";
@@ -324,8 +325,13 @@ export class KeptMounts implements LocalDirectories {
       `To deploy yours, add ${pathsOf(outcome)
         .map((path) => this.#flagFor(path))
         .join(" ")}`;
+    const built = this.#input.allow.flatMap((id) =>
+      id.startsWith(replacePrefix) && isUsedByBuild(this.#cli, id)
+        ? absolutePath(this.#input.directory, id.slice(replacePrefix.length))
+        : [],
+    );
     const unused = this.#allowed(replacePrefix).filter(
-      (one) => ![...this.#outcomes.keys()].some((to) => isWithin(to, one) || isWithin(one, to)),
+      (one) => ![...this.#outcomes.keys(), ...built].some((to) => isWithin(to, one) || isWithin(one, to)),
     );
     const shortNote = (paths: readonly string[], text: (names: string) => string) =>
       note(paths.slice(0, maxNames), (names) =>
@@ -364,7 +370,8 @@ export class KeptMounts implements LocalDirectories {
       ...note(pathsOf("added"), (names) => `${app} has no ${names} yet, so it gets this checkout's, which Git ignores`),
       ...note(
         unused,
-        (names) => `--allow replaces nothing at ${names}, because no file that Git ignores is mounted there`,
+        (names) =>
+          `--allow replaces nothing at ${names}, because no file that Git ignores is mounted or built in there`,
       ),
       ...(ignored.gitProblem && pathsOf("kept", "withheld", "omitted").length > 0
         ? [

@@ -2,7 +2,6 @@
 
 import type { BuiltImages } from "../../apps/compose/context.ts";
 import { objectName } from "../../apps/compose/names.ts";
-import type { ServiceBuild } from "../../apps/compose/service_builds.ts";
 import type { BuiltServices } from "../../apps/deploy/builds/build_services.ts";
 import { type Preview, withEdits } from "../../apps/deploy/preview.ts";
 import { isClosedByLabels } from "../../apps/deploy/record/exposure.ts";
@@ -19,6 +18,7 @@ import { showBuilds } from "../builds/show_build.ts";
 import type { Cli } from "../cli.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
+import { selectProjectFiles } from "../compose/builds/untracked_files.ts";
 import {
   type ComposeDeployment,
   checkDataNotInUseOnHost,
@@ -33,7 +33,9 @@ import { planImages, prepareImages } from "../compose/up_images.ts";
 import { deployContext } from "../deploy_context.ts";
 import { withFailure } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
+import { printable } from "../output/table.ts";
 import { printableLines } from "../sources/source_details.ts";
+import { isAboutMounts, type KeptMounts } from "./kept_mounts.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
 import { trialOnServer } from "./trial.ts";
@@ -43,11 +45,11 @@ export async function deployProject(
   cli: Cli,
   target: TargetWithFiles,
   request: DeployRequest,
-  onPlanned?: (builds: readonly ServiceBuild[]) => Promise<void>,
+  keptMounts?: KeptMounts,
 ): Promise<DeployedApp | undefined> {
   cli.events?.setResult({ app: target.name, namespace: target.namespace });
   const options = {
-    allow: request.allow,
+    allow: keptMounts ? request.allow?.filter((one) => !isAboutMounts(one)) : request.allow,
     prunes: request.prunes,
     refreshesServices: true,
     settingsChange: request.change,
@@ -59,7 +61,8 @@ export async function deployProject(
   await checkDataNotInUseOnHost(cli, preBuildPlan);
   const review = (preview: Preview) => checkDomainIsKept(cli, target, request, preview);
   const { builds } = preBuildPlan.converted;
-  await onPlanned?.(builds);
+  const selection = await selectProjectFiles(cli, preBuildPlan, builds, request.allow);
+  for (const note of keptMounts?.notes() ?? []) await showNotices(cli, noteOf`IgnoredFiles: ${printable(note)}`);
   const { api } = await cli.session();
   if (request.isDryRun) {
     const preview = await withEdits(api, preBuildPlan.bundle, await checkDeployment(cli, preBuildPlan, options));
@@ -84,7 +87,7 @@ export async function deployProject(
   const build = async () => {
     if (!(await projectExists(cli, target))) await warnOfDockerProject(cli, target.name);
     const built = await showBuilds(cli, request.isVerbose, (onEvent) =>
-      buildInCluster(cli, preBuildPlan, builds, { noCache: request.noCache, pull: request.pull, onEvent }),
+      buildInCluster(cli, preBuildPlan, builds, selection, { noCache: request.noCache, pull: request.pull, onEvent }),
     );
     images = built.images;
     const deployment = { ...(await planWithImages(cli, target, images)), buildLog: built.log || undefined };

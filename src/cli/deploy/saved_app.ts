@@ -205,7 +205,7 @@ export async function deployFiles(
       readyTimeoutMs: flags.timeoutMs,
       release: { via: "cli", commit: origin?.commit, isVariableChange: flags.isVariableChange },
     },
-    build: buildPlan?.servicesToBuild.length ? build : undefined,
+    build: buildPlan?.servicesToBuild.length || loaded.hasAnswers ? build : undefined,
     policy: flags.policy,
     images: { pulls: flags.pull, named: origin?.image },
     trial: trialOnServer(cli, flags),

@@ -100,15 +100,6 @@ test("what Git does not track keeps its mode", async () => {
   expect(await modesIn(on("linux").cli, `${root}/untracked/bin`)).toMatchObject({ "": 0o755, cache: 0o775 });
 });
 
-test("a note names a .git that is in a build's context", async () => {
-  const { cli, warnings } = on("linux");
-  await deployed(cli, `${root}/origin`);
-  expect(warnings).toEqual([]);
-  sh("git clone -q origin whole; rm whole/.dockerignore");
-  await deployed(cli, `${root}/whole`);
-  expect(warnings).toEqual([expect.stringMatching(/whole\/.git .*dockerignore/)]);
-});
-
 test("on Windows without Git, a file is executable if it starts with #!, and a note says why", async () => {
   const { cli, warnings } = onDriveC("no-such-git");
   expect(await modesIn(cli, "/C:/windows/bin")).toEqual({ "": 0o755, "library.sh": 0o755, run: 0o644 });

@@ -43,7 +43,7 @@ class Checkout {
     this.#isLinux = (cli.env.platform ?? "linux") === "linux";
   }
 
-  /** Like `LocalFiles.walk`. Only a build passes `shouldEnter`. Reading an entry prints the notes on it. */
+  /** Like `LocalFiles.walk`. Reading an entry prints the notes on it. */
   async *walk(root: string, shouldEnter?: (directory: string) => boolean): AsyncGenerator<ContextEntry> {
     for await (const entry of this.#cli.env.files.walk(root, shouldEnter)) {
       const path = posix.resolve(root, entry.path);
@@ -58,7 +58,7 @@ class Checkout {
           ...entry,
           mode,
           ...modeOnDisk,
-          read: () => this.#readWithNotes(path, entry, shouldEnter !== undefined),
+          read: () => this.#readWithNotes(path, entry),
         };
       }
     }
@@ -106,12 +106,7 @@ class Checkout {
     return Boolean(index?.size);
   }
 
-  async *#readWithNotes(path: string, entry: LocalEntry, isOfBuild: boolean): AsyncGenerator<Uint8Array> {
-    if (isOfBuild && entry.path === ".git/HEAD")
-      await this.#note(
-        path,
-        `${posix.dirname(path)} is in the build's context and differs between clones, so a deploy from another clone may restart the app. Unless the build needs it, add .git to .dockerignore`,
-      );
+  async *#readWithNotes(path: string, entry: LocalEntry): AsyncGenerator<Uint8Array> {
     let isFirst = true;
     for await (const chunk of entry.read()) {
       if (isFirst && /^#![^[\n][^\n]*\r\n/.test(Buffer.from(chunk.subarray(0, 256)).toString("latin1")))

@@ -112,11 +112,16 @@ function asArchiveError(error: unknown): unknown {
   return error;
 }
 
-/** Reads an uncompressed archive to its end. */
-export async function scanArchive(archive: AsyncIterable<Uint8Array>): Promise<ArchiveContents> {
+/** Reads an uncompressed archive to its end. `readEntry` gets each entry's content, and must read all of it. */
+export async function scanArchive(
+  archive: AsyncIterable<Uint8Array>,
+  readEntry: (path: string, content: AsyncIterable<Uint8Array>) => Promise<void> = async (_, content) => {
+    for await (const _chunk of content);
+  },
+): Promise<ArchiveContents> {
   const contents = emptyContents();
   try {
-    for await (const { content } of readAndRecordEntries(archive, contents)) for await (const _ of content);
+    for await (const { path, content } of readAndRecordEntries(archive, contents)) await readEntry(path, content);
   } catch (error) {
     throw asArchiveError(error);
   }

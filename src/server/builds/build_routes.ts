@@ -5,10 +5,19 @@ import type { Identity } from "../../api/core.ts";
 import { jsonResponse, methodNotAllowed, streamResponse } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import { type CoordinatorOptions, coordinateBuild, findImage } from "../../apps/builds/cluster/coordinator.ts";
+import { findCopiedFiles } from "../../apps/builds/cluster/copied_files.ts";
 import { writeContext } from "../../apps/builds/operations.ts";
-import { type BuildEvent, BuildSpec, ContextPiece, ImageQuery, maxRequestBytes } from "../../apps/builds/protocol.ts";
+import {
+  type BuildEvent,
+  BuildSpec,
+  ContextPiece,
+  CopiedFilesQuery,
+  type CopiedFilesResult,
+  ImageQuery,
+  maxRequestBytes,
+} from "../../apps/builds/protocol.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
-import type { Log } from "../../env/log.ts";
+import { describeError, type Log } from "../../env/log.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
@@ -58,6 +67,19 @@ export async function serveLookup(options: BuildRouteOptions, request: Request, 
   return jsonResponse(200, { built: await findImage(options, namespace, query) });
 }
 
+/** Lists the files that were copied into an image. The answer is streamed, because a large image takes minutes. */
+export async function serveCopiedFiles(options: BuildRouteOptions, request: Request, identity: Identity) {
+  const namespace = authorizedNamespace(options, request, identity);
+  const { image } = await readJson(request, CopiedFilesQuery, bodyOptions);
+  const events = eventStream<CopiedFilesResult>(options, (send, signal) =>
+    findCopiedFiles(options, namespace, image, signal).then(
+      (paths) => send({ paths }),
+      (error: unknown) => send({ problem: describeError(error) }),
+    ),
+  );
+  return streamResponse(events, [], "application/x-ndjson");
+}
+
 /** Streams a build's events. The build is cancelled if the client disconnects. */
 export async function serveBuild(options: BuildRouteOptions, request: Request, identity: Identity): Promise<Response> {
   const namespace = authorizedNamespace(options, request, identity);
@@ -66,7 +88,7 @@ export async function serveBuild(options: BuildRouteOptions, request: Request, i
   if (metadata.deletionTimestamp !== undefined)
     throw new StatusError(403, "Forbidden", `cannot build in the namespace ${namespace}, because it is being deleted`);
   const job = { id: uuid(options.random), user: identity.name, namespace, namespaceUid: metadata.uid, spec };
-  const events = eventStream(options, async (send, signal) => {
+  const events = eventStream<BuildEvent>(options, async (send, signal) => {
     const outcome = await coordinateBuild(options, { job, signal, send });
     const result = "built" in outcome ? outcome.built.image : signal.aborted ? "Cancelled" : outcome.failure.reason;
     options.log.info("a build has ended", { build: `${namespace}/${spec.name}`, user: identity.name, result });
@@ -94,9 +116,9 @@ export async function serveContextUpload(options: BuildRouteOptions, request: Re
  * Streams the events of `work` as JSON lines. No backpressure is needed, because the node that runs the build limits
  * the size of the build log.
  */
-function eventStream(
+function eventStream<Event>(
   { clock, stopSignal }: BuildRouteOptions,
-  work: (send: (event: BuildEvent) => void, signal: AbortSignal) => Promise<void>,
+  work: (send: (event: Event) => void, signal: AbortSignal) => Promise<void>,
 ): ReadableStream<Uint8Array> {
   const stop = childAbortController(stopSignal);
   let timer: Timer | undefined;

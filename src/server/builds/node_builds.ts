@@ -6,12 +6,14 @@
 import type { BuilderHost } from "../../apps/builds/node/builder.ts";
 import { BuiltImages } from "../../apps/builds/node/built_images.ts";
 import { BuildCaches } from "../../apps/builds/node/cache.ts";
+import { copiedFilesIn } from "../../apps/builds/node/copied_files.ts";
 import { BuildQueue } from "../../apps/builds/node/queue.ts";
 import { diskShortageError, type NodeResources } from "../../apps/builds/node/resources.ts";
 import {
   checkImage,
   copyImage,
   downloadBuiltImage,
+  listImageFiles,
   prepareBuild,
   removeCaches,
   removeImages,
@@ -45,6 +47,7 @@ type BuildOperationName = (
   | typeof writeContext
   | typeof copyImage
   | typeof checkImage
+  | typeof listImageFiles
   | typeof removeImages
   | typeof removeCaches
 )["name"];
@@ -105,6 +108,10 @@ export async function openNodeBuilds(
         return {};
       },
       "build-check-image": async (body) => ({ isPresent: await builtImages.has(checkImage.request.parse(body).image) }),
+      "build-list-files": async (body, { signal }) => {
+        const archive = await runtime.saveImage(listImageFiles.request.parse(body).image, signal);
+        return { paths: await copiedFilesIn(archive) };
+      },
       "build-remove-caches": async (body) => {
         await queue.deleteCaches(removeCaches.request.parse(body).keptNamespaceUids);
         return {};

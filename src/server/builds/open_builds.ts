@@ -52,5 +52,9 @@ export function imageBuildRoutes(
       path: "/wherry/v1/builds/:namespace/lookup",
       handle: async (request, { identity }) => (await load()).serveLookup(options, request, identity),
     },
+    {
+      path: "/wherry/v1/builds/:namespace/files",
+      handle: async (request, { identity }) => (await load()).serveCopiedFiles(options, request, identity),
+    },
   ];
 }

@@ -25,6 +25,7 @@ const operationNames = [
   "build-context",
   "build-copy-image",
   "build-check-image",
+  "build-list-files",
   "build-remove-images",
   "build-remove-caches",
 ] as const;

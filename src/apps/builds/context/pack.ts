@@ -128,7 +128,7 @@ async function inputsDigestOf(entries: readonly ContextEntry[], spec: BuildSpec)
   return digest.of(spec);
 }
 
-async function* archiveOf(entries: readonly LocalEntry[]): AsyncGenerator<Uint8Array> {
+export async function* archiveOf(entries: readonly LocalEntry[]): AsyncGenerator<Uint8Array> {
   for (const entry of entries)
     if (entry.type === "file") yield* fileArchive(entry);
     else yield tarHeader(entry);

@@ -13,13 +13,16 @@ import { createObject } from "../objects.ts";
 import { settingsAmong } from "../settings/saved.ts";
 import type { BuildFiles } from "./build_files.ts";
 import { inBuildOrder, type PreparedService } from "./order.ts";
-import { prepareBuild } from "./prepare.ts";
+import { prepareBuild, withHints } from "./prepare.ts";
+import type { Selection } from "./untracked/selection.ts";
 
 export interface BuildServicesOptions {
   /** The project's objects before the build. Used for the namespace and the project name. */
   readonly bundle: Bundle;
   readonly builds: readonly ServiceBuild[];
   readonly files: BuildFiles;
+  /** What the project's untracked files came to. It has chosen `files`. Absent for a commit, which has none. */
+  readonly selection?: Pick<Selection, "failureHint" | "save"> | undefined;
   /**
    * Existing images, by service name. These services are not rebuilt, but other builds can use their images as a base.
    */
@@ -81,6 +84,16 @@ const maxLogLength = 256 * 1024;
  * ServiceBuildFailed if a build fails, and StatusError if the server rejects the request.
  */
 export async function buildServices(context: DeployContext, options: BuildServicesOptions): Promise<BuiltServices> {
+  const built = await buildAll(context, options).catch(async (error: unknown) => {
+    // The next attempt must not ask again.
+    if (error instanceof ServiceBuildFailed) await options.selection?.save({});
+    throw error;
+  });
+  await options.selection?.save(built.images);
+  return built;
+}
+
+async function buildAll(context: DeployContext, options: BuildServicesOptions): Promise<BuiltServices> {
   const { bundle, builds, files, noCache, pull } = options;
   let log = "";
   const rethrowFor = (service: string) => (error: unknown) => {
@@ -127,6 +140,7 @@ export async function buildServices(context: DeployContext, options: BuildServic
       imagesBySection.get(buildSectionKey) ??
       (await run(build)
         .catch(explainGenerated(bundle, build, () => log))
+        .catch((error) => Promise.reject(withHints(error, [build.gitHint, options.selection?.failureHint(service)])))
         .catch(rethrowFor(service)));
     imagesBySection.set(buildSectionKey, image);
     images.set(service, image);

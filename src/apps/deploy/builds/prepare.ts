@@ -2,7 +2,9 @@
 
 import { posix } from "node:path";
 import { decodeWithBom } from "../../../lib/windows/text.ts";
+import { type CopySource, copySources, mayCover } from "../../builds/context/copy_sources.ts";
 import { rulesForSource } from "../../builds/context/dockerignore.ts";
+import { isGitWithheld, withoutGit } from "../../builds/context/git_directory.ts";
 import { type ContextFiles, findRestoreData, type PackedContext, packContext } from "../../builds/context/pack.ts";
 import { withoutIgnored } from "../../builds/context/without_ignored.ts";
 import { BuildFailed, BuildSpec, buildFailedError } from "../../builds/protocol.ts";
@@ -16,6 +18,19 @@ export interface PreparedBuild {
   readonly context: PackedContext;
   /** The directories from which `context` was packed. */
   readonly directories: readonly ContextFiles[];
+  /** Says that `.git` was left out, if a step would have got it. */
+  readonly gitHint?: string | undefined;
+}
+
+/** A directory that a build with the owner's Dockerfile reads. */
+export interface LocalContext {
+  /** Undefined for the main context. */
+  readonly name: string | undefined;
+  readonly directory: string;
+  /** With `.git`. */
+  readonly files: ContextFiles;
+  /** What the Dockerfile may read from it. */
+  readonly sources: readonly CopySource[];
 }
 
 const imagePrefix = "docker-image://";
@@ -54,19 +69,20 @@ export async function prepareBuild(
     );
   if (build.dockerfile && build.dockerfile_inline !== undefined)
     throw invalidContextError("dockerfile and dockerfile_inline are both set. Remove one of them");
-  const dockerfile = await dockerfilePath(files, build);
-  const dockerfileIgnoreFiles = build.dockerfile_inline === undefined ? [`${dockerfile}.dockerignore`] : [];
-  const main = await contextFiles(files, build.context, dockerfileIgnoreFiles);
-  const text = build.dockerfile_inline ?? (await readRequired(files, dockerfile)).toString();
-  if (/^\uFFFD{2}.?\0/s.test(text)) throw invalidContextError(`${dockerfile} is UTF-16: save it as UTF-8`);
+  const { text, all } = await readContexts(files, build);
   const isGenerated = hasGeneratedHeading(text);
-  const directories = [isGenerated ? withGitIgnore(files, build.context, main, text) : main];
+  const filesOf = ({ name, files: context, sources }: LocalContext) =>
+    isGenerated && name === undefined
+      ? withGitIgnore(files, build.context, context, text)
+      : withoutGit(context, sources);
+  const directories = all.filter(({ name }) => name === undefined).map(filesOf);
   const allSecrets = [...(isGenerated ? await projectSecrets(files, build.context, text) : []), ...secrets];
   const contexts: BuildSpec["contexts"] = [];
   for (const [contextName, source] of Object.entries(build.additional_contexts ?? {})) {
     if (source.startsWith(servicePrefix)) continue;
     const image = source.startsWith(imagePrefix) ? source.slice(imagePrefix.length) : undefined;
-    if (image === undefined) directories.push({ index: contexts.length, ...(await contextFiles(files, source)) });
+    const local = all.find(({ name }) => name === contextName);
+    if (local !== undefined) directories.push({ index: contexts.length, ...filesOf(local) });
     contexts.push({ name: contextName, image });
   }
   const parsed = BuildSpec.safeParse({
@@ -80,11 +96,55 @@ export async function prepareBuild(
     ...(build.no_cache && { noCache: true }),
     ...(build.pull && { pull: true }),
   });
-  if (parsed.success) return { spec: parsed.data, directories, context: await packContext(directories) };
+  const gitHint = isGenerated ? undefined : await gitHintFor(files, all);
+  if (parsed.success) return { spec: parsed.data, directories, gitHint, context: await packContext(directories) };
   const problems = parsed.error.issues.map(
     (issue) => `${issue.path.join(".")}: ${issue.code === "invalid_key" ? issue.issues[0]?.message : issue.message}`,
   );
   throw new InvalidBuildSetting(`invalid build: ${problems.join("; ")}`);
+}
+
+/** Returns the Dockerfile's text, and the contexts that are directories, with the main one first. */
+async function readContexts(files: BuildFiles, build: ServiceBuild["build"]) {
+  const dockerfile = await dockerfilePath(files, build);
+  const dockerfileIgnoreFiles = build.dockerfile_inline === undefined ? [`${dockerfile}.dockerignore`] : [];
+  const main = await contextFiles(files, build.context, dockerfileIgnoreFiles);
+  const text = build.dockerfile_inline ?? (await readRequired(files, dockerfile)).toString();
+  if (/^\uFFFD{2}.?\0/s.test(text)) throw invalidContextError(`${dockerfile} is UTF-16: save it as UTF-8`);
+  const sources = copySources(text, build.args);
+  const sourcesIn = (name: string | undefined) => sources.filter(({ from }) => from === name);
+  const all: LocalContext[] = [
+    { name: undefined, directory: build.context, files: main, sources: sourcesIn(undefined) },
+  ];
+  for (const [name, directory] of Object.entries(build.additional_contexts ?? {}))
+    if (!directory.startsWith(servicePrefix) && !directory.startsWith(imagePrefix) && isLocalContext(directory))
+      all.push({ name, directory, files: await contextFiles(files, directory), sources: sourcesIn(name) });
+  return { text, all };
+}
+
+/**
+ * Returns the directories that the owner's Dockerfile reads. A generated one has its own rules, and so has none. Throws
+ * BuildFailed as `prepareBuild` does.
+ */
+export async function localContextsOf(files: BuildFiles, build: ServiceBuild["build"]): Promise<LocalContext[]> {
+  if (!isLocalContext(build.context)) return [];
+  const { text, all } = await readContexts(files, build);
+  return hasGeneratedHeading(text) ? [] : all;
+}
+
+export async function gitHintFor(files: BuildFiles, contexts: readonly LocalContext[]): Promise<string | undefined> {
+  for (const { directory, files: context, sources } of contexts) {
+    const wouldGetIt = mayCover(sources, ".git", true) && isGitWithheld(context, sources);
+    if (wouldGetIt && (await files.kindOf(posix.join(directory, ".git"))) !== undefined)
+      return 'The build had no .git. If a step needs it, add the line "!.git" to .dockerignore, or give the step the version with a build argument';
+  }
+  return undefined;
+}
+
+/** Adds to the error of a failed step what the build has lacked. */
+export function withHints(error: unknown, hints: readonly (string | undefined)[]): unknown {
+  if (!(error instanceof BuildFailed) || error.failure.reason !== "StepFailed") return error;
+  return new BuildFailed({ ...error.failure, message: [error.message, ...hints].filter(Boolean).join("\n") });
 }
 
 const withGitIgnore = (
@@ -123,7 +183,10 @@ export async function restoreDataSeenByDocker(files: BuildFiles, { build }: Pick
 }
 
 /** Returns the Dockerfile's path. As in Docker, the default is "Dockerfile", with "dockerfile" as a fallback. */
-async function dockerfilePath(files: BuildFiles, { context, dockerfile }: ServiceBuild["build"]): Promise<string> {
+export async function dockerfilePath(
+  files: BuildFiles,
+  { context, dockerfile }: ServiceBuild["build"],
+): Promise<string> {
   if (dockerfile) return posix.isAbsolute(dockerfile) ? dockerfile : posix.join(context, dockerfile);
   const standardPath = posix.join(context, "Dockerfile");
   return (await firstExistingFile(files, [standardPath, posix.join(context, "dockerfile")])) ?? standardPath;

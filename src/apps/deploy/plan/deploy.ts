@@ -87,6 +87,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const hazards = [
     ...(unfinished ?? []).map(({ hazard }) => hazard),
     ...endedForkHazards(comparison),
+    ...(bundle.buildHazards ?? []),
     ...ownerHazards(comparison),
     ...versions.flatMap(({ hazard }) => hazard ?? []),
     ...dataHazards(comparison).filter(({ id }) => !versions.some(({ replaces }) => replaces?.includes(id))),

@@ -16,6 +16,8 @@ export type HazardKind =
   | "restriction"
   /** An object would be taken over from another project, deployment or Git source. */
   | "owner"
+  /** A build would get, or would lose, a file that Git does not track. Its ID starts with the answer, not the kind. */
+  | "build"
   /** A workload would be missing a Secret, ConfigMap or key that it needs. */
   | "in-use";
 
@@ -30,6 +32,8 @@ export interface Hazard {
    * anyway.
    */
   readonly remedy: string;
+  /** For a question with two answers: the ID to give in place of `id`, which leaves the file out of the build. */
+  readonly alternativeId?: string;
   /** Set if a Dockerfile app's settings drop a database, or the volume at `path`. The data is not deleted. */
   readonly dropped?: { readonly service: string; readonly path?: string };
 }

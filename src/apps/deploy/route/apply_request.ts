@@ -28,7 +28,8 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
   const { conclusion, hasConversionFailed } = await deployApp(context, {
     ...{ bundle, policy, images: { pulls } },
     options: { ...loaded.options, digest, release: { via: "console", user } },
-    build: buildPlan?.servicesToBuild.length ? () => build(buildPlan) : undefined,
+    build:
+      buildPlan && (buildPlan.servicesToBuild.length > 0 || loaded.hasAnswers) ? () => build(buildPlan) : undefined,
     trial: { timeoutMs: defaultTrialTimeoutMs, rollsBack: true, follow },
   });
   if (conclusion?.outcome === "failed") {

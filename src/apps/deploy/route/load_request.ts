@@ -5,7 +5,7 @@ import { findObject } from "../../../client/rest/object.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { withService } from "../../compose/domain_text.ts";
-import { treeBuildFiles } from "../builds/build_files.ts";
+import { selectUploadedFiles } from "../builds/untracked/upload.ts";
 import type { Bundle } from "../bundle.ts";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
 import { type DeployContext, DeployError } from "../context.ts";
@@ -44,6 +44,8 @@ export interface LoadedRequest {
   readonly options: PreviewOptions;
   /** Undefined if no service has a build. */
   readonly buildPlan?: BuildPlan;
+  /** True if the builds must run to store an answer about their files, even if they reuse every image. */
+  readonly hasAnswers?: boolean;
   /** Returns the objects to apply, with the given images in place of the placeholders. */
   bundleWith(images: BuiltImages): Promise<Bundle>;
 }
@@ -178,15 +180,32 @@ export async function loadRequest(
   const { builds = [] } = app.read;
   if (builds.length === 0) return { bundle, options, bundleWith };
   const earlierBuilds = request.builds ?? (project && (await readLegacyRequest(api, project)))?.builds ?? [];
-  const files = treeBuildFiles(toFileTree(request.files));
+  const { selection, hazards, mustSave } = await selectUploadedFiles(context, {
+    app: { name: name ?? "", namespace: bundle.namespace },
+    builds,
+    files: request.files,
+    // The command's files are saved ones or a template's, and so are nobody's own.
+    savedFiles: isCommand ? request.files : base?.files,
+    allow: allow ?? [],
+  });
   const buildPlan = await planBuilds(
     context,
-    { bundle, builds, files, pull: request.pull },
+    { bundle, builds, files: selection.files, selection, pull: request.pull },
     earlierBuilds,
     recreate,
     noCache,
   );
-  return { bundle: await bundleWith(buildPlan.images), options, buildPlan, bundleWith };
+  const withQuestions = async (images: BuiltImages): Promise<Bundle> => {
+    const built = await bundleWith(images);
+    return { ...built, buildHazards: hazards, notes: [...built.notes, ...selection.notes] };
+  };
+  return {
+    bundle: await withQuestions(buildPlan.images),
+    options,
+    buildPlan,
+    hasAnswers: mustSave,
+    bundleWith: withQuestions,
+  };
 }
 
 async function findEarlierSettings(api: RestClient, project: ProjectRef): Promise<Settings | undefined> {

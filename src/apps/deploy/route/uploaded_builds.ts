@@ -14,7 +14,7 @@ import { containersOf, isTopLevelWorkload } from "../record/workloads.ts";
 import { listWorkloads } from "../releases/pods.ts";
 import type { ApplyEvent, SavedBuild } from "./protocol.ts";
 
-export type UploadedProject = Pick<BuildServicesOptions, "bundle" | "builds" | "files" | "pull">;
+export type UploadedProject = Pick<BuildServicesOptions, "bundle" | "builds" | "files" | "selection" | "pull">;
 
 export interface BuildPlan {
   readonly project: UploadedProject & Pick<BuildServicesOptions, "noCache" | "reuse">;
@@ -51,6 +51,7 @@ export async function planBuilds(
   const project = { ...uploaded, noCache, reuse: rebuildsAll ? undefined : { running, findLegacy } };
   const planned = await buildServices(context, {
     ...project,
+    selection: undefined,
     // A preview must stay valid after its build, so that the user can still confirm a hazard that the image reveals.
     reuse: project.reuse && { ...project.reuse, onlyRunning: true },
     // The placeholder's tag is the digest, so that any change to an input also changes the digest of the preview.

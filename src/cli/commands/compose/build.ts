@@ -7,6 +7,7 @@ import type { Cli } from "../../cli.ts";
 import { buildAndRecord, builderOption } from "../../compose/builds/builder.ts";
 import { withBaseBuilds } from "../../compose/builds/selection.ts";
 import { checkNamespaceIsFree, loadServices } from "../../compose/deployment.ts";
+import { allowOption, reportAllowedHazards } from "../../compose/hazards.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTargetFromFiles } from "../../compose/target.ts";
 import { collect } from "../../flags.ts";
@@ -30,6 +31,7 @@ export function define(cli: Cli) {
     .option("--with-dependencies", "Also build the services' dependencies")
     .option("-q, --quiet", "Print the log only if a build fails")
     .addOption(builderOption)
+    .addOption(allowOption)
     .addHelpText("after", "\nExample:\n  wherry compose build && wherry compose up -d")
     .action(async (serviceArguments, flags) => {
       const target = await findTargetFromFiles(cli, flags);
@@ -59,6 +61,11 @@ export function define(cli: Cli) {
       const note: NoteTag = (...template) => void notes.push(noteOf(...template));
       for (const { service } of builds) readService(service, { build: project.services[service]?.build }, note);
       for (const { text } of notes) await cli.warn(`note: ${text}`);
-      await buildAndRecord(cli, deployment, builds, { builder: flags.builder, quietBuild: flags.quiet });
+      await buildAndRecord(cli, deployment, builds, {
+        builder: flags.builder,
+        quietBuild: flags.quiet,
+        allow: flags.allow,
+      });
+      await reportAllowedHazards(cli, { hazards: [] }, flags.allow);
     });
 }

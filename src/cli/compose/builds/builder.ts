@@ -7,13 +7,15 @@ import { BuildFailed } from "../../../apps/builds/protocol.ts";
 import type { ServiceBuild } from "../../../apps/compose/service_builds.ts";
 import type { BuiltServices } from "../../../apps/deploy/builds/build_services.ts";
 import { remoteContextOf } from "../../../apps/deploy/builds/prepare.ts";
+import type { Selection } from "../../../apps/deploy/builds/untracked/selection.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import type { ComposeDeployment } from "../deployment.ts";
+import { type ComposeDeployment, ensureNamespace } from "../deployment.ts";
 import { isInFork, movedTagError } from "../fork_images.ts";
 import { buildInCluster } from "./cluster.ts";
 import { recordBuilds } from "./history.ts";
 import { buildWithLocalDocker, canBuildLocally } from "./local_docker.ts";
+import { selectProjectFiles } from "./untracked_files.ts";
 
 export const builderOption = new Option(
   "--builder <name>",
@@ -23,6 +25,8 @@ export const builderOption = new Option(
 export interface BuilderFlags {
   readonly builder?: "cluster" | "local" | undefined;
   readonly quietBuild?: boolean | undefined;
+  /** May answer the questions about untracked files. */
+  readonly allow?: readonly string[] | undefined;
 }
 
 /** Builds the images, and records them for later commands. Returns the build log if the build ran in the cluster. */
@@ -44,8 +48,13 @@ export async function buildAndRecord(
   const keepsTags = await isInFork(cli, namespace);
   if (keepsTags && flags.builder === "local") throw movedTagError(namespace, "--builder local", "Omit that flag");
   const builder = keepsTags ? "cluster" : flags.builder;
-  const built = await tryClusterBuild(cli, deployment, builds, { ...flags, builder });
-  if (built === undefined) await buildWithLocalDocker(cli, builds, flags.quietBuild);
+  const selection = await selectProjectFiles(cli, deployment, builds, flags.allow);
+  const built = await tryClusterBuild(cli, deployment, builds, selection, { ...flags, builder });
+  if (built === undefined) {
+    // The answers about the files are stored in the namespace.
+    if (selection.usedAllow.length > 0) await ensureNamespace(cli, deployment);
+    await buildWithLocalDocker(cli, builds, selection, flags.quietBuild);
+  }
   await recordBuilds((await cli.session()).api, deployment.target, builds, built?.images ?? {});
   for (const { service, image } of flags.quietBuild ? [] : builds)
     await cli.warn(` Image ${built?.images[service]?.image ?? image} Built`);
@@ -61,6 +70,7 @@ async function tryClusterBuild(
   cli: Cli,
   deployment: ComposeDeployment,
   builds: readonly ServiceBuild[],
+  selection: Selection,
   { builder, quietBuild }: BuilderFlags,
 ): Promise<BuiltServices | undefined> {
   const decideFallbackAndWarn = async (reason: string | undefined) => {
@@ -71,7 +81,7 @@ async function tryClusterBuild(
   if (builder === "local" || (await decideFallbackAndWarn(fallbackReasonFromFiles(deployment, builds))))
     return undefined;
   try {
-    return await buildInCluster(cli, deployment, builds, { isQuiet: quietBuild });
+    return await buildInCluster(cli, deployment, builds, selection, { isQuiet: quietBuild });
   } catch (error) {
     if (await decideFallbackAndWarn(fallbackReasonFromError(error))) return undefined;
     throw error;

@@ -7,7 +7,7 @@ import {
   buildServices,
   ServiceBuildFailed,
 } from "../../../apps/deploy/builds/build_services.ts";
-import { diskBuildFiles } from "../../builds/disk_files.ts";
+import type { Selection } from "../../../apps/deploy/builds/untracked/selection.ts";
 import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts";
 import type { Cli } from "../../cli.ts";
 import { deployContext } from "../../deploy_context.ts";
@@ -19,6 +19,7 @@ export async function buildInCluster(
   cli: Cli,
   { bundle, converted, images, target }: ComposeDeployment,
   builds: readonly ServiceBuild[],
+  selection: Selection,
   {
     isQuiet,
     noCache,
@@ -40,7 +41,8 @@ export async function buildInCluster(
       pull,
       runningImage: async (service) =>
         (await readBuildHistory((await cli.session()).api, target)).deployedImage(service),
-      files: diskBuildFiles(cli),
+      files: selection.files,
+      selection,
       archiveOf: ({ context }) => (isQuiet ? context.archive() : archiveWithProgress(cli, context)),
       onEvent,
     });

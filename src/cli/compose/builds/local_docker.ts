@@ -2,7 +2,8 @@
 
 import type { BuildSecret, ServiceBuild } from "../../../apps/compose/service_builds.ts";
 import { isLocalContext } from "../../../apps/compose/short_syntax.ts";
-import { restoreDataSeenByDocker, servicePrefix } from "../../../apps/deploy/builds/prepare.ts";
+import { gitHintFor, restoreDataSeenByDocker, servicePrefix } from "../../../apps/deploy/builds/prepare.ts";
+import type { Selection } from "../../../apps/deploy/builds/untracked/selection.ts";
 import { goArchitecture } from "../../../lib/images/platform.ts";
 import { diskBuildFiles } from "../../builds/disk_files.ts";
 import type { Cli } from "../../cli.ts";
@@ -12,6 +13,7 @@ import { type PushResult, pushImage } from "../../images/push_image.ts";
 import { replaceOnOtherNodes } from "../../images/replace_on_nodes.ts";
 import { shellQuote } from "../../ssh.ts";
 import { dockerHostsIfAllReachable, dockerOutput } from "../node_images.ts";
+import { withSelectedContexts } from "./context_copy.ts";
 
 /**
  * Returns the `docker build --platform` flags needed to build for the nodes. Returns no flags if the local Docker
@@ -79,6 +81,7 @@ function dockerArguments(cli: Cli, { build, secrets }: ServiceBuild, allBuilds: 
 export async function buildWithLocalDocker(
   cli: Cli,
   builds: readonly ServiceBuild[],
+  selection: Selection,
   isQuiet = false,
 ): Promise<ReadonlyMap<string, PushResult>> {
   for (const serviceBuild of builds) {
@@ -94,18 +97,26 @@ export async function buildWithLocalDocker(
   const commonFlags = [...(await platformFlags(cli, hosts)), ...(isQuiet ? ["--quiet"] : [])];
   for (const serviceBuild of builds) {
     const { image, build } = serviceBuild;
-    const argv = ["docker", "build", "--tag", image, ...commonFlags, ...dockerArguments(cli, serviceBuild, builds)];
     const dockerfilePipe =
       build.dockerfile_inline === undefined ? "" : `printf %s ${shellQuote(build.dockerfile_inline)} | `;
     // Disable build attestations. They differ in every build, so an unchanged image would get a new ID in Docker's
     // containerd image store.
     const hasUserAttestationSetting = cli.env.environment.BUILDX_NO_DEFAULT_ATTESTATIONS !== undefined;
     const prefix = hasUserAttestationSetting ? "" : "BUILDX_NO_DEFAULT_ATTESTATIONS=1 ";
-    const code = await cli.env.hostInspector.run(dockerfilePipe + prefix + argv.map(shellQuote).join(" "));
-    if (code !== 0) throw new Error(`cannot build ${image}: docker build exited with code ${code}`);
+    await withSelectedContexts(cli, serviceBuild, selection, async (selected, contexts) => {
+      const buildFlags = dockerArguments(cli, { ...serviceBuild, build: selected }, builds);
+      const argv = ["docker", "build", "--tag", image, ...commonFlags, ...buildFlags];
+      const code = await cli.env.hostInspector.run(dockerfilePipe + prefix + argv.map(shellQuote).join(" "));
+      if (code === 0) return;
+      await selection.save({});
+      const hints = [await gitHintFor(selection.files, contexts), selection.failureHint(serviceBuild.service)];
+      const failure = `cannot build ${image}: docker build exited with code ${code}`;
+      throw new Error([failure, ...hints].filter(Boolean).join("\n"));
+    });
     pushResultsByImage.set(image, await pushImage(cli, image, hosts));
     const [{ isLocal = false, nodeName = undefined } = {}] = hosts;
     if (isLocal && nodeName !== undefined) await replaceOnOtherNodes(cli, image, nodeName);
   }
+  await selection.save(Object.fromEntries(builds.map(({ service, image }) => [service, { image }])));
   return pushResultsByImage;
 }

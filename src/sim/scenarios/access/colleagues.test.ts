@@ -168,49 +168,41 @@ scenario(
   },
 );
 
-scenario(
-  "a checkout needs no --name in its app's repository, and a build's env files are named",
-  async (shop, cluster) => {
-    const files = (level: number) => ({
-      Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web\nENV LEVEL=${level}\nEXPOSE 80`,
-      ".gitignore": ".env*\n!.env.example",
-      ".dockerignore": ".env.test",
-      ".git/HEAD": "",
-    });
-    let firstCommit: string | undefined = "a1";
-    cluster.clientPrograms = {
-      start: (_, args) => ({
-        output: (async function* () {
-          if (args.includes("rev-parse")) yield Buffer.from(`${firstCommit === undefined}\n`);
-          if (args.includes("rev-list")) yield Buffer.from(`${firstCommit}\n`);
-        })(),
-        exited: Promise.resolve({ code: 0, stderr: "" }),
-      }),
-    };
-    const envFiles = { ".env": "", ".env.example": "", ".env.test": "", "api/.env.local": "" };
-    await cluster.writeProjectFiles(projectDir, { ...files(1), ...envFiles });
-    expect(await shop.mustRun("deploy")).not.toContain("the build gets");
-    const job = await Job.invite(shop, "ada --app shop --role deploy");
-    const colleague = colleagueOf(cluster, job, []);
-    // Neither another repository nor a shallow clone selects the app, although the files are the same.
-    for (firstCommit of ["b2", undefined]) expect(await colleague(files(1), [], 1)).toContain("add --name shop");
-    // Nor does the app forget its repository if Git gives the owner no answer.
-    await cluster.writeProjectFiles(projectDir, files(4));
-    await shop.mustRun("deploy");
-    await job.checkOut(files(3));
-    await job.mustRun("deploy");
-    firstCommit = "a1";
-    expect(await colleague({ ...files(2), ...envFiles })).toContain(
-      "the build gets this checkout's .env, api/.env.local,",
-    );
-    expect(await shop.levelEnvByService()).toEqual({ web: "2" });
-    firstCommit = "b2";
-    expect(await colleague(files(2), [], 1)).toContain("add --name shop");
-    firstCommit = "a1";
-    await shop.mustRun("deploy --name staging");
-    await Job.invite(shop, "ada --app staging --role deploy");
-    expect(await colleague(files(1), [], 1)).toContain(
-      "you may only deploy shop and staging. If this directory is one of those apps, add --name APP, where APP is shop or staging\n",
-    );
-  },
-);
+scenario("a checkout needs no --name in its app's repository", async (shop, cluster) => {
+  const files = (level: number) => ({
+    Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web\nENV LEVEL=${level}\nEXPOSE 80`,
+    ".git/HEAD": "",
+  });
+  let firstCommit: string | undefined = "a1";
+  cluster.clientPrograms = {
+    start: (_, args) => ({
+      output: (async function* () {
+        if (args.includes("rev-parse")) yield Buffer.from(`${firstCommit === undefined}\n`);
+        if (args.includes("rev-list")) yield Buffer.from(`${firstCommit}\n`);
+      })(),
+      exited: Promise.resolve({ code: 0, stderr: "" }),
+    }),
+  };
+  await cluster.writeProjectFiles(projectDir, files(1));
+  await shop.mustRun("deploy");
+  const job = await Job.invite(shop, "ada --app shop --role deploy");
+  const colleague = colleagueOf(cluster, job, []);
+  // Neither another repository nor a shallow clone selects the app, although the files are the same.
+  for (firstCommit of ["b2", undefined]) expect(await colleague(files(1), [], 1)).toContain("add --name shop");
+  // Nor does the app forget its repository if Git gives the owner no answer.
+  await cluster.writeProjectFiles(projectDir, files(4));
+  await shop.mustRun("deploy");
+  await job.checkOut(files(3));
+  await job.mustRun("deploy");
+  firstCommit = "a1";
+  await colleague(files(2));
+  expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+  firstCommit = "b2";
+  expect(await colleague(files(2), [], 1)).toContain("add --name shop");
+  firstCommit = "a1";
+  await shop.mustRun("deploy --name staging");
+  await Job.invite(shop, "ada --app staging --role deploy");
+  expect(await colleague(files(1), [], 1)).toContain(
+    "you may only deploy shop and staging. If this directory is one of those apps, add --name APP, where APP is shop or staging\n",
+  );
+});

@@ -129,6 +129,7 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
     case "builds/:namespace":
     case "builds/:namespace/context":
     case "builds/:namespace/lookup":
+    case "builds/:namespace/files":
       return perNamespace((namespace) => ({ path: path.replace(":namespace", namespace), body: {} }));
     case "deploy/inspect":
       return { "": { body: { files } } };
