@@ -1,13 +1,13 @@
 # Installs the npm packages and puts Bun on the PATH. test.sh, build.sh and demo.sh source it from the repository root.
-node_hint='on Debian 13 or later, run "apt-get install nodejs npm"; otherwise get both from https://nodejs.org'
+node_hint='get both from https://nodejs.org'
 for program in node npm; do
   command -v "$program" >/dev/null 2>&1 || {
-    echo "error: Node 20 or later and npm are required, but $program is not installed: $node_hint" >&2
+    echo "error: Node 26 or later and npm are required, but $program is not installed: $node_hint" >&2
     exit 1
   }
 done
-node -e 'process.exit(Number(process.versions.node.split(".")[0]) >= 20 ? 0 : 1)' || {
-  echo "error: Node 20 or later is required, but found $(node --version): $node_hint" >&2
+node -e 'process.exit(Number(process.versions.node.split(".")[0]) >= 26 ? 0 : 1)' || {
+  echo "error: Node 26 or later is required, but found $(node --version): $node_hint" >&2
   exit 1
 }
 # Skip npm ci if every package that this platform needs is already installed at its locked version.

@@ -95,7 +95,7 @@ export class ApiConnection {
         if (status !== "200") failed(new Error(`GET ${path} returned ${status}`));
       },
       data: (bytes, from, to) => {
-        for (let at = from; at < to; ) {
+        for (let at = from; at < to;) {
           at = bytes.indexOf(0x0a, at) + 1;
           if (at === 0 || at > to) return;
           event();

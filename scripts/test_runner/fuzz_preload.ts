@@ -4,10 +4,10 @@ import * as fastCheck from "fast-check";
 
 const factor = Number(process.env.FUZZ_FACTOR ?? 10);
 const seed = process.env.FUZZ_SEED === undefined ? undefined : Number(process.env.FUZZ_SEED);
-const real = { ...fastCheck.default };
+const real = { ...fastCheck };
 const assert = new Proxy(real.assert, {
   apply: (target, self, [property, parameters = {}]) =>
     Reflect.apply(target, self, [property, { ...parameters, seed, numRuns: (parameters.numRuns ?? 100) * factor }]),
 });
 
-mock.module("fast-check", () => ({ ...real, assert, default: { ...real, assert } }));
+mock.module("fast-check", () => ({ ...real, assert }));

@@ -87,7 +87,7 @@ test("test files are found in any directory except generated ones", () => {
 
 test("only end-to-end files that do not search for counterexamples may be retried", () => {
   const mayRetry = (source: string) => classify("e2e/a.test.ts", source).mayRetry;
-  expect(["", 'import fc from "fast-check"', "runFaults"].map(mayRetry)).toEqual([true, false, false]);
+  expect(["", 'import * as fc from "fast-check"', "runFaults"].map(mayRetry)).toEqual([true, false, false]);
   expect(classify("src/a.test.ts", "").mayRetry).toBe(false);
 });
 

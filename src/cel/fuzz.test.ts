@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { evaluateToJson } from "./cel.test_support.ts";
 import { Environment, kubernetesFunctions } from "./environment.ts";
 import type { Overload } from "./functions.ts";
@@ -94,16 +94,20 @@ test("every function handles any arguments of its parameter types without throwi
     .flat()
     .filter(({ name }) => !name.includes("@") || name === "@in");
   fc.assert(
-    fc.property(fc.constantFrom(...overloads), fc.infiniteStream(fc.nat()), (overload, random) => {
-      const args = overload.params.map(({ kind }) => {
-        const candidates = samples[kind] ?? Object.values(samples).flat();
-        return candidates[(random.next().value ?? 0) % candidates.length] ?? "x";
-      });
-      const compiled = environment.compile(callSource(overload, args));
-      if ("problems" in compiled) return;
-      const outcome = compiled.program.run(variables);
-      expect("error" in outcome ? outcome.error : "value").not.toBe("");
-    }),
+    fc.property(
+      fc.constantFrom(...overloads),
+      fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
+      (overload, random) => {
+        const args = overload.params.map(({ kind }) => {
+          const candidates = samples[kind] ?? Object.values(samples).flat();
+          return candidates[(random.next().value ?? 0) % candidates.length] ?? "x";
+        });
+        const compiled = environment.compile(callSource(overload, args));
+        if ("problems" in compiled) return;
+        const outcome = compiled.program.run(variables);
+        expect("error" in outcome ? outcome.error : "value").not.toBe("");
+      },
+    ),
     { numRuns: 2_000 },
   );
 });
@@ -136,7 +140,7 @@ describe("properties", () => {
 
   test("a JSON value survives conversion to CEL and back, and equals a copy of itself", () => {
     fc.assert(
-      fc.property(fc.jsonValue({ noUnicodeString: false }), (value) => {
+      fc.property(fc.jsonValue({ stringUnit: "binary" }), (value) => {
         const roundTripped = JSON.parse(JSON.stringify(value));
         // Skip values that contain very large or very long numbers.
         if (/e\+?\d|\d{16}/.test(JSON.stringify(roundTripped))) return;

@@ -11,16 +11,7 @@ export type Type =
   | { readonly kind: "opaque"; readonly name: string; readonly params: readonly Type[] };
 
 export type SimpleKind =
-  | "bool"
-  | "int"
-  | "uint"
-  | "double"
-  | "string"
-  | "bytes"
-  | "null"
-  | "duration"
-  | "timestamp"
-  | "dyn";
+  "bool" | "int" | "uint" | "double" | "string" | "bytes" | "null" | "duration" | "timestamp" | "dyn";
 
 export interface ListType {
   readonly kind: "list";

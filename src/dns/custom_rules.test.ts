@@ -10,7 +10,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Answer, decode, encode, type RecordType } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { parseOverrideDirectives, parseServerBlocks, type StaticRecords } from "./corefile.ts";

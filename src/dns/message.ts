@@ -154,7 +154,7 @@ export function readName(
   let pointerLimit = start;
   let nameBytes = 1;
   let pointers = 0;
-  for (let position = start; position < bytes.length; ) {
+  for (let position = start; position < bytes.length;) {
     const length = byteAt(bytes, position++);
     if (length === 0) return { text, end: endOffset ?? position };
     if (length >= 0xc0 && allowPointers) {
@@ -178,7 +178,7 @@ export function readName(
 
 /** Returns the end offset of a possibly compressed name, or undefined if the name is malformed or truncated. */
 export function skipName(bytes: Uint8Array, start: number): number | undefined {
-  for (let position = start; position < bytes.length; ) {
+  for (let position = start; position < bytes.length;) {
     const length = byteAt(bytes, position);
     if (length === 0) return position + 1;
     if (length >= 0xc0) return position + 2;

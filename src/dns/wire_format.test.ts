@@ -1,7 +1,7 @@
 /** Property tests of the DNS codec against the dns-packet library, and tests of unusual upstream responses. */
 import { describe, expect, test } from "bun:test";
 import { type Answer, decode, encode, TRUNCATED_RESPONSE } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { parseOverrideDirectives } from "./corefile.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { BlockList } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CidrSet, clientKey, parseCidr } from "./cidr.ts";
 
 test("parses ranges and bare addresses of both families", () => {

@@ -69,14 +69,7 @@ export interface Compress {
 }
 
 export type MiddlewareFilter =
-  | SanitizeRequest
-  | StripPrefix
-  | AddPrefix
-  | RedirectScheme
-  | RedirectRegex
-  | OuterHeaders
-  | TraefikCors
-  | Compress;
+  SanitizeRequest | StripPrefix | AddPrefix | RedirectScheme | RedirectRegex | OuterHeaders | TraefikCors | Compress;
 
 export const middlewareFilterTypes: readonly string[] = [
   "sanitizeRequest",

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { allKinds } from "./all.ts";
 import type { AnyKind, KubeObject, Observed } from "./kind.ts";
 import { arbitraryValueOf } from "./machinery/arbitrary.test_support.ts";

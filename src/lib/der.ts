@@ -20,7 +20,7 @@ export interface DerElement {
 /** Splits `bytes` into consecutive elements. Returns undefined if an element is truncated or has an invalid length. */
 export function readDer(bytes: Uint8Array): DerElement[] | undefined {
   const elements: DerElement[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const [tag, lengthByte] = [bytes[at], bytes[at + 1]];
     if (tag === undefined || lengthByte === undefined || lengthByte === 0x80 || lengthByte > 0x84) return undefined;
     const start = at + 2 + (lengthByte < 0x80 ? 0 : lengthByte - 0x80);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { InFlightMap } from "./in_flight_map.ts";
 
 test("InFlightMap behaves like a Map sorted by key", () => {

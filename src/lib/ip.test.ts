@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { isIP } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   cidrWarnings,
   formatIp,

@@ -159,7 +159,7 @@ export async function* readTar(
     const block = await readBytes(blockSize);
     if (block.every((byte) => byte === 0)) {
       // Drain the trailing padding, so that the writer does not block.
-      for (let next = await chunks.next(); next.done !== true; ) next = await chunks.next();
+      for (let next = await chunks.next(); next.done !== true;) next = await chunks.next();
       return;
     }
     const readTextField = (offset: number, length: number) => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BackOff } from "./container/back_off.ts";
 import { RuntimeError } from "./container/runtime.ts";
 import { dockerError, pullError } from "./docker/errors.ts";

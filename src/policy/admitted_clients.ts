@@ -87,7 +87,7 @@ function rangesOf(peer: Peer, family: IpFamily, ownNamespace: string, { pods, na
 /** The fewest CIDRs that cover exactly the range. */
 function rangeToCidrs({ from, to }: Range, family: IpFamily): string[] {
   const cidrs: string[] = [];
-  for (let value = from; value <= to; ) {
+  for (let value = from; value <= to;) {
     let length: number = addressBits[family];
     let size = 1n;
     while (length > 0 && value % (2n * size) === 0n && value + 2n * size - 1n <= to)

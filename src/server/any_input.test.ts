@@ -4,7 +4,7 @@
  * api/http/any_request.test.ts fuzzes the API as a whole. `bun run fuzz` runs all of these tests for longer.
  */
 import { test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parse } from "yaml";
 import { parseTokenFile, TokenFileError } from "../api/authentication/token_file.ts";
 import { parseYaml, YamlError } from "../api/http/codec/yaml_body.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { VirtualClock } from "../sim/clock.ts";
 import { SimulatedDisk } from "../sim/devices/disk.ts";
 import { SeededRandom } from "../sim/random.ts";

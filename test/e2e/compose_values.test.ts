@@ -7,7 +7,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { z } from "zod";
 import { ComposeError } from "../../src/apps/compose/compose_error.ts";
 import { projectToObjects } from "../../src/apps/compose/objects.ts";

@@ -48,7 +48,6 @@ const serves = (text: string) =>
 async function checkOwnersPage(route: string, text: string | RegExp): Promise<void> {
   await ui.open(route);
   await shows(ui.page.locator("main"), text);
-  // biome-ignore lint/performance/useDomNodeTextContent: only the visible text counts
   expect(kubernetesTermsIn((await ui.page.innerText("body")).replace(/^Objects$|node-red/gm, ""))).toEqual([]);
   await ui.checkLayout(`${route} ${text}`);
   await ui.checkAccessibility(route);

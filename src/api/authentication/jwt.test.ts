@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { createHmac, generateKeyPairSync, type KeyObject, sign } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { InvalidToken } from "./bearer_tokens.ts";
 import { audiencesOf, claimedIssuer, signJwt, verifyJwt } from "./jwt.ts";
 

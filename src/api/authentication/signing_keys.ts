@@ -1,11 +1,4 @@
-import {
-  createECDH,
-  createHash,
-  createPrivateKey,
-  createPublicKey,
-  type JsonWebKey,
-  type KeyObject,
-} from "node:crypto";
+import { createECDH, createHash, createPrivateKey, createPublicKey, type KeyObject, type webcrypto } from "node:crypto";
 import { z } from "zod";
 import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -107,7 +100,7 @@ export class SigningKeys {
   }
 
   /** The public keys for /openid/v1/jwks (RFC 7517). */
-  publicJwks(): { readonly keys: readonly JsonWebKey[] } {
+  publicJwks(): { readonly keys: readonly webcrypto.JsonWebKey[] } {
     return {
       keys: this.#keys.map(({ id, publicKey }) => ({
         use: "sig",

@@ -29,7 +29,7 @@ export function parseTokenFile(text: string): StaticToken[] {
 function fieldsOf(line: string, lineNumber: number): string[] {
   const fields: string[] = [];
   fieldPattern.lastIndex = 0;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const match = fieldPattern.exec(line);
     if (match === null) throw new TokenFileError(`line ${lineNumber}: expected token,user,uid,"group1,group2"`);
     fields.push((match[1]?.replaceAll('""', '"') ?? match[2] ?? "").trim());

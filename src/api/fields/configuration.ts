@@ -119,7 +119,7 @@ function mergeItems(shape: ListShape, live: readonly unknown[], config: readonly
   const stepsInBothLists = remainingConfigSteps.filter((step) => liveItems.some((other) => other.step === step));
   const result: unknown[] = [];
   const mergedSteps = new Set<string>();
-  for (let at = 0; at < liveItems.length || remainingConfigSteps.length > 0; ) {
+  for (let at = 0; at < liveItems.length || remainingConfigSteps.length > 0;) {
     const liveEntry = liveItems[at];
     if (liveEntry && (liveEntry.step === undefined || !configItems.has(liveEntry.step))) {
       result.push(liveEntry.item);

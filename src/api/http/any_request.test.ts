@@ -6,7 +6,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseAllDocuments } from "yaml";
 import { isRecord } from "../../lib/record.ts";
 import { TestCluster } from "../registry/cluster.test_support.ts";

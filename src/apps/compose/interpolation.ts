@@ -52,7 +52,7 @@ const namePattern = /^[A-Za-z_][A-Za-z0-9_]*/;
 /** Expands $NAME, ${NAME}, ${NAME:-default}, ${NAME:?message} and ${NAME:+other} (":" is optional). "$$" is "$". */
 export function interpolate(text: string, context: InterpolationContext, where: string): string {
   let out = "";
-  for (let offset = 0; offset < text.length; ) {
+  for (let offset = 0; offset < text.length;) {
     const dollarIndex = text.indexOf("$", offset);
     if (dollarIndex < 0) return out + text.slice(offset);
     out += text.slice(offset, dollarIndex);

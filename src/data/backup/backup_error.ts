@@ -22,8 +22,4 @@ export class OverridableError extends BackupError {
 
 /** The field of a request that overrides the check. The CLI has a flag of the same name. */
 export type OverrideOption =
-  | "acceptMissing"
-  | "allowMixed"
-  | "allowSecondWriter"
-  | "allowNewUsers"
-  | "fromOtherCluster";
+  "acceptMissing" | "allowMixed" | "allowSecondWriter" | "allowNewUsers" | "fromOtherCluster";

@@ -115,7 +115,7 @@ export async function* readFile(disk: Disk, path: string): AsyncGenerator<Uint8A
   try {
     const file = await disk.open(path, { readOnly: true });
     try {
-      for (let offset = 0; ; ) {
+      for (let offset = 0; ;) {
         const piece = await file.read(offset, readChunkBytes);
         if (piece.length > 0) yield piece;
         if (piece.length < readChunkBytes) return;

@@ -66,7 +66,7 @@ export const dropSql = (database: string, objects: readonly StoredObject[]): str
 
 /** Creates those that do not exist, and returns the names of those that it cannot. Views can depend on each other. */
 export async function createObjects(query: Query, database: string, objects: readonly StoredObject[]) {
-  for (let before = Number.POSITIVE_INFINITY; ; ) {
+  for (let before = Number.POSITIVE_INFINITY; ;) {
     const existing = new Set((await listObjects(query, database)).map(([type, name]) => `${type} ${name}`));
     const missing = objects.filter(({ type, name }) => !existing.has(`${type} ${name}`));
     if (missing.length === 0 || missing.length >= before)

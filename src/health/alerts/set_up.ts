@@ -94,7 +94,7 @@ export async function testAlerts(
   const requestedAt = new Date(clock.now()).toISOString();
   await patchSecret(api, { metadata: { annotations: { [testAlertAnnotation]: requestedAt } } });
   // The leader copies the annotation's value into its result as `requestId`.
-  for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < timeoutMs; ) {
+  for (const sinceMs = clock.monotonicMs(); clock.monotonicMs() - sinceMs < timeoutMs;) {
     await sleep(clock, pollIntervalMs);
     const testResult = (await findAlertReport(api))?.testResult;
     if (testResult?.requestId === requestedAt) return testResult.results;

@@ -30,7 +30,7 @@ export function isStackFrame(lines: readonly string[], at: number): boolean {
 export function withShortStacks(log: readonly string[]): string[] {
   const lines = log.filter((line) => line.trim() !== "");
   const result: string[] = [];
-  for (let start = 0; start < lines.length; ) {
+  for (let start = 0; start < lines.length;) {
     let end = start;
     while (end < lines.length && isStackFrame(lines, end)) end++;
     const run = lines.slice(start, Math.max(end, start + 1));

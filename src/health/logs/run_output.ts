@@ -24,7 +24,7 @@ export async function searchWithoutRuns(
   const first = await search({ ...query, limit: query.limit + 1 });
   const next = { ...query, untilUs: first.untilUs, limit: maxLogPageLines };
   let lines = shownOf(first);
-  for (let page = first; page.hasMore && cutPage(lines, query).length === lines.length; ) {
+  for (let page = first; page.hasMore && cutPage(lines, query).length === lines.length;) {
     const isForward = query.order === "oldest";
     const edgeUs = page.lines.at(isForward ? -1 : 0)?.atUs ?? 0;
     page = await search(isForward ? { ...next, sinceUs: edgeUs + 1 } : { ...next, untilUs: edgeUs });

@@ -140,7 +140,7 @@ function encodeBlock(rows: readonly Row[]): Uint8Array {
 function blocksOf(bytes: Uint8Array): Block[] {
   const file = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   const blocks: Block[] = [];
-  for (let at = 0; at + headerBytes < file.length; ) {
+  for (let at = 0; at + headerBytes < file.length;) {
     const end = at + headerBytes + file.readUInt32LE(at);
     if (end === at + headerBytes || end > file.length) break;
     blocks.push({ lastMinute: file.readUInt32LE(at + 4), compressed: file.subarray(at + headerBytes, end), end });

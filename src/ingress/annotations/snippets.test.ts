@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseSnippet, snippetRisk } from "./snippets.ts";
 
 test("quotes, comments, escapes and blocks are parsed as nginx parses them", () => {

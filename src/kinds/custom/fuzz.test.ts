@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { loadSchemaCompiler } from "../../api/schema_compiler.ts";
 import { customResourceDefinitionKind } from "../apiextensions/custom_resource_definition.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";

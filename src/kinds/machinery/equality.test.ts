@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { firstDifference, sameValue } from "./equality.ts";
 
 test("a value is the same as a copy of itself", () => {

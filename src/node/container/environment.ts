@@ -25,8 +25,7 @@ export class ConfigError extends Error {
 
 /** The files of a `clusterTrustBundle` or `podCertificate` projection, or the reason why they are unavailable. */
 export type CertificateFiles =
-  | { readonly files: readonly { readonly path: string; readonly text: string }[] }
-  | { readonly problem: string };
+  { readonly files: readonly { readonly path: string; readonly text: string }[] } | { readonly problem: string };
 
 export interface EnvironmentSources {
   readonly pod: Observed<Pod>;

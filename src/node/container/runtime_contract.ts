@@ -138,7 +138,7 @@ export function containerRuntimeContract(name: string, create: () => Promise<Run
       const controller = new AbortController();
       const events = fixture.runtime.events(controller.signal)[Symbol.asyncIterator]();
       try {
-        for (let next = events.next(); ; ) {
+        for (let next = events.next(); ;) {
           // Like the kubelet, also list without an event. On Docker 20.10, events alone can miss an exit.
           const event = await Promise.race([next, new Promise<void>((resolve) => setTimeout(resolve, 2000))]);
           if (event?.done) break;

@@ -26,7 +26,7 @@ export async function* withOneTimestampPerLine(chunks: AsyncIterable<LogChunk>):
   for await (const { stream, bytes } of chunks) {
     let piece = pieceByStream[stream];
     let outputStart = 0;
-    for (let offset = 0; offset < bytes.length; ) {
+    for (let offset = 0; offset < bytes.length;) {
       if (piece.timestampBytesLeft > 0) {
         const timestampBytesRead = Math.min(piece.timestampBytesLeft, bytes.length - offset);
         piece.timestampBytesLeft -= timestampBytesRead;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { BlockList } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { gatewayOf, macOf, nextAddress } from "./ip_pool.ts";
 
 describe("pod IPs", () => {

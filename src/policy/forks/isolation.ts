@@ -74,7 +74,7 @@ export class ForkIsolation {
     const { clock, log, namespaces } = this.#options;
     signal.addEventListener("abort", () => this.#changed.resolve(), { once: true });
     await Promise.race([namespaces.synced, untilAborted(signal)]);
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       try {
         await this.#apply(signal);
         [failures, this.#problem] = [0, undefined];

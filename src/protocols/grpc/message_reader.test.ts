@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { GrpcError, grpcCodes } from "./grpc.ts";
 import { ByteBudget, isOneMessage, MessageReader } from "./message_reader.ts";
 

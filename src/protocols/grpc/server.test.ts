@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { realClock } from "../../env/real/clock.ts";
 import { fastClock, pki, until } from "../../env/real/real.test_support.ts";
 import { silentLog } from "../../store/log.test_support.ts";

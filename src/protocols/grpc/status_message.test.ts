@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeMessage, encodeMessage } from "./status_message.ts";
 
 test("a status message is encoded as printable ASCII and round-trips", () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodeHeaders, HpackDecoder, HpackError } from "./hpack.ts";
 import { decodeHuffman, huffmanCodes } from "./huffman.ts";
 

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { once } from "node:events";
 import { type ClientHttp2Session, connect } from "node:http2";
 import { createServer, type Server } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { realClock } from "../../env/real/clock.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { discardingOwner, Http2Connection } from "./connection.ts";

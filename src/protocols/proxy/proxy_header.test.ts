@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { proxyProtocolHeader } from "../../proxy/dataplane/relay/proxy_protocol.ts";
 import { parseProxyHeader } from "./proxy_header.ts";
 

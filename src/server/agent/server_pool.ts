@@ -154,7 +154,7 @@ export class ServerPool {
    */
   async #stayConnected(url: string, signal: AbortSignal): Promise<void> {
     const { clock, random, log, onRejected } = this.#options;
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       try {
         const reason = await this.#runTunnel(url, await this.#dial(url, signal), signal);
         if (!signal.aborted) log.warn("lost the connection to a server; reconnecting", { server: url, reason });

@@ -50,7 +50,7 @@ export async function runBuildCleanUp(
 function repeat(clock: Clock, work: () => Promise<boolean>, signal: AbortSignal) {
   let changed = childAbortController(signal);
   const run = async () => {
-    for (let waitMs = firstRetryMs; !signal.aborted; ) {
+    for (let waitMs = firstRetryMs; !signal.aborted;) {
       await sleep(clock, settleMs, signal);
       if (changed.signal.aborted) waitMs = firstRetryMs;
       changed.abort();

@@ -82,7 +82,7 @@ export async function serveEtcd(
     }
   };
   const runDisconnectLoop = async () => {
-    for (let previousNames = serverNames().join(); !signal.aborted; ) {
+    for (let previousNames = serverNames().join(); !signal.aborted;) {
       await sleepUntilNextTick(
         clock,
         store.members().length === 1 ? singleServerRemovalCheckIntervalMs : removalCheckIntervalMs,

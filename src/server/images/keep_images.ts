@@ -66,7 +66,7 @@ export async function keepImages(options: Options, records: Informer<ConfigMap>,
 function repeat({ clock }: Options, batchMs: number, signal: AbortSignal, work: () => Promise<boolean>) {
   let woken = childAbortController(signal);
   const run = async () => {
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       await sleep(clock, batchMs, signal);
       woken.abort();
       woken = childAbortController(signal);

@@ -65,7 +65,7 @@ export async function waitForAddressChange(
   interfaces: typeof networkInterfaces,
 ): Promise<string> {
   let device: string | undefined;
-  for (let misses = 0; ; ) {
+  for (let misses = 0; ;) {
     const allInterfaces = interfaces();
     device ??= Object.keys(allInterfaces).find((name) =>
       allInterfaces[name]?.some(({ address }) => address === current),

@@ -417,7 +417,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   let server: Server | undefined;
   try {
     // If the node IP changes, restart the server in this process. Pods, rules and proxied connections are unaffected.
-    for (let currentConfig = config; ; ) {
+    for (let currentConfig = config; ;) {
       const isIpv6Only = currentConfig.nodeIp === hostLocalNodeIp;
       const starting = start(isIpv6Only && touchesNetwork ? await prepareIpv6Only(currentConfig) : currentConfig);
       // If a signal arrives while the start hangs, abandon the start. It needs no cleanup.

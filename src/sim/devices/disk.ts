@@ -56,7 +56,7 @@ function partsOf(change: UnsyncedChange): UnsyncedChange[] {
   if (change.type === "size") return [change];
   const parts: UnsyncedChange[] = [];
   const end = change.offset + change.bytes.length;
-  for (let at = change.offset; at < end; ) {
+  for (let at = change.offset; at < end;) {
     const next = Math.min(end, (Math.floor(at / sectorBytes) + 1) * sectorBytes);
     parts.push({ type: "write", offset: at, bytes: change.bytes.subarray(at - change.offset, next - change.offset) });
     at = next;

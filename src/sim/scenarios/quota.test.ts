@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createApiCore } from "../../api/registry/api_core.ts";
 import { Client } from "../../client/client.ts";
 import { allKinds } from "../../kinds/all.ts";

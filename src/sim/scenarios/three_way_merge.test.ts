@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { threeWayPatch } from "../../apps/deploy/patch/three_way_patch.ts";
 import { Pod } from "../../kinds/core/pod.ts";
 import { strategicMerge } from "../../kinds/machinery/patch/strategic_merge.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { IntervalIndex } from "./interval_index.ts";
 
 test("finds the intervals containing a key after any sequence of additions and removals", () => {

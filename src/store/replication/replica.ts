@@ -515,7 +515,7 @@ export class Replica {
       return;
     }
     const hasLeader = leader !== noMember;
-    for (let at = 0; at < unsubmittedProposals.length; ) {
+    for (let at = 0; at < unsubmittedProposals.length;) {
       const batch: Proposal[] = [];
       for (
         let bytes = 0;

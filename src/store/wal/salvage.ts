@@ -81,7 +81,7 @@ async function segmentNumbers(disk: Disk, directory: string): Promise<number[]> 
 function intactRecords(bytes: Uint8Array, salt: number): { records: IntactRecord[]; hasTrailingData: boolean } {
   const records: IntactRecord[] = [];
   let end = firstRecordOffset;
-  for (let at = firstRecordOffset; at < bytes.length; ) {
+  for (let at = firstRecordOffset; at < bytes.length;) {
     const record = readIntactRecord(bytes, at, salt);
     let batch: Batch | undefined;
     try {

@@ -67,7 +67,7 @@ describe("The WAL", () => {
       const { wal } = await open();
       let index = 0;
       // Fill the segment, so that the next record starts a new one.
-      for (; index < 5; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
+      for (; index < 5;) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
       disk.syncMs = [10, 10];
       const appending = wal.append({ hardState: hardState(index), entries: [entry(index + 1)] }).catch(() => undefined);
       const deleting = wal.deleteSegmentsThrough(index).catch(() => undefined);
@@ -87,7 +87,7 @@ describe("The WAL", () => {
     const { disk, open } = setup(1);
     const { wal } = await open();
     let index = 0;
-    for (; index < 40; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
+    for (; index < 40;) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
     await wal.waitForNextSegment();
     const segmentCount = (await disk.list(directory)).length;
     expect(segmentCount).toBeGreaterThan(6);
@@ -102,7 +102,7 @@ describe("The WAL", () => {
   test("fails to open if the segment with the newest records is missing", async () => {
     const { disk, open } = setup(1);
     const { wal } = await open();
-    for (let index = 0; index < 40; ) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
+    for (let index = 0; index < 40;) await wal.append({ hardState: hardState(index), entries: [entry(++index)] });
     await wal.waitForNextSegment();
     await wal.close();
     const names = await disk.list(directory);

@@ -64,7 +64,7 @@ export async function loadDump(
     for await (const piece of piecesOf(dump)) {
       const request = databaseRequest("upload", target, { id, piece: `${next}`, bytes: `${piece.length}` });
       // The server declines a piece if the database is still busy with the earlier ones.
-      for (const sent = next; next === sent; ) {
+      for (const sent = next; next === sent;) {
         const receipt = PieceReceipt.parse(await connection.send(request, piece, ended.signal));
         if (receipt.next === undefined) return;
         next = receipt.next;
@@ -85,7 +85,7 @@ async function* piecesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
   let parts: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of chunks)
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const part = chunk.subarray(at, at + pieceBytes - length);
       parts.push(part);
       [at, length] = [at + part.length, length + part.length];

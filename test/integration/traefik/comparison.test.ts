@@ -4,7 +4,7 @@ import { once } from "node:events";
 import http from "node:http";
 import type { AddressInfo } from "node:net";
 import { gunzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ingressRoutes } from "../../../src/ingress/ingress_routes.ts";
 import { stored } from "../../../src/ingress/objects.test_support.ts";
 import { clusterWith } from "../../../src/ingress/traefik/objects.test_support.ts";

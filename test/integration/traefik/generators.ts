@@ -1,5 +1,5 @@
 /** Random routers and middlewares for one host, and random requests that tend to hit them. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   credentials,
   htpasswd,

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { stringify } from "yaml";
 import { readBlockYaml } from "./block_yaml.ts";
 import { parseWithFullParser, readYaml } from "./yaml_body.ts";

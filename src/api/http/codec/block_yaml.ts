@@ -82,7 +82,7 @@ class BlockReader {
   /** Advances from the start of a line to the next token, skipping empty lines and comments. */
   #skipToNextToken(): void {
     const text = this.#text;
-    for (let at = this.#offset, start = at; ; ) {
+    for (let at = this.#offset, start = at; ;) {
       const code = text.charCodeAt(at);
       if (code === space) at++;
       else if (code === newline) start = ++at;

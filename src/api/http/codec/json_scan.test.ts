@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { scanJson } from "./json_scan.ts";
 
 test("the scanner accepts exactly the texts that JSON.parse accepts", () => {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { jsonResponse, streamResponse } from "../respond.ts";
 import { JsonIndenter, prettyPrinted } from "./pretty_json.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { allKinds } from "../../../kinds/all.ts";
 import { DeleteOptions } from "../../../kinds/meta/meta.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { allKinds } from "../../../kinds/all.ts";
 import { arbitraryValueOf } from "../../../kinds/machinery/arbitrary.test_support.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";

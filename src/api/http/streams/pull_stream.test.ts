@@ -61,7 +61,7 @@ describe.each([
     session.request({ ":path": path }).on("error", () => {});
   const stateOf = async (name: string) => State.parse(JSON.parse(await text(get(`/state/${name}`, controlSession))));
   async function pollStateUntil(name: string, condition: (now: State, before: State) => boolean): Promise<State> {
-    for (let before = await stateOf(name); ; ) {
+    for (let before = await stateOf(name); ;) {
       const now = await stateOf(name);
       if (condition(now, before)) return now;
       before = now;

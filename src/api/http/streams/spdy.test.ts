@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { constants, createDeflate, createInflate } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { dictionary, EmptyHeaderWriter, HeaderReader } from "../../../protocols/spdy/headers.ts";
 import { Inflate, InflateError } from "../../../protocols/spdy/inflate.ts";
@@ -103,7 +103,7 @@ const dataFrame = (id: number, payload: string, flags = 0) =>
 function parseFrames(bytes: readonly Uint8Array[]) {
   const all = Uint8Array.from(bytes.flatMap((part) => [...part]));
   const parsedFrames: { control: boolean; id: number; type: number; fin: boolean; payload: string }[] = [];
-  for (let at = 0; at < all.length; ) {
+  for (let at = 0; at < all.length;) {
     const view = new DataView(all.buffer, at);
     const length = view.getUint32(4) & 0xffffff;
     const control = (view.getUint8(0) & 0x80) !== 0;

@@ -276,7 +276,7 @@ export class ObjectStorage {
     let rewrittenCount = 0;
     for (const prefix of this.#cipher?.prefixes ?? []) {
       let from = keyBytes(prefix);
-      for (let more = true; more; ) {
+      for (let more = true; more;) {
         const page = await this.store.range({ key: from, end: prefixEnd(prefix), limit: 100 });
         for (const kv of page.kvs) if (await this.#reencryptValue(kv)) rewrittenCount++;
         const last = page.kvs.at(-1);

@@ -1,5 +1,5 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import { TestCluster, valueAt } from "../cluster.test_support.ts";
 

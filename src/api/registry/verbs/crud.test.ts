@@ -477,7 +477,7 @@ describe("list", () => {
     expect(error.message).toContain("or use the continue token in this response to retrieve the remainder");
     const token = String(valueAt(error.toStatus(), "metadata.continue"));
     const names = [];
-    for (let next = token; next !== "undefined"; ) {
+    for (let next = token; next !== "undefined";) {
       const { object } = await cluster.send("list", "configmaps", { query: { limit: "1", continue: next } });
       names.push(valueAt(object, "items.0.metadata.name"));
       next = String(valueAt(object, "metadata.continue"));

@@ -50,7 +50,7 @@ export class ContextUpload {
 
   /** Throws BuildFailed if a piece is late, missing or damaged. A repeated piece is skipped. */
   async *read(): AsyncGenerator<Uint8Array> {
-    for (let offset = 0; !this.#isComplete; ) {
+    for (let offset = 0; !this.#isComplete;) {
       const piece = await this.#take();
       if (piece.offset < offset) continue;
       if (piece.offset > offset)

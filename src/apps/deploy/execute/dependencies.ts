@@ -101,7 +101,7 @@ async function waitForCondition(
     hasReportedWait = true;
     return false;
   };
-  for (let gateDueMs = clock.monotonicMs() + gateIntervalMs; ; ) {
+  for (let gateDueMs = clock.monotonicMs() + gateIntervalMs; ;) {
     const isOver = await waitForObject(context, dependency, faultIntervalMs, isSettled, hasReportedWait);
     const fault = isFailed ? undefined : await findFault(dependency);
     if (fault !== undefined) return { failedService: name, problem: `failed: ${fault}` };

@@ -110,7 +110,7 @@ async function waitForEndpoint(
   { metadata: { namespace, uid } }: Observed<Pod>,
   isWanted: boolean,
 ): Promise<boolean> {
-  for (const untilMs = clock.monotonicMs() + maxSwitchMs; clock.monotonicMs() < untilMs && !signal.aborted; ) {
+  for (const untilMs = clock.monotonicMs() + maxSwitchMs; clock.monotonicMs() < untilMs && !signal.aborted;) {
     const endpoints = (await readList(api, endpointSliceKind, namespace)).flatMap((slice) => slice.endpoints ?? []);
     const isDone = endpoints.some((one) => one.targetRef?.uid === uid && one.conditions?.ready) === isWanted;
     await sleep(clock, isDone ? settleMs : pollMs, signal);

@@ -36,7 +36,7 @@ export function removalSteps(
   const kept: KeptObject[] = [];
   let toDelete = [...new Map(candidates.map((one) => [targetKey(one), one])).values()];
   // Repeat until nothing changes, because a kept object may need other candidates.
-  for (let count = -1; count !== kept.length; ) {
+  for (let count = -1; count !== kept.length;) {
     count = kept.length;
     const remaining = remainingAfterDeleting(observed.objects, toDelete);
     toDelete = toDelete.filter((candidate) => {

@@ -66,7 +66,7 @@ export class EarlyReport {
     };
     const keepLooking = async () => {
       // `work` meets and reports the same errors.
-      for (await sleep(clock, intervalMs, done.signal); !done.signal.aborted; )
+      for (await sleep(clock, intervalMs, done.signal); !done.signal.aborted;)
         await Promise.all([look().catch(() => undefined), sleep(clock, intervalMs, done.signal)]);
     };
     void keepLooking();

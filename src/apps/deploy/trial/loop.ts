@@ -88,7 +88,7 @@ export async function withRetries<T>(
   work: () => Promise<T>,
   timeoutMs = 30_000,
 ): Promise<T> {
-  for (let untilMs: number | undefined; ; )
+  for (let untilMs: number | undefined; ;)
     try {
       return await work();
     } catch (error) {

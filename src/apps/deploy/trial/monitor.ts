@@ -67,7 +67,7 @@ export async function monitorTrials(options: MonitorOptions, signal: AbortSignal
   });
   signal.addEventListener("abort", () => changed.resolve(), { once: true });
   const recentTrials = () => [...trialsByUid.values()].filter(({ atMs }) => clock.now() - atMs < maxTrialMs);
-  for (let dueAtMs = 0; !signal.aborted; ) {
+  for (let dueAtMs = 0; !signal.aborted;) {
     if (recentTrials().length === 0) {
       changed = Promise.withResolvers();
       await changed.promise;

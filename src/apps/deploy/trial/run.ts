@@ -95,7 +95,7 @@ async function followRelease(context: DeployContext, request: TrialRequest, opti
 /** An expired lock shows only that the client is slow. It was killed if its connection has ended too. */
 async function waitForApply(context: DeployContext, { id, release }: TrialRequest, options: TrialOptions) {
   if (id === undefined || release === undefined) return "ended";
-  for (let untilMs: number | undefined; (await waitUntilUnlocked(context, id)) === "expired"; ) {
+  for (let untilMs: number | undefined; (await waitUntilUnlocked(context, id)) === "expired";) {
     const [current] = await readAppliedReleases(context, id);
     if (current?.number !== release || current.outcome !== "unfinished") break;
     if (options.isClientConnected?.() === false) return "killed";

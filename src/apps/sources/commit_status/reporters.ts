@@ -94,7 +94,7 @@ class Reporter {
 
   async #run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#context;
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       const seenChanges = this.#changeTrigger.count;
       const error = await this.#report(signal).then(() => this.#error, describeError);
       if (error !== undefined && failures === 0 && !signal.aborted)

@@ -71,7 +71,7 @@ export function tooManyFilesError(): SourceError {
 /** Parses `git cat-file --batch`. Each blob is copied, so that it does not keep the whole output buffer alive. */
 export function parseBlobs(output: Buffer): Map<string, Uint8Array> {
   const blobs = new Map<string, Uint8Array>();
-  for (let offset = 0; offset < output.length; ) {
+  for (let offset = 0; offset < output.length;) {
     const start = output.indexOf("\n", offset) + 1;
     const [, id, size] = /^([0-9a-f]+) blob (\d+)\n$/.exec(output.toString("latin1", offset, start)) ?? [];
     if (id === undefined) throw new SourceError("Invalid", "the server sent a commit in which a file is missing");

@@ -38,7 +38,7 @@ export class BodyReader {
       cancel();
     });
     try {
-      for (let size = 0; ; ) {
+      for (let size = 0; ;) {
         const { done, value } = await reader.read().catch(() => {
           throw new StatusError(400, "BadRequest", "the body is incomplete");
         });

@@ -152,7 +152,7 @@ async function awaitBases(cli: Cli, { client, clock }: VolumeCluster, databases:
   await cli.warn("Waiting for a new base backup. The server takes it, so it goes on without this command");
   const unprotected = (cause: string) =>
     new BackupError(`the log was dropped, but new writes are NOT protected, because ${cause}`);
-  for (const endMs = clock.monotonicMs() + baseLimitMinutes * 60_000; clock.monotonicMs() < endMs; ) {
+  for (const endMs = clock.monotonicMs() + baseLimitMinutes * 60_000; clock.monotonicMs() < endMs;) {
     const { states, droppedAt } = await readStateObject(client);
     const lines = databases.flatMap((database) => {
       const state = states[database];

@@ -11,8 +11,7 @@ import type { DockerContainer } from "./docker_project.ts";
  * anonymous volume for each VOLUME path of its image.
  */
 export type Destination =
-  | { readonly claim: string }
-  | { readonly workload: string; readonly path: string; readonly replica: number };
+  { readonly claim: string } | { readonly workload: string; readonly path: string; readonly replica: number };
 
 export interface VolumeCopy {
   readonly volume: string;

@@ -134,7 +134,7 @@ export class PastReader {
   async #readSeries({ startMs, endMs }: Period, nowMs: number): Promise<AppSeries[]> {
     const minutesFromMs = Math.ceil((nowMs - seriesRetentionDays.minutes * dayMs) / hourMs + 1) * hourMs;
     const parts: AppSeries[] = [];
-    for (let fromMs = Math.floor(startMs / minuteMs) * minuteMs; fromMs < endMs; ) {
+    for (let fromMs = Math.floor(startMs / minuteMs) * minuteMs; fromMs < endMs;) {
       const toMs = Math.min(endMs, fromMs < minutesFromMs ? minutesFromMs : fromMs + dayMs);
       const part = await this.#get<AppSeries>("request counts", appSeriesUrl({ ...this.#selection(), fromMs, toMs }));
       if (part === undefined) break;

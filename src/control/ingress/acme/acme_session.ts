@@ -149,7 +149,7 @@ export class AcmeSession {
   ): Promise<AcmeResponse> {
     const { clock, signal } = this.#options;
     const headers = { "content-type": "application/jose+json" };
-    for (let badNonces = 0, failures = 0; ; ) {
+    for (let badNonces = 0, failures = 0; ;) {
       const body = signer.key.signRequest(url, await this.#takeNonce(), signer.url, payload);
       try {
         const response = await this.#send(url, { method: "POST", headers, body, redirect: "manual" });

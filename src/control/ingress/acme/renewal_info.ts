@@ -107,7 +107,7 @@ const childrenOf = (element: DerElement | undefined) => (element === undefined ?
 
 function derElements(der: Buffer): DerElement[] {
   const elements: DerElement[] = [];
-  for (let at = 0; at + 2 <= der.length; ) {
+  for (let at = 0; at + 2 <= der.length;) {
     const lengthByte = der.readUInt8(at + 1);
     const start = at + 2 + (lengthByte < 0x80 ? 0 : lengthByte & 0x7f);
     const length =

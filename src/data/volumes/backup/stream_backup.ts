@@ -134,7 +134,7 @@ async function* withSizeLimit(output: AsyncIterable<Uint8Array>, pod: string, li
 
 async function readHead(output: AsyncIterator<Uint8Array>): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
-  for (let bytes = 0; bytes < headBytes; ) {
+  for (let bytes = 0; bytes < headBytes;) {
     const { done, value } = await output.next();
     if (done === true) break;
     chunks.push(value.slice());

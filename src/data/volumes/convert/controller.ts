@@ -207,7 +207,7 @@ class Converter {
   async #untilBack(members: readonly Member[], before: readonly Observed<Pod>[]): Promise<boolean> {
     const { clock } = this.#options;
     const count = before.filter((pod) => uses(pod, members)).length;
-    for (const deadlineMs = clock.monotonicMs() + restartTimeoutMs; clock.monotonicMs() < deadlineMs; ) {
+    for (const deadlineMs = clock.monotonicMs() + restartTimeoutMs; clock.monotonicMs() < deadlineMs;) {
       if ((await this.#podsOf(members)).filter((pod) => readySinceMs(pod) !== undefined).length >= count) return true;
       await sleep(clock, 200, this.#signal);
       this.#signal.throwIfAborted();

@@ -106,7 +106,7 @@ export class PlacementChecker {
     const filterPlugins = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
     // Place the workloads in several rounds. A workload with a pod affinity may fit only after another workload has
     // been placed. Give up if a round places nothing.
-    for (let unplaced = withoutReplacedPods(group.workloads); unplaced.length > 0; ) {
+    for (let unplaced = withoutReplacedPods(group.workloads); unplaced.length > 0;) {
       const failed: { readonly workload: Workload; readonly reason: string }[] = [];
       for (const workload of unplaced) {
         const pod = this.#podFor(workload, movingClaims);

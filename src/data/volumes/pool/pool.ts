@@ -244,15 +244,7 @@ export interface Pool {
 export type VolumeNote = "interrupted" | "unchanged" | "in-sync";
 
 export type PoolErrorCode =
-  | "Unsupported"
-  | "NoPool"
-  | "NoSpace"
-  | "NotFound"
-  | "Exists"
-  | "InvalidName"
-  | "BadStream"
-  | "Nested"
-  | "Failed";
+  "Unsupported" | "NoPool" | "NoSpace" | "NotFound" | "Exists" | "InvalidName" | "BadStream" | "Nested" | "Failed";
 
 export class PoolError extends Error {
   readonly code: PoolErrorCode;

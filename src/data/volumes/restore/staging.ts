@@ -45,7 +45,7 @@ export async function withProgress(
   const stopReporting = childAbortController(signal);
   let reportedBytes: number | undefined;
   const reporting = (async () => {
-    for (let doneBytes = 0; ; ) {
+    for (let doneBytes = 0; ;) {
       await sleep(clock, progressEveryMs, stopReporting.signal);
       if (stopReporting.signal.aborted) return;
       const estimate = reportedBytes ?? freeBefore - (await files.freeBytes(directory).catch(() => freeBefore));

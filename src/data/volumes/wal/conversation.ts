@@ -58,7 +58,7 @@ export class Conversation {
   bytes(count: number): Promise<Buffer> {
     const read = async () => {
       const content = Buffer.allocUnsafe(count);
-      for (let filled = 0; ; ) {
+      for (let filled = 0; ;) {
         const copied = this.#unread.copy(content, filled);
         [filled, this.#unread] = [filled + copied, this.#unread.subarray(copied)];
         if (filled === count) return content;

@@ -290,7 +290,7 @@ function floodingHandler() {
   };
   /** Resolves when the server has stopped pulling data from the response body. */
   const waitUntilStalled = async () => {
-    for (let before = -1; produced.mebibytes !== before || produced.mebibytes === 0; ) {
+    for (let before = -1; produced.mebibytes !== before || produced.mebibytes === 0;) {
       before = produced.mebibytes;
       await new Promise((resolve) => realClock.schedule(100, () => resolve(undefined)));
     }

@@ -101,17 +101,20 @@ function createDispatcher(
   const connect = { timeout: connectMs, autoSelectFamily: true };
   // Close idle connections early, because NAT gateways silently drop them after a while.
   const keepAliveMaxTimeout = 10_000;
+  // Over HTTP/2, undici would join the values of a repeated header with commas.
+  const allowH2 = false;
   const lookup = addresses && { lookup: fixedLookup(addresses) };
   if (proxy === undefined)
-    return new Agent({ connect: { ...connect, ...lookup, ...tlsOptions(tls) }, keepAliveMaxTimeout });
+    return new Agent({ connect: { ...connect, ...lookup, ...tlsOptions(tls) }, keepAliveMaxTimeout, allowH2 });
   return new ProxyAgent({
     uri: proxy,
     // Like curl and Go, use CONNECT only for https URLs.
     proxyTunnel: false,
-    proxyTls: connect,
-    requestTls: { timeout: connectMs, ...tlsOptions(tls) },
+    proxyTls: { ...connect, allowH2 },
+    requestTls: { timeout: connectMs, allowH2, ...tlsOptions(tls) },
     clientFactory: (origin, options) => new Pool(origin, { ...options, headersTimeout: connectMs }),
     keepAliveMaxTimeout,
+    allowH2,
   });
 }
 

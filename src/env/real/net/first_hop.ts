@@ -53,7 +53,7 @@ export async function reachesFirstHop({ from, to, bytes, attempts }: FirstHopPro
     for (let attempt = 0; attempt < attempts; attempt++) {
       if (libc.sendto(fd, message, message.length, 0, socketAddress(to), 16) < 0)
         throw new Error(`Cannot send ${bytes} bytes to ${to}`);
-      for (const endMs = performance.now() + attemptMs; performance.now() < endMs; ) {
+      for (const endMs = performance.now() + attemptMs; performance.now() < endMs;) {
         await pause(10);
         for (let length = receive(); length >= 0; length = receive())
           if (isResponseTo(message, packet.subarray(0, length))) return true;

@@ -88,7 +88,7 @@ export async function openNetlink(): Promise<Netlink | undefined> {
 function messagesIn(bytes: Uint8Array): NetlinkMessage[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const messages: NetlinkMessage[] = [];
-  for (let at = 0; at + 16 <= bytes.length; ) {
+  for (let at = 0; at + 16 <= bytes.length;) {
     const length = view.getUint32(at, true);
     if (length < 16) break;
     messages.push({ type: view.getUint16(at + 4, true), payload: bytes.subarray(at + 16, at + length) });

@@ -63,7 +63,7 @@ export function netlinkMessage(
 export function attributesIn(bytes: Uint8Array, startOffset = 0): Map<number, Uint8Array> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const found = new Map<number, Uint8Array>();
-  for (let offset = startOffset; offset + 4 <= bytes.length; ) {
+  for (let offset = startOffset; offset + 4 <= bytes.length;) {
     const length = view.getUint16(offset, true);
     if (length < 4) break;
     found.set(view.getUint16(offset + 2, true) & 0x3fff, bytes.subarray(offset + 4, offset + length));

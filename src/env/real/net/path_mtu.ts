@@ -67,7 +67,7 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
     libc.setsockopt(fd, abi.IPPROTO_IP, abi.IP_MTU_DISCOVER, Uint8Array.from([abi.IP_PMTUDISC_PROBE, 0, 0, 0]), 4);
     const probe = (size: number) => sendProbe(libc, fd, address, size);
     let [largestArrived, smallestLost] = [minMtu, linkMtu + 1];
-    for (let probeSize = linkMtu; smallestLost - largestArrived > 1; ) {
+    for (let probeSize = linkMtu; smallestLost - largestArrived > 1;) {
       const result = await probe(probeSize);
       if (result === true) largestArrived = probeSize;
       // If a router reported its MTU, treat every larger size as lost. The next probe then tries exactly that MTU.

@@ -86,7 +86,7 @@ export class PeerConnection {
     this.address = address;
     this.isOutgoing = isOutgoing;
     socket.setNoDelay(true);
-    socket.on("data", (chunk) => this.#read(chunk));
+    socket.on("data", (chunk: Buffer) => this.#read(chunk));
     socket.on("error", (error) => this.#handleLoss(error.message));
     socket.on("end", () => this.#handleLoss("closed by the peer"));
     socket.on("close", () => {

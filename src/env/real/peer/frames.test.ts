@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { maxFrameBytes } from "../../peer_link.ts";
 import {
   decodeHello,

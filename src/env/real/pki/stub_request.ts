@@ -2,7 +2,7 @@
  * Generates a private key for a pod certificate, and a stub PKCS#10 request. The stub has no subject: it only proves
  * possession of the key.
  */
-import { generateKeyPair, type KeyPairKeyObjectResult, sign } from "node:crypto";
+import { generateKeyPair, type KeyObject, sign } from "node:crypto";
 import { promisify } from "node:util";
 import { derTags, writeDer } from "../../../lib/der.ts";
 import { signatureAlgorithms } from "../../../lib/signature_algorithms.ts";
@@ -13,7 +13,7 @@ type Algorithm = (typeof signatureAlgorithms)[keyof typeof signatureAlgorithms];
 
 // Generate keys asynchronously, because an RSA key takes up to several seconds.
 const generate = promisify(generateKeyPair);
-const keyTypes = new Map<string, readonly [Algorithm, () => Promise<KeyPairKeyObjectResult>]>([
+const keyTypes = new Map<string, readonly [Algorithm, () => Promise<Record<"publicKey" | "privateKey", KeyObject>>]>([
   ["RSA3072", [rsaSha256, () => generate("rsa", { modulusLength: 3072 })]],
   ["RSA4096", [rsaSha256, () => generate("rsa", { modulusLength: 4096 })]],
   ["ECDSAP256", [ecdsaSha256, () => generate("ec", { namedCurve: "P-256" })]],

@@ -11,8 +11,7 @@ import { eventHostsAnnotation, tlsAnnotation } from "../../../wherry_api/network
 import { lastSeenMs } from "../pod_view.ts";
 
 export type CertificateStatus =
-  | { readonly state: "none" | "pending" | "ready" }
-  | { readonly state: "failing"; readonly reason: string };
+  { readonly state: "none" | "pending" | "ready" } | { readonly state: "failing"; readonly reason: string };
 
 /** The Secret that holds the host's certificate. Undefined if the Ingress has no TLS for the host. */
 export function tlsSecretName({ metadata, spec: { tls = [] } }: Observed<Ingress>, host: string): string | undefined {

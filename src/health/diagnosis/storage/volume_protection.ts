@@ -38,9 +38,7 @@ export interface ScheduleState {
  * read.
  */
 export type BackupScheduleStatus =
-  | "none"
-  | { readonly problem: string | undefined; readonly state?: ScheduleState | undefined }
-  | undefined;
+  "none" | { readonly problem: string | undefined; readonly state?: ScheduleState | undefined } | undefined;
 
 export interface ProtectionInput extends Pick<InventoryInput, "volumes" | "claims" | "pods"> {
   readonly backups?: BackupScheduleStatus;
@@ -55,14 +53,7 @@ export interface ProtectionInput extends Pick<InventoryInput, "volumes" | "claim
  *   a bind mount and the schedule was saved before Wherry could back up bind mounts.
  */
 export type BackupResult =
-  | "good"
-  | "inconsistent"
-  | "failed"
-  | "overdue"
-  | "none"
-  | "excluded"
-  | "unsupported"
-  | "not-requested";
+  "good" | "inconsistent" | "failed" | "overdue" | "none" | "excluded" | "unsupported" | "not-requested";
 
 interface BackupProtection {
   readonly node: string | undefined;

@@ -97,7 +97,7 @@ function fileBlocks(path: string, file: ArchiveFile, report: GapRecorder): Block
   const readHeaders = () => {
     const found: Block[] = [];
     try {
-      for (let offset = 0; offset < file.bytes; ) {
+      for (let offset = 0; offset < file.bytes;) {
         const { header, bodyOffset } = decodeHeader(readAt(path, offset, maxHeaderBytes));
         const [start, length] = [offset + bodyOffset, header.timesBytes + header.textBytes];
         const load = async () => decodeBody(header, readAt(path, start, length));

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { copyJson } from "../../../lib/json/fields.ts";
 import { jsonPatch } from "./json_patch.ts";
 import { PatchError } from "./patch_error.ts";

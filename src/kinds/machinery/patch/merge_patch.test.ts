@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { copyJson, equalJson, type Fields, setField } from "../../../lib/json/fields.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { mergePatch } from "./merge_patch.ts";

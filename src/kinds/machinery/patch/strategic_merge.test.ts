@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { copyJson, deepFreeze, equalJson, type Fields } from "../../../lib/json/fields.ts";
 import { Deployment } from "../../apps/deployment.ts";
 import { Pod } from "../../core/pod.ts";

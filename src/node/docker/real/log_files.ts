@@ -91,7 +91,7 @@ export async function* readLogFiles(
   const files = await openNewer(path);
   try {
     if (options.tailLines !== undefined) await seekTail(files, options.tailLines, buffer);
-    for (let isDone = false; !isDone && !signal.aborted; ) {
+    for (let isDone = false; !isDone && !signal.aborted;) {
       isDone = isLastPass;
       // A file is complete once a newer one exists, so the newer ones are looked for first.
       files.push(...(await openNewer(path, files.at(-1))));

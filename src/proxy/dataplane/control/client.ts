@@ -80,7 +80,7 @@ export function connectControl(path: string, clock: Clock): Promise<ControlConne
       socket.write(`${line}\n`);
     });
 
-  socket.on("data", (chunk) => {
+  socket.on("data", (chunk: Buffer) => {
     try {
       for (const line of reader.push(chunk)) receive(line);
     } catch (error) {

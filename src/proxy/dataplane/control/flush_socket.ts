@@ -13,7 +13,7 @@ function readMessages(socket: Socket, receive: (message: Record<string, unknown>
   const reader = new LineReader(maxLineBytes);
   socket.on("error", () => socket.destroy());
   socket.on("end", () => socket.destroy());
-  socket.on("data", (chunk) => {
+  socket.on("data", (chunk: Buffer) => {
     try {
       for (const line of reader.push(chunk)) receive(checkObject(JSON.parse(line), "the message"));
     } catch {

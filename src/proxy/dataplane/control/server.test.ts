@@ -67,7 +67,7 @@ describe("the control socket", () => {
         socket.destroy();
         resolve(received);
       };
-      socket.on("data", (chunk) => {
+      socket.on("data", (chunk: Buffer) => {
         received.push(...reader.push(chunk));
         if (received.length >= lineCount) finish();
       });

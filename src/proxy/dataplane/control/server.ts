@@ -145,7 +145,7 @@ async function serveWithNode(options: ControlServerOptions): Promise<ControlServ
       (bytes) => void socket.write(bytes),
       () => socket.destroy(),
     );
-    socket.on("data", (chunk) => client.receive(chunk));
+    socket.on("data", (chunk: Buffer) => client.receive(chunk));
   });
   server.maxConnections = maxClients;
   await new Promise<void>((resolve, reject) => {

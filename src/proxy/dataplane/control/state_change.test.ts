@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { DnsService } from "../../../dns/cluster_records.ts";
 import { proxyState } from "../../state.test_support.ts";
 import type { Listener } from "../../state.ts";

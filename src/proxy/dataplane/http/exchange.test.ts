@@ -304,7 +304,7 @@ describe("forwarding to a backend", () => {
 
   test("forwards gRPC over HTTP/2, including trailers", async () => {
     const grpc = http2.createServer();
-    grpc.on("stream", (stream, headers) => {
+    grpc.on("stream", (stream: http2.ServerHttp2Stream, headers) => {
       if (headers[":path"] === "/fail") {
         stream.respond({ ":status": 200, "grpc-status": "5" }, { endStream: true });
         return;

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import type { ServerHttp2Stream } from "node:http2";
 import { pki, until } from "../../../env/real/real.test_support.ts";
 import type { HttpBackend, HttpFilter } from "../../../ingress/http_state.ts";
 import { errorCode, frameType } from "../../../protocols/http2/frames.ts";
@@ -285,7 +286,7 @@ describe.each([
     const pair = await pki.issue(ca, { commonName: "db", dnsNames: ["db.example"], usages: ["server"], validDays: 1 });
     const { createSecureServer } = await import("node:http2");
     const server = createSecureServer({ cert: pair.certificatePem, key: pair.privateKeyPem });
-    server.on("stream", (stream, headers) => {
+    server.on("stream", (stream: ServerHttp2Stream, headers) => {
       stream.respond({ ":status": 200 });
       stream.end(headers[":scheme"]);
     });

@@ -137,7 +137,7 @@ function http2Outcomes(received: string): Record<number, string> {
   const bytes = Buffer.from(received, "latin1");
   const decoder = new HpackDecoder();
   const outcomes: Record<number, string> = {};
-  for (let at = 0; at + 9 <= bytes.length; ) {
+  for (let at = 0; at + 9 <= bytes.length;) {
     const end = at + 9 + bytes.readUIntBE(at, 3);
     if (end > bytes.length) break;
     const [type, flags = 0, stream] = [bytes[at + 3], bytes[at + 4], bytes.readUInt32BE(at + 5)];

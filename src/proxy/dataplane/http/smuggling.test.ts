@@ -1,7 +1,7 @@
 /** Request smuggling tests. They check that a strictly parsing backend receives exactly the authorised requests. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { posix } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HttpFixture } from "./ingress_proxy.test_support.ts";
 import { dataFrame, headersFrame, http2ClientPreface, pseudoHeaders, SteppedClock } from "./peers.test_support.ts";
 import { headerValuesOf, readStrictly, type StrictMessage } from "./strict_http.test_support.ts";

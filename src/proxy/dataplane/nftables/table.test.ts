@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Listener } from "../../state.ts";
 import { staleAffinities, staleFlows } from "../conntrack/stale_entries.ts";
 import { type Element, elementsOf, relaysOf, type SetName } from "./forwarding.ts";

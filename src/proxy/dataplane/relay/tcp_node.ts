@@ -14,7 +14,7 @@ class NodeStream implements Stream {
 
   attachHandlers(events: StreamEvents): void {
     let failure: Error | undefined;
-    this.#socket.on("data", (chunk) => events.data(chunk));
+    this.#socket.on("data", (chunk: Buffer) => events.data(chunk));
     this.#socket.on("drain", () => events.drained());
     this.#socket.on("end", () => events.ended());
     this.#socket.on("error", (error) => {

@@ -148,7 +148,7 @@ class Sequence {
     const allow: string[] = [];
     let wasKilled = false;
     let outdatedPreviews = 0;
-    for (let confirmations = 0; ; ) {
+    for (let confirmations = 0; ;) {
       const before = formatContainerIds(await model.containers());
       const outcome = await run({ allow, killAfterMs: wasKilled ? undefined : killAfterMs });
       await model.checkSafety();

@@ -106,7 +106,7 @@ async function* streamViaTempFile(path: string, write: (fd: number) => Promise<u
   try {
     await rm(path);
     await write(file.fd);
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(chunkBytes), 0, chunkBytes, position);
       if (bytesRead === 0) return;
       position += bytesRead;

@@ -45,7 +45,7 @@ export function outsideMountFinder(dataDir: string): (path: string) => MountInfo
     }
     const parts = path.split("/");
     let found: MountInfo | undefined;
-    for (let directory = "/", links = 0; parts.length > 0 && links <= maxLinks; ) {
+    for (let directory = "/", links = 0; parts.length > 0 && links <= maxLinks;) {
       const entry = join(directory, parts.shift() ?? "");
       found = table.mounts.get(entry) ?? found;
       const target = found === undefined ? linkTarget(entry) : undefined;

@@ -148,7 +148,7 @@ try {
   // If another process removes part of the pod network, `restore` must re-create it.
   const waitForRestore = async () => {
     const endMs = performance.now() + 20_000;
-    for (let found = ""; performance.now() < endMs; ) {
+    for (let found = ""; performance.now() < endMs;) {
       found = (await restartedPodNetwork.restore()).restored.join(", ");
       if (found !== "") return found;
     }

@@ -13,9 +13,7 @@ type Header = { readonly name: string; readonly value: string };
  * CA.
  */
 type CertificateOutcome =
-  | { readonly subject: string; readonly headers: readonly Header[] }
-  | "rejected"
-  | "misdirected";
+  { readonly subject: string; readonly headers: readonly Header[] } | "rejected" | "misdirected";
 
 const anonymousOutcome: CertificateOutcome = { subject: "", headers: [{ name: "ssl-client-verify", value: "NONE" }] };
 

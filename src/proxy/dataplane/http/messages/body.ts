@@ -18,16 +18,7 @@ const [cr, lf] = [13, 10];
  * connection closes. The later states are the parts of a chunked body. "sizeEnd" is the LF that ends a size line.
  */
 type State =
-  | "none"
-  | "length"
-  | "untilClose"
-  | "size"
-  | "extension"
-  | "sizeEnd"
-  | "chunk"
-  | "chunkCr"
-  | "chunkLf"
-  | "trailers";
+  "none" | "length" | "untilClose" | "size" | "extension" | "sizeEnd" | "chunk" | "chunkCr" | "chunkLf" | "trailers";
 
 /** Extracts the bodies of successive messages from a connection (RFC 9112, 6 and 7). Buffers only trailers. */
 export class BodyReader {

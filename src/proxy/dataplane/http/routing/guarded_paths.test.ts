@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { posix } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { HttpRoute } from "../../../../ingress/http_state.ts";
 import { ingressOf } from "../../../../ingress/objects.test_support.ts";
 import { basicAuth, credentials, host, IngressFixture, nginxIngress } from "./ingress_fixture.test_support.ts";

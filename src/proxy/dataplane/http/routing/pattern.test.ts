@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { literalPrefix, planRegex } from "../../../../ingress/regex/regex_plan.ts";
 import { compilePattern, pendingRe2Load } from "./pattern.ts";
 

@@ -17,7 +17,7 @@ const maxRecords = 64;
  */
 export function parseClientHello(bytes: Buffer): { readonly serverName: string } | "incomplete" | "invalid" {
   const fragments: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     if (bytes[at] !== handshakeRecordType || fragments.length === maxRecords) return "invalid";
     if (at + recordHeaderBytes > bytes.length) break;
     const end = at + recordHeaderBytes + bytes.readUInt16BE(at + 3);

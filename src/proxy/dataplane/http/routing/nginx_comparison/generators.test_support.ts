@@ -1,5 +1,5 @@
 /** Random Ingresses for one host, and random requests that tend to hit their paths. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { credentials, host, type TestRequest } from "../ingress_fixture.test_support.ts";
 import type { TestIngress } from "./nginx.test_support.ts";
 

@@ -1,6 +1,6 @@
 /** Sends the same requests through Wherry and through nginx, and compares what the backend and the client receive. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { IngressFixture, nginxIngress, type TestRequest, type TestResponse } from "../ingress_fixture.test_support.ts";
 import { encodePath, normalisePath, pathOf, percentDecoded } from "../request_path.ts";
 import { ingressesArbitrary, requestArbitrary, services } from "./generators.test_support.ts";
