@@ -1,6 +1,6 @@
 /** The commits from which an upgrade is promised. Each also has stored data in test/fixtures/releases. */
 
-export const previousRelease = "b3c983a";
+export const previousRelease = "2295afa";
 export const earlierReleases = [
   "356f0a1",
   "41dc87e",
@@ -8,6 +8,7 @@ export const earlierReleases = [
   "02d5d53",
   "cde1889",
   "7813330",
+  "b3c983a",
   previousRelease,
 ] as const;
 export type EarlierRelease = (typeof earlierReleases)[number];

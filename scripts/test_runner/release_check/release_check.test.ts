@@ -113,7 +113,7 @@ test("a part fails if it skips its own tests or runs none, although Bun exits wi
   const failures = (name: string, output: string) => failuresOf({ name, isBunTest: true }, { code: 0, output });
   const output = "test/e2e/upgrade.test.ts:\n(skip) the slower cases (needs UPGRADE_TEST=full) > a\n 3 pass\n 1 skip\n";
   expect(failures("upgrade-8bff029", output)).toEqual([]);
-  expect(failures("upgrade-b3c983a", output)).toEqual([expect.stringMatching(/^skipped: .*slower cases/)]);
+  expect(failures("upgrade-2295afa", output)).toEqual([expect.stringMatching(/^skipped: .*slower cases/)]);
   expect(failures("pebble", " 0 pass\n")).toEqual(["no test has run"]);
 });
 
