@@ -10,16 +10,25 @@ export interface Ports {
   readonly hostPorts: readonly PortSpec[];
   /** The load balancer's ports that are bound only to 0.0.0.0, such as "80/TCP". */
   readonly ipv4OnlyPorts: readonly string[];
+  /** The other ports for which the owner has written 0.0.0.0 or [::], and that Wherry therefore never closes. */
+  readonly publicPorts: { readonly ofLoadBalancer: readonly string[]; readonly ofHost: readonly string[] };
 }
 
 export const isLoopback = ({ host_ip: ip = "" }: PortSpec) => ip.startsWith("127.");
 export const hasSpecificHostIp = ({ host_ip: ip = "" }: PortSpec) => !["", "0.0.0.0", "::"].includes(ip);
 
+const portText = ({ published, protocol }: PortSpec) => `${published}/${protocol.toUpperCase()}`;
+
 export function portsOf(context: ConversionContext, service: string, spec: ServiceSpec): Ports {
   const { ports = [] } = spec;
   const { note } = context;
   const where = `services.${service}.ports`;
-  const noPorts = { loadBalancerPorts: [], hostPorts: [], ipv4OnlyPorts: [] };
+  const noPorts = {
+    loadBalancerPorts: [],
+    hostPorts: [],
+    ipv4OnlyPorts: [],
+    publicPorts: { ofLoadBalancer: [], ofHost: [] },
+  };
   if (ports.length === 0) return noPorts;
   if (spec.network_mode === "host") {
     note`PortsOnHostNetwork: ${where}: they are ignored with network_mode: host, as in Docker`;
@@ -45,6 +54,13 @@ export function portsOf(context: ConversionContext, service: string, spec: Servi
   const loadBalancerPorts = uniquePorts.filter((port) => !hostPorts.includes(port));
   const ipv4OnlyPorts = loadBalancerPorts
     .filter((port) => publishable.every((other) => keyOf(other) !== keyOf(port) || other.host_ip === "0.0.0.0"))
-    .map(({ published, protocol }) => `${published}/${protocol.toUpperCase()}`);
-  return { loadBalancerPorts, hostPorts, ipv4OnlyPorts };
+    .map(portText);
+  const publicAmong = (candidates: readonly PortSpec[]) =>
+    candidates
+      .filter((port) => !hasSpecificHostIp(port))
+      .filter((port) => publishable.some((other) => keyOf(other) === keyOf(port) && other.host_ip))
+      .map(portText)
+      .filter((port) => !ipv4OnlyPorts.includes(port));
+  const publicPorts = { ofLoadBalancer: publicAmong(loadBalancerPorts), ofHost: publicAmong(hostPorts) };
+  return { loadBalancerPorts, hostPorts, ipv4OnlyPorts, publicPorts };
 }

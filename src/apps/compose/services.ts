@@ -10,6 +10,7 @@ import {
 } from "../../kinds/core/service/annotations.ts";
 import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { imagePortName } from "../../wherry_api/deploy/image_ports.ts";
+import { publicPortsAnnotation } from "../../wherry_api/networking/local_ports.ts";
 import { type ComposedObject, type ConversionContext, selectorOf } from "./context.ts";
 import { objectName } from "./names.ts";
 import { networkNames, networkPoliciesOf } from "./networks.ts";
@@ -76,7 +77,7 @@ export function networkObjectsOf(
       ...(exposedPorts.length === 0 ? {} : { ports: exposedPorts.map((exposed) => portOf(exposed, exposed.port)) }),
     },
   });
-  const { loadBalancerPorts, hostPorts, ipv4OnlyPorts } = portsOf(context, service, spec);
+  const { loadBalancerPorts, hostPorts, ipv4OnlyPorts, publicPorts } = portsOf(context, service, spec);
   const ipv6Choice = spec.annotations?.[ipv6Annotation] ?? spec.labels?.[ipv6Annotation];
   const publishedService: ComposedObject = {
     apiVersion: "v1",
@@ -89,6 +90,7 @@ export function networkObjectsOf(
         [allAddressesAnnotation]: "true",
         ...(ipv6Choice ? { [ipv6Annotation]: ipv6Choice } : {}),
         ...(ipv4OnlyPorts.length === 0 ? {} : { [ipv4OnlyPortsAnnotation]: ipv4OnlyPorts.join() }),
+        ...(publicPorts.ofLoadBalancer.length > 0 && { [publicPortsAnnotation]: publicPorts.ofLoadBalancer.join() }),
       },
     },
     spec: {
@@ -111,14 +113,15 @@ export function networkObjectsOf(
   const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(targetsPortByName));
   if (usesImagePort && !context.domains.some((one) => one.service === service))
     note`LowestPort: services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes, except ports such as SSH's`;
-  const publicPorts = [...loadBalancerPorts, ...hostPorts.filter((port) => !isLoopback(port))].map(
+  // The planner removes the ports that it closes (deploy/plan/ports/local_ports.ts).
+  const publishedTargets = [...loadBalancerPorts, ...hostPorts.filter((port) => !isLoopback(port))].map(
     ({ target, protocol }) => ({
       port: target,
       protocol: protocol.toUpperCase(),
     }),
   );
   return [
-    ...networkPoliciesOf(context, service, spec, selector, publicPorts),
+    ...networkPoliciesOf(context, service, spec, selector, publishedTargets),
     ...serviceNames.map(clusterIpService),
     ...(loadBalancerPorts.length === 0 ? [] : [publishedService]),
     ...(usesImagePort ? [imagePortServiceObject] : []),

@@ -6,6 +6,7 @@ import {
 } from "../../wherry_api/deploy/compose_settings.ts";
 import { imageOfDockerfile } from "../../wherry_api/deploy/image_app.ts";
 import { describeService } from "../../wherry_api/deploy/service_description.ts";
+import { publicPortsAnnotation } from "../../wherry_api/networking/local_ports.ts";
 import { containerOf, extraContainerSettings, fieldIfSet } from "./container.ts";
 import {
   type ComposedObject,
@@ -58,7 +59,7 @@ export async function workloadOf(
   const podServices = servicesInPod(context.specs, service);
   const isJob = podServices.length === 1 && runsToCompletion(context, service, spec);
   const podVolumes = new PodVolumes();
-  const { hostPorts } = portsOf(context, service, spec);
+  const { hostPorts, publicPorts } = portsOf(context, service, spec);
   // If another service in the pod waits for this service to be healthy, run this service as a sidecar (a restartable
   // init container). The node waits for a sidecar to become healthy before it starts the next container.
   const isSidecar = podServices.some(
@@ -140,12 +141,14 @@ export async function workloadOf(
     podVolumes.volumes.push(hostAccessMarkerVolume);
   const labels = selectorOf(context, service);
   const dependencies = dependenciesOf(context, service, podServices);
+  const workloadAnnotations = {
+    ...(dependencies.size > 0 && { [dependsOnAnnotation]: JSON.stringify(Object.fromEntries(dependencies)) }),
+    ...(publicPorts.ofHost.length > 0 && { [publicPortsAnnotation]: publicPorts.ofHost.join() }),
+  };
   const metadata = {
     name,
     labels,
-    ...(dependencies.size > 0
-      ? { annotations: { [dependsOnAnnotation]: JSON.stringify(Object.fromEntries(dependencies)) } }
-      : {}),
+    ...(Object.keys(workloadAnnotations).length > 0 && { annotations: workloadAnnotations }),
   };
   const { fields: podSpecFields, hosts: etcHostsSettings } = podSettings(context, service, podServices);
   const labelEntries = Object.entries({ ...annotationsOf(spec.labels), ...annotationsOf(spec.annotations) });

@@ -291,7 +291,7 @@ class DryRun {
       return this.#checkReplacement(manifest, live);
     const isPrerequisite = prerequisiteKinds.includes(manifest.kind.kind);
     try {
-      const options = { ...this.#dryRunOptions(manifest), live };
+      const options = { ...this.#dryRunOptions(manifest), annotations: manifest.addedAnnotations, live };
       const { before, object } = await applyObject(this.#context, manifest, options);
       if (before !== undefined) {
         const flags = { mustRestart: mustRecreate, mustWrite: earlierSteps.length > 0 };

@@ -10,8 +10,8 @@ const images = new Set([
   "mongodb-community-server", "mongodb-enterprise-server", "mongodb-atlas-local", "percona-server-mongodb", "ferretdb",
   "couchdb", "couchbase", "rethinkdb", "arangodb", "surrealdb", "ravendb", "neo4j", "memgraph", "dynamodb-local",
   "cassandra", "scylla", "clickhouse", "clickhouse-server", "influxdb", "questdb", "victoria-metrics", "etcd",
-  "redis-stack", "redis-stack-server", "redis-cluster", "redis-sentinel", "valkey-bundle", "keydb", "dragonfly",
-  "garnet", "kvrocks", "memcached",
+  "redis-stack", "redismod", "redis-stack-server", "redis-cluster", "redis-sentinel", "valkey-bundle", "keydb",
+  "dragonfly", "garnet", "kvrocks", "memcached",
   "opensearch", "elasticsearch-oss", "meilisearch", "typesense", "solr", "manticore", "zincsearch", "quickwit",
   "qdrant", "weaviate", "milvus", "chroma",
 ]);

@@ -342,6 +342,14 @@ export class Execution {
       if (existingObject !== undefined && projectOf(existingObject) !== projectOf(manifest.object))
         throw new Error("another deployment has just created it. Deploy the project in a separate namespace");
     }
+    // The caller's own write knows only the object.
+    if (live !== undefined && this.#options.write !== undefined && manifest.addedAnnotations !== undefined)
+      await api.json({
+        method: "PATCH",
+        path: resourcePath(manifest.kind, manifest.namespace, manifest.name),
+        contentType: "application/merge-patch+json",
+        body: { metadata: { annotations: manifest.addedAnnotations } },
+      });
     return this.#options.write?.(manifest) ?? applyObject(this.#context, manifest, options);
   }
 

@@ -19,13 +19,14 @@ import { findEarlierChoices } from "../compose/earlier_choices.ts";
 import { keyOf } from "../manifest.ts";
 import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts";
 import { readResultOf } from "../read/convert.ts";
-import { appliedByAnnotation, appliedByAnnotationToAdd } from "../record/membership.ts";
+import { appliedByAnnotationToAdd } from "../record/membership.ts";
 import { observe } from "../record/observe.ts";
 import { writeRecord } from "../record/store.ts";
 import { withFailoverMark } from "../settings/failover_mark.ts";
 import { withSyncWritesMark } from "../settings/sync_writes_mark.ts";
 import { planDeploy } from "./deploy.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
+import { manualAnnotationsOf } from "./restricted_routes.ts";
 
 /** One version of an app's Compose file or manifests, with the options to deploy it with. */
 export interface AppVersion extends PlanOptions {
@@ -142,9 +143,9 @@ export class Cluster {
       const status = fieldOf(object, "spec", "type") === "LoadBalancer" ? { loadBalancer: { ingress: [{}] } } : {};
       const [applied, live] = [withLastApplied(object), this.objects.get(path)];
       const annotations = {
-        ...(live?.metadata?.annotations?.[appliedByAnnotation] && {
-          [appliedByAnnotation]: live.metadata.annotations[appliedByAnnotation],
-        }),
+        ...Object.fromEntries(
+          Object.entries(manualAnnotationsOf(live)).filter(([key]) => key.startsWith("wherry.io/")),
+        ),
         ...step.manifest.addedAnnotations,
         ...applied.metadata?.annotations,
         ...appliedByAnnotationToAdd(plan.record?.id, step.manifest, live),

@@ -2,6 +2,8 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { localPortsAnnotation, localPortsOf, portIn } from "../../../wherry_api/networking/local_ports.ts";
+import type { Manifest } from "../manifest.ts";
 import { closedTargetPort, externalPortsOf, openRoutesOf } from "../record/exposure.ts";
 import { isKind } from "../record/workloads.ts";
 import type { LiveObject } from "./plan.ts";
@@ -21,6 +23,14 @@ function exposedPortsAndRoutes(object: AnyObject | undefined): string[] {
 
 export const opensPortOrRoute = (next: AnyObject, live: AnyObject | undefined): boolean =>
   declaredPortsAndRoutes(next).some((one) => !exposedPortsAndRoutes(live).includes(one));
+
+/** Whether the Service gives other hosts a port that it now serves only at 127.0.0.1. */
+export function reopensLocalPort({ object, addedAnnotations }: Manifest, live: AnyObject | undefined): boolean {
+  if (addedAnnotations?.[localPortsAnnotation] === undefined) return false;
+  const local = localPortsOf({ metadata: { annotations: addedAnnotations } });
+  const ports = listAt(object, "spec", "ports").map((port) => portIn(port, "port"));
+  return localPortsOf(live).some((port) => ports.includes(port) && !local.includes(port));
+}
 
 export const closesPortOrRoute = (next: AnyObject, live: AnyObject): boolean =>
   declaredPortsAndRoutes(live).some((one) => !declaredPortsAndRoutes(next).includes(one));

@@ -196,6 +196,8 @@ export interface PlanOptions {
    * or the Git source's `prune` setting.
    */
   readonly howToPrune?: string | undefined;
+  /** True if a colleague or a job deploys. A question that only the owner can answer is then not asked. */
+  readonly isInvited?: boolean | undefined;
   /** True in the web console, where advice names no flag. */
   readonly isConsole?: boolean | undefined;
   /** The flags of `wherry deploy`. A password or an allow-list that they remove by name is no hazard. */

@@ -12,6 +12,7 @@ import {
   isExternallyExposed,
   onlyRenamesHost,
   opensPortOrRoute,
+  reopensLocalPort,
   withoutNewPortsAndRoutes,
 } from "./external_exposure.ts";
 import type { Leftovers } from "./leftovers.ts";
@@ -83,12 +84,9 @@ const applyStep = (manifest: Manifest): Step => ({ type: "apply", manifest });
 /** Returns the project's existing workloads that the manifest would expose through a new port or route. */
 function workloadsExposedBy({ bundle, manifestsToApply, liveOf }: Comparison, manifest: Manifest): Manifest[] {
   const { object } = manifest;
-  if (
-    bundle.project === undefined ||
-    !isExternallyExposed(manifest) ||
-    !opensPortOrRoute(object, liveOf(manifest)?.object)
-  )
-    return [];
+  const live = liveOf(manifest)?.object;
+  const opens = opensPortOrRoute(object, live) || reopensLocalPort(manifest, live);
+  if (bundle.project === undefined || !isExternallyExposed(manifest) || !opens) return [];
   const backends = manifestsToApply.filter((one) => isKind(one, "Service") && backendNames(object).includes(one.name));
   return manifestsToApply
     .filter((one) => isTopLevelWorkload(one) && liveOf(one) !== undefined)

@@ -1,6 +1,7 @@
 /** Builds the pod and NetworkPolicy for `compose run` from a service's workload. Does no I/O. */
 
 import { escapeVariableReferences } from "../../../apps/compose/environment.ts";
+import { isLoopback } from "../../../apps/compose/ports.ts";
 import type { PortSpec } from "../../../apps/compose/service_spec.ts";
 import { podTemplateOf } from "../../../apps/deploy/plan/usage.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
@@ -169,7 +170,9 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
  */
 export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides, "name" | "ports">): AnyObject {
   const rulesWithPeers = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));
-  const publishedPorts = ports.map(({ target, protocol }) => ({ port: target, protocol: protocol.toUpperCase() }));
+  const publishedPorts = ports
+    .filter((port) => !isLoopback(port))
+    .map(({ target, protocol }) => ({ port: target, protocol: protocol.toUpperCase() }));
   return {
     apiVersion: "networking.k8s.io/v1",
     kind: "NetworkPolicy",

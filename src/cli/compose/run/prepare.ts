@@ -21,8 +21,11 @@ import { dependenciesOf, podTemplateOf, referencesObject, selects } from "../../
 import { isolatesDirection } from "../../../apps/deploy/record/exposure.ts";
 import { observe } from "../../../apps/deploy/record/observe.ts";
 import type { RecordedMount } from "../../../apps/deploy/record/record.ts";
+import { containersOf } from "../../../apps/deploy/record/workloads.ts";
 import { serviceCommand } from "../../../health/diagnosis/command_text.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
+import { isDataPort } from "../../../wherry_api/deploy/data_servers.ts";
+import { loopbackAddress } from "../../../wherry_api/networking/local_ports.ts";
 import type { Cli } from "../../cli.ts";
 import { deployContext, questionOf } from "../../deploy_context.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -146,8 +149,13 @@ async function planRun(cli: Cli, fullDeployment: ComposeDeployment, request: Run
   );
   // Docker publishes no ports for a service that has only internal networks. Only such a service has a NetworkPolicy
   // that restricts egress.
-  const ports = networkPolicy !== undefined && isolatesDirection(networkPolicy.object, "Egress") ? [] : request.ports;
-  const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasSpecificHostIp);
+  const isIsolated = networkPolicy !== undefined && isolatesDirection(networkPolicy.object, "Egress");
+  const requestedPorts = isIsolated ? [] : request.ports;
+  const container = containersOf(serviceWorkload.object).find((one) => one.name === name) ?? {};
+  const ports = requestedPorts.map((port) =>
+    !port.host_ip && isDataPort(container, port.target) ? { ...port, host_ip: loopbackAddress } : port,
+  );
+  const needsThisHost = request.volumes.some(({ type }) => type === "bind") || requestedPorts.some(hasSpecificHostIp);
   const node = needsThisHost ? await localNodeName(cli) : undefined;
   // Collect the project's mounts from both the Compose file and the record of the last deployment. Neither is complete:
   // the parsed file lacks disabled services, and the record lacks services that were never deployed.

@@ -2,6 +2,7 @@
 import type { AnyObject } from "../../../../client/rest/object.ts";
 import { cidrsOverlap } from "../../../../lib/ipv4.ts";
 import { fieldOf, listAt } from "../../../../lib/record.ts";
+import { localPortsOf } from "../../../../wherry_api/networking/local_ports.ts";
 import { podSpecOf } from "../../manifest.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
@@ -19,8 +20,10 @@ export function firewallHazards({ observed: { hostFirewall }, manifestsToApply, 
   const missing = rulesThatMissPods(rules, podCidr);
   const keyOf = ({ published, protocol }: PublishedPort) => `${published}/${protocol}`;
   return manifestsToApply.flatMap((manifest) => {
-    const openPorts = publishedPorts(liveOf(manifest)?.object ?? {}).map(keyOf);
-    return publishedPorts(manifest.object).flatMap((port) => {
+    const live = liveOf(manifest)?.object ?? {};
+    const marked = { metadata: { annotations: { ...live.metadata?.annotations, ...manifest.addedAnnotations } } };
+    const openPorts = withoutLocal(publishedPorts(live), live).map(keyOf);
+    return withoutLocal(publishedPorts(manifest.object), marked).flatMap((port) => {
       const rule = missing.find((one) => mayMatch(one, port));
       const hasOwnRule = rules.some(
         (one) => /(?<!! )--ctorigdstport /.test(one) && !missing.includes(one) && mayMatch(one, port),
@@ -35,6 +38,9 @@ export function firewallHazards({ observed: { hostFirewall }, manifestsToApply, 
     });
   });
 }
+
+const withoutLocal = (ports: readonly PublishedPort[], service: unknown) =>
+  ports.filter(({ published, protocol }) => !localPortsOf(service).includes(`${published}/${protocol.toUpperCase()}`));
 
 export function publishedPorts(object: AnyObject): PublishedPort[] {
   const portOf = (port: unknown, published: unknown, target: unknown) => ({

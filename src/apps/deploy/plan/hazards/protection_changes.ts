@@ -15,6 +15,7 @@ import { findByKindAndName, isKind, isTopLevelWorkload } from "../../record/work
 import { readReleases } from "../../releases/ledger.ts";
 import { appliedReleases } from "../../releases/release.ts";
 import type { Comparison } from "../comparison.ts";
+import { reopensLocalPort } from "../external_exposure.ts";
 import type { ClusterSnapshot, LiveObject, Plan } from "../plan.ts";
 
 /** What an Ingress admits, as comparable text. Empty for a restriction that it does not have. */
@@ -106,6 +107,15 @@ async function revivals(
   return hasRun ? [`this would bring back the removed app ${record.id.name}`] : [];
 }
 
+const reopenedPorts = ({ objects }: ClusterSnapshot, { steps }: Plan): string[] =>
+  steps.flatMap((step) => {
+    if (step.type !== "apply") return [];
+    const { namespace, name } = step.manifest;
+    const live = findByKindAndName(objects, "Service", namespace, name)?.object;
+    const service = name.replace(/-published$/, "");
+    return reopensLocalPort(step.manifest, live) ? `this would open a private port of ${service} to every host` : [];
+  });
+
 export const protectionChanges = async (
   api: RestClient,
   observed: ClusterSnapshot,
@@ -114,5 +124,6 @@ export const protectionChanges = async (
 ): Promise<string[]> => [
   ...(await revivals(api, observed, plan, isRollback)),
   ...plan.notes.flatMap(({ code, text }) => (code === "RestrictionRestored" ? text : [])),
+  ...reopenedPorts(observed, plan),
   ...backupChanges(observed, plan).map((change) => `this would ${change}`),
 ];
