@@ -38,6 +38,8 @@ export const storedFormats = {
   "sync-writes": "0.5.0",
   /** An older node would let visitors reach an app whose database is being upgraded or replaced. */
   "closed-services": "0.5.0",
+  /** An older node would serve a port to every host, although its Service has it only for 127.0.0.1. */
+  "local-ports": "0.7.0",
 } as const;
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;

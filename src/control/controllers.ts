@@ -38,6 +38,7 @@ import { runEndpointSliceController } from "./services/endpoint_slice.ts";
 import { runEndpointSliceMirroring } from "./services/endpoint_slice_mirroring.ts";
 import { runEndpointsController } from "./services/endpoints.ts";
 import { type LoadBalancerOptions, runLoadBalancerController } from "./services/load_balancer.ts";
+import { runProtectedPortsController } from "./services/protected_ports.ts";
 import { runServiceCidrController } from "./services/service_cidr.ts";
 import { runUnsupportedPortReporter } from "./services/unsupported_ports.ts";
 import { runAttachDetachController } from "./storage/attachments.ts";
@@ -160,6 +161,7 @@ function startClusterControllers(
     runEndpointSliceMirroring(context, signal),
     runEndpointsController(context, signal),
     runUnsupportedPortReporter(context, signal),
+    runProtectedPortsController(context, signal),
     runServiceCidrController(context, signal),
     runNamespaceController(context, signal),
     runResourceQuotaController(context, signal),

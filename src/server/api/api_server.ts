@@ -35,6 +35,7 @@ import { ApiFailover } from "./api_failover.ts";
 import { authenticationOptions } from "./authentication.ts";
 import { frontProxyCaStorePath } from "./front_proxy.ts";
 import { componentIdentity, fieldManagerOf, inProcessTransport } from "./in_process_transport.ts";
+import { localPortsAdmission } from "./local_ports_admission.ts";
 import { pauseAdmission } from "./pause_admission.ts";
 
 export interface ApiServer {
@@ -108,6 +109,7 @@ export async function openApiServer(
     admission: [
       serviceIpv6Default(() => !config.disable.includes("proxy") && Boolean(env.localIpv6Addresses?.().length)),
       pauseAdmission((): Client => admin),
+      localPortsAdmission((): Client => admin),
       ...(cluster === undefined ? [rejectBackupSchedules] : []),
     ],
     cipher,
