@@ -8,6 +8,7 @@ import { ageOf } from "../../lib/duration.ts";
 import { type FailoverPromise, promiseTexts } from "../../wherry_api/cluster/survival.ts";
 import { armedAnnotation, hasFailoverMark } from "../../wherry_api/deploy/failover.ts";
 import { usageText } from "../../wherry_api/metrics/node_memory.ts";
+import { localPortsOf, loopbackAddress } from "../../wherry_api/networking/local_ports.ts";
 import { gapsOf, recoveryText } from "../../wherry_api/storage/continuous_backup.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
@@ -73,6 +74,13 @@ async function readPromise(cli: Cli, { id, workloads }: AppState): Promise<Failo
   return marks.includes(undefined) ? "manual" : "lastSeconds";
 }
 
+/** The record lists a port as the files have it, such as "0.0.0.0:5432/tcp". Only its Service says if it is closed. */
+function withServedAddress(port: string, { workloads }: AppState): string {
+  const localPorts = workloads.flatMap(({ services }) => services).flatMap(localPortsOf);
+  const local = localPorts.map((one) => one.toLowerCase()).find((one) => port === `0.0.0.0:${one}`);
+  return local === undefined ? port : `${loopbackAddress}:${local}`;
+}
+
 async function statusText(
   cli: Cli,
   state: AppState,
@@ -102,7 +110,7 @@ async function statusText(
       [pauseText(state) ?? (health === "stopped" ? `stopped. To start it, run: ${appCommand("start", id)}` : health)],
     ],
     ["URL", urls],
-    ["Ports", shown.flatMap(({ ports }) => ports)],
+    ["Ports", shown.flatMap(({ ports }) => ports).map((port) => withServedAddress(port, state))],
     [
       "Release",
       release
