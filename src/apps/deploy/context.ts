@@ -23,7 +23,7 @@ export interface DeployContext {
   readonly hostFirewall?: (() => Promise<HostFirewall | undefined>) | undefined;
   /** Asks the user about hazards that nothing has confirmed, if they are the only obstacle. */
   readonly confirm?: ((hazards: readonly Hazard[]) => Promise<boolean>) | undefined;
-  /** If set, a plan that changes a backup setting or restores a replaced restriction is refused with this error. */
+  /** If set, a plan that changes a backup setting, or restores a replaced protection, is refused with this error. */
   readonly protectionError?: ((cause: string) => Error) | undefined;
   /** True if `confirm` can reach a person. */
   readonly isInteractive?: boolean | undefined;

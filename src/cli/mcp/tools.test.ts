@@ -21,11 +21,11 @@ test("there are at most twelve tools, whose descriptions and schemas take under 
 
 test.each(all)("no argument of %s becomes a flag", (_, tool) => {
   const required = Object.fromEntries(
-    ["app", "directory"].flatMap((key) => (key in tool.input.shape ? [[key, key === "app" ? "a" : "/a"]] : [])),
+    ["app", "directory"].flatMap((key) => (key in tool.arguments.shape ? [[key, key === "app" ? "a" : "/a"]] : [])),
   );
-  const base = { ...required, ...("set" in tool.input.shape && { set: { A: "1" } }) };
+  const base = { ...required, ...("set" in tool.arguments.shape && { set: { A: "1" } }) };
   expect(tool.callOf(base).argv.length).toBeGreaterThan(0);
-  for (const key of [...Object.keys(tool.input.shape), "allow", "force", "yes"])
+  for (const key of [...Object.keys(tool.arguments.shape), "allow", "force", "yes"])
     for (const text of ["--allow=x", "-y", "--", " --allow=x", "a --allow=x"])
       for (const value of [text, [text], { [text]: "1" }]) {
         const input = { ...base, [key]: value };
@@ -35,9 +35,27 @@ test.each(all)("no argument of %s becomes a flag", (_, tool) => {
       }
 });
 
+test.each(all)("an empty or null optional argument of %s counts as absent", (_, tool) => {
+  const { shape } = tool.arguments;
+  const base = {
+    ...("app" in shape && { app: "a" }),
+    ...("directory" in shape && { directory: "/a" }),
+    ...("set" in shape && { remove: ["A"] }),
+  };
+  for (const empty of ["", " ", null]) {
+    const filled = Object.fromEntries(Object.keys(shape).map((key) => [key, empty]));
+    expect(tool.callOf({ ...filled, ...base })).toEqual(tool.callOf(base));
+    expect(tool.input.safeParse(filled).success).toBe(!("app" in shape));
+  }
+});
+
+test("a variable can still be set to an empty value", () => {
+  expect(tools.set_variables?.callOf({ app: "a", set: { A: "" } }).variables).toEqual({ A: "" });
+});
+
 test("the guide lists every tool and argument, and the skill has front matter and under 1,000 words", () => {
   const rows = readDoc("guides/coding-agents.md").split("\n");
-  for (const [name, { input }] of all)
+  for (const [name, { arguments: input }] of all)
     for (const key of Object.keys(input.shape).filter((one) => one !== "app"))
       expect(rows.find((row) => row.startsWith(`| \`${name}\` |`))).toContain(`\`${key}\``);
   expect(readDoc("SKILL.md")).toMatch(/^---\nname: wherry\ndescription: .{1,1024}\n---\n/);

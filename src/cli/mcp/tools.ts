@@ -1,5 +1,6 @@
 /** The tools of `wherry mcp`, and the command line that each stands for. */
 import { z } from "zod";
+import { isRecord } from "../../lib/record.ts";
 
 export interface Call {
   readonly argv: readonly string[];
@@ -15,7 +16,9 @@ export interface Tool {
   readonly description: string;
   /** A "report" may quote the app's output, a "log" is that output, and a "change" prints the events of `-o json`. */
   readonly output: "list" | "report" | "log" | "change" | "page";
-  readonly input: z.ZodObject;
+  readonly arguments: z.ZodObject;
+  /** Parses `arguments`, after it has dropped the empty ones. */
+  readonly input: z.ZodType;
   callOf(input: unknown): Call;
 }
 
@@ -25,8 +28,15 @@ function tool<Shape extends z.ZodRawShape>(
   shape: Shape,
   callOf: (input: z.infer<z.ZodObject<Shape, z.core.$strict>>) => Call,
 ): Tool {
-  const input = z.strictObject(shape);
-  return { output, description, input, callOf: (given) => callOf(input.parse(given)) };
+  const schema = z.strictObject(shape);
+  const input = z.preprocess(withoutEmptyArguments, schema);
+  return { output, description, arguments: schema, input, callOf: (given) => callOf(input.parse(given)) };
+}
+
+/** Some agents fill every optional argument. As a flag, an empty value would remove a setting. */
+function withoutEmptyArguments(given: unknown): unknown {
+  const isEmpty = (value: unknown) => value === null || (typeof value === "string" && value.trim() === "");
+  return isRecord(given) ? Object.fromEntries(Object.entries(given).filter(([, value]) => !isEmpty(value))) : given;
 }
 
 /** Joins each value to its flag, so that no value is read as another flag. */
@@ -133,7 +143,7 @@ export const tools: Readonly<Record<string, Tool>> = {
   ),
   rollback: tool(
     "change",
-    "Restore the code and variables of an earlier release, by default the previous one that worked. Data stays as it is. It names the variables that it changes: do a dry run first, and ask the person if one is a secret. If it would bring back a replaced password or allow-list, it is left to the person.",
+    "Restore the code and variables of an earlier release, by default the previous one that worked. Data stays as it is. It names the variables that it changes. If it would bring back a replaced password or allow-list, or a variable that someone else has changed, it is left to the person.",
     { app, release, dry_run: dryRun },
     ({ app, release, dry_run }) => ({
       app,

@@ -12,6 +12,7 @@ import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import type { Conclusion } from "../trial/conclusion.ts";
 import { defaultTrialTimeoutMs, runTrial } from "../trial/run.ts";
 import type { ReleaseOrigin } from "./recorder.ts";
+import { variablesChangedByOthers } from "./restored_variables.ts";
 import { applyRollback, prepareRollback, type Rollback, type RollbackRequest } from "./rollback.ts";
 import { kindAndName } from "./scope.ts";
 
@@ -60,6 +61,11 @@ export async function planManualRollback(
   const source = await findSource(context.api, record);
   if (id.type === "compose") await throwIfImportInProgress(context.api, id);
   const rollback = await prepareRollback(context, { id, owner, number, runsJobs, usesTags, directories });
+  if (context.protectionError !== undefined) {
+    const names = await variablesChangedByOthers(context.api, id, rollback.release.number);
+    if (names.length > 0)
+      throw context.protectionError(`this would undo another user's change of the variables ${names.join(", ")}`);
+  }
   const { undoesFailedRelease } = rollback;
   return { rollback, source, options: { ...choices, undoesFailedRelease, previous: source?.objects } };
 }

@@ -1,6 +1,7 @@
 /** Tests what the tools of `wherry mcp` leave to the person, even with an admin's kubeconfig. */
 import { expect } from "bun:test";
 import { composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
+import { Job } from "./people.test_support.ts";
 
 /** Only a deploy on the server mounts its directories. */
 const checkout = { host: "node", project: "shop" } as const;
@@ -54,6 +55,21 @@ for (const [type, first, second] of [
     for (const line of ["rollback shop 1 --dry-run", "rollback shop 1"])
       expect(await asPerson(shop, line)).toContain(text);
   });
+
+scenario("a tool's rollback does not bring back a variable that another user has replaced", async (shop, cluster) => {
+  await cluster.writeProjectFiles(
+    checkout,
+    composeFile(service("web", { environment: { KEY: "$KEY", LEVEL: "$LEVEL" } })),
+  );
+  await asPerson(shop, "deploy -e KEY=leaked -e LEVEL=1");
+  const other = await Job.invite(shop, "grace --role admin");
+  await other.mustRun("env shop KEY=new");
+  await asPerson(shop, "env shop LEVEL=2");
+  for (const line of ["rollback shop 1 --dry-run", "rollback shop 1"])
+    await expectLeftToPerson(shop, line, "another user's change of the variables KEY");
+  expect(await asTool(shop, "rollback shop 2")).toMatchObject({ outcome: "rolled-back" });
+  await asPerson(shop, "rollback shop 1");
+});
 
 scenario("no tool changes a backup setting, by a deploy or a rollback", async (shop, cluster) => {
   const labels = { "wherry.io/backup-dump-command": "dump" };
