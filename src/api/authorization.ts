@@ -66,6 +66,10 @@ export function isInSystemMasters({ groups }: Identity): boolean {
   return groups.includes(mastersGroup);
 }
 
+/** Whether the user may invite people, as the owner and the role `admin` may. */
+export const isAdministrator = (authorizer: Authorizer, identity: Identity): boolean =>
+  authorizer.decide({ identity, verb: "create", group: "wherry", resource: "accounts" }).allowed;
+
 const allowed: Decision = { allowed: true };
 const denied: Decision = { allowed: false };
 const noRules: EffectiveRules = { rules: [], problems: [] };

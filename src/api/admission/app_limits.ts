@@ -6,7 +6,7 @@ import { apiTokenAccess, isAllowedBy, type Limits, limitsOf } from "../../wherry
 import { accountsGroup, isAccessObject, limitsPolicyName } from "../../wherry_api/access/names.ts";
 import { domainsOf, foreignVolumeOf, publishedPortsOf, reachOf } from "../../wherry_api/access/reach.ts";
 import { recordedHostRoles } from "../../wherry_api/networking/host_record.ts";
-import type { Authorizer } from "../authorization.ts";
+import { type Authorizer, isAdministrator } from "../authorization.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
 import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
@@ -84,7 +84,7 @@ export class AppLimits implements AdmissionPlugin {
   }
 
   #isAdministrator({ identity }: AdmissionRequest): boolean {
-    return this.#options.authorizer.decide({ identity, verb: "create", group: "wherry", resource: "accounts" }).allowed;
+    return isAdministrator(this.#options.authorizer, identity);
   }
 
   #isInvited(request: AdmissionRequest): boolean {

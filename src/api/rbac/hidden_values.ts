@@ -2,12 +2,15 @@
  * Hides variables' values from an account that may not read Secrets. A value that a Compose file spells out is in the
  * pods' specs, and any variable can be part of a command, a label or a config file.
  */
+
+import { tryParseJson } from "../../lib/json/try_parse.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import { accountsGroup, hidden } from "../../wherry_api/access/names.ts";
 import { isRunPod } from "../../wherry_api/access/runs.ts";
 import { parseRouters, routersAnnotation } from "../../wherry_api/networking/routers.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { CoreEvent, CoreResponse, CoreTarget, Identity } from "../core.ts";
+import { withHiddenMessage, withHiddenQuotes } from "./hidden_messages.ts";
 
 const harmlessAnnotation =
   /^(compose\.)?wherry\.io\/(?!(backup-.*|drill)-command$)|^(deployment|batch|pv|volume(\.beta)?)\.kubernetes\.io\/|^kubectl\.kubernetes\.io\/(restartedAt|default-container)$|^kubernetes\.io\/ingress\.class$/;
@@ -39,7 +42,7 @@ function withHiddenValues(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withHiddenValues);
   if (!isRecord(value)) return value;
   const isDeploymentRecord = fieldOf(value, "metadata", "labels", "wherry.io/deployment-record") !== undefined;
-  return mapValues(value, (key, field) => {
+  return mapValues(withHiddenMessage(value), (key, field) => {
     if (Array.isArray(field) && (key === "command" || key === "args")) return [hidden];
     if (Array.isArray(field) && (key === "env" || key === "httpHeaders"))
       return field.map((entry) => (isRecord(entry) && !entry.valueFrom ? { ...entry, value: hidden } : entry));
@@ -49,9 +52,18 @@ function withHiddenValues(value: unknown): unknown {
     if (key === "status" && isRunPod(value.metadata)) return withoutTerminationMessages(withHiddenValues(field));
     if (key === "annotations") return withHiddenAnnotations(field);
     if (key === "binaryData") return mapValues(field, () => btoa(hidden));
-    if (key !== "data" || isDeploymentRecord) return withHiddenValues(field);
+    if (key !== "data") return withHiddenValues(field);
+    if (isDeploymentRecord) return mapValues(field, (_, entry) => withHiddenQuotesInFile(String(entry)));
     return mapValues(field, (_, entry) => (typeof entry === "string" ? hidden : withHiddenValues(entry)));
   });
+}
+
+/** A record has JSON, and the lines of a log. */
+function withHiddenQuotesInFile(text: string): string {
+  const parsed = tryParseJson(text);
+  return parsed === undefined
+    ? withHiddenQuotes(text.split("\n")).join("\n")
+    : JSON.stringify(withHiddenQuotes(parsed));
 }
 
 /** A container writes its termination message, or it is the end of its output. */

@@ -2,8 +2,9 @@ import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { accountsGroup } from "../../../wherry_api/access/names.ts";
 import { hidesRunsParameter } from "../../../wherry_api/access/runs.ts";
-import { authorize } from "../../authorization.ts";
+import { authorize, isAdministrator } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
+import { withHiddenMessage, withHiddenQuotes } from "../../rbac/hidden_messages.ts";
 import { hidesValuesFrom } from "../../rbac/hidden_values.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
@@ -24,15 +25,23 @@ export async function serveHistory(options: HttpOptions, identity: Identity, url
     );
   authorize(authorizer, { identity, verb: "list", group: "", resource: "events", namespace });
   const app = url.searchParams.get("app") || undefined;
-  if (url.searchParams.has("incidents"))
-    return jsonResponse(200, await history.readIncidents({ namespace, app, sinceMs }));
+  const hidesValues = hidesValuesFrom(authorizer, { identity, namespace });
+  if (url.searchParams.has("incidents")) {
+    const incidents = await history.readIncidents({ namespace, app, sinceMs });
+    return jsonResponse(200, hidesValues ? withHiddenQuotes(incidents) : incidents);
+  }
   const logAccess = { identity, verb: "get", group: "", resource: "pods", subresource: "log", namespace };
   const includesLogLines = authorizer.decide(logAccess).allowed;
   // Other servers set the `own` parameter to get only this server's history, instead of the whole cluster's.
   const isLocalOnly = url.searchParams.has("own");
   // An invitation is to one app, and not to all that have had its name.
-  const hidesEarlierApps = identity.groups.includes(accountsGroup);
-  const hidesRuns = url.searchParams.has(hidesRunsParameter) || hidesValuesFrom(authorizer, { identity, namespace });
+  const hidesEarlierApps = identity.groups.includes(accountsGroup) && !isAdministrator(authorizer, identity);
+  const hidesRuns = url.searchParams.has(hidesRunsParameter) || hidesValues;
   const items = await history.read({ namespace, sinceMs, includesLogLines, hidesRuns, isLocalOnly, hidesEarlierApps });
-  return jsonResponse(200, { kind: "EventList", apiVersion: "v1", metadata: {}, items });
+  return jsonResponse(200, {
+    kind: "EventList",
+    apiVersion: "v1",
+    metadata: {},
+    items: hidesValues ? items.map(withHiddenMessage) : items,
+  });
 }
