@@ -91,6 +91,7 @@ export async function runCli(host?: NodeHost): Promise<number> {
     },
     environment: process.env,
     workingDirectory: process.cwd(),
+    hostName: async () => (await import("node:os")).hostname(),
     memoryBytes: (await import("./env/real/host/total_memory.ts")).totalMemoryBytes(),
     version,
     platform: process.platform,

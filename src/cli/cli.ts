@@ -41,6 +41,8 @@ export interface CliEnv {
   readonly restic?: Restic;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly workingDirectory: string;
+  /** This computer's name, which its logins get. */
+  hostName?(): Promise<string>;
   /** True for the tools of `wherry mcp`. They deploy as a colleague, whatever their credential is. */
   readonly isCodingAgent?: boolean;
   /** This host's total memory. */

@@ -1,6 +1,5 @@
 /** The console's routes for accounts: invitations, passkeys and their sessions. */
 import { type Account, sha256Of, summaryOf } from "../cluster/access/account.ts";
-import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import type { PasskeySummary } from "./app/model/passkeys.ts";
 import type { Passkeys, PasskeysOptions } from "./passkeys.ts";
@@ -51,7 +50,7 @@ export class AccountRoutes {
     return jsonResponse({ items });
   }
 
-  /** Also ends the person's other sessions, because the passkey's device may be lost while it is signed in. */
+  /** Also ends the person's other sessions and unused links, because the passkey's device may be lost. */
   async removePasskey(request: Request): Promise<Response> {
     const { accounts, log } = this.#options;
     const { id, name } = await this.personOf(request);
@@ -62,20 +61,11 @@ export class AccountRoutes {
       if (passkeys.length === current.passkeys.length)
         throw new StatusError(404, "NotFound", "This passkey was already removed.");
       const tokens = current.tokens.filter(({ kind, sha256 }) => kind !== "session" || sha256 === ownSession);
-      return { ...current, passkeys, tokens };
+      const links = current.links.filter(({ used }) => used !== undefined);
+      return { ...current, passkeys, tokens, links };
     });
     log.info("a passkey was removed", { user: name });
     return jsonResponse({ message: "Removed." });
-  }
-
-  /** Never throws, so that a browser can delete its cookie without a quorum. */
-  async endSession(request: Request): Promise<void> {
-    const { accounts, log } = this.#options;
-    const token = this.#tokenOf(request);
-    if (token === undefined) return;
-    await accounts
-      .endSession(token)
-      .catch((error: unknown) => log.warn("cannot end a session in the store", { error: describeError(error) }));
   }
 
   #tokenOf(request: Request): string | undefined {

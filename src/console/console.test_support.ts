@@ -6,12 +6,19 @@ import { VirtualClock } from "../sim/clock.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { silentLog } from "../store/log.test_support.ts";
+import { EndedSessions } from "./ended_sessions.ts";
 
 /** The options of `withConsole` that all servers of one cluster share. */
 export function clusterOptions(caKeyPem = "key") {
   const effects = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
   const client = new Client(new FakeApi(effects.clock, effects.random));
-  return { ...effects, caKeyPem, accounts: new Accounts({ ...effects, client }) };
+  const shared = {
+    ...effects,
+    client,
+    accounts: new Accounts({ ...effects, client }),
+    signal: new AbortController().signal,
+  };
+  return { ...shared, caKeyPem, endedSessions: new EndedSessions(shared) };
 }
 
 const sha256 = (data: string | Uint8Array) => createHash("sha256").update(data).digest();

@@ -7,7 +7,9 @@ import { AttemptLimiter } from "../cluster/access/attempts.ts";
 import type { HttpHandler, Peer } from "../env/http.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import { AccountRoutes } from "./account_routes.ts";
+import { deviceLabel } from "./app/model/passkeys.ts";
 import type { AppFiles } from "./app_files.ts";
+import type { EndedSessions } from "./ended_sessions.ts";
 import type { Issuer, OidcSignIn } from "./oidc_sign_in.ts";
 import { pageHeaders, renderPage } from "./page.ts";
 import type { PasskeysOptions } from "./passkeys.ts";
@@ -30,6 +32,7 @@ import { InvitationRequest, SignInRequest } from "./sign_in_request.ts";
 
 export interface ConsoleOptions extends PasskeysOptions {
   readonly api: HttpHandler;
+  readonly endedSessions: Pick<EndedSessions, "end">;
   /** Returns whether the API server accepts the token. */
   readonly isValidToken: (token: string) => Promise<boolean>;
   /** This server's address, such as "192.0.2.11:6443". A sign-in code is valid only on the server that issued it. */
@@ -126,8 +129,7 @@ class ConsoleRoutes {
       case `GET ${oidcCallbackPath}`:
         return (await this.#loadOidc())?.finish(request) ?? notFound(path);
       case "DELETE /console/session":
-        await this.#accounts.endSession(request);
-        return messageResponse(200, "Signed out.", { "set-cookie": this.#cookie.deletionHeader });
+        return this.#signOut(request);
       default:
         return request.method === "GET" && /\.(js|css)$/.test(path)
           ? this.#file(path, request.headers)
@@ -151,7 +153,7 @@ class ConsoleRoutes {
     const text = renderPage({
       nonce,
       issuerHost: issuer === undefined ? "" : new URL(issuer.issuerUrl).host,
-      hasSession: this.#cookie.hasValidCookie(request),
+      hasSession: this.#cookie.read(request) !== undefined,
       ...(await this.#files.pageAssets()),
     });
     return textResponse(text, pageHeaders("text/html; charset=utf-8", nonce), request.headers);
@@ -201,12 +203,21 @@ class ConsoleRoutes {
     return jsonResponse({ message: "Signed in.", key }, cookie);
   }
 
+  async #signOut(request: Request): Promise<Response> {
+    const session = this.#cookie.read(request);
+    const hasKey = this.#cookie.tokenOf(request, sessionKeyOfRequest(request)) !== undefined;
+    if (session !== undefined && hasKey) await this.#options.endedSessions.end(session);
+    return messageResponse(200, "Signed out.", { "set-cookie": this.#cookie.deletionHeader });
+  }
+
   /** Returns the bearer token that a credential stands for. Throws StatusError 401. */
   async #tokenFor(body: SignInRequest, request: Request): Promise<string> {
     const { accounts, isValidToken } = this.#options;
     if ("passkey" in body) return (await this.#accounts.passkeys()).signIn(request, body.passkey);
-    if ("invitation" in body)
-      return (await accounts.redeem(body.invitation, { kind: "session", retryId: body.page })).token;
+    if ("invitation" in body) {
+      const device = deviceLabel(request.headers.get("user-agent") ?? "");
+      return (await accounts.redeem(body.invitation, { kind: "session", device, retryId: body.page })).token;
+    }
     const token = "code" in body ? this.#codes.redeem(body.code, body.page) : body.token;
     if (token !== undefined && (await isValidToken(token))) return token;
     const problem =

@@ -62,7 +62,7 @@ export class EncryptedCookie<T extends object> {
   }
 
   /** Returns the cookie's decrypted content, or undefined if the cookie is missing, invalid or expired. */
-  read(request: Request): T | undefined {
+  read(request: Request): (T & z.infer<typeof Expiry>) | undefined {
     const { name, contentSchema } = this.#spec;
     const header = request.headers.get("cookie") ?? "";
     const ownCookie = header.split(/; */).find((cookie) => cookie.startsWith(`${name}=`));
@@ -74,7 +74,8 @@ export class EncryptedCookie<T extends object> {
       decipher.setAuthTag(bytes.subarray(nonceBytes, nonceBytes + tagBytes));
       const text = Buffer.concat([decipher.update(bytes.subarray(nonceBytes + tagBytes)), decipher.final()]);
       const decrypted: unknown = JSON.parse(text.toString());
-      return Expiry.parse(decrypted).endsMs > this.#options.clock.now() ? contentSchema.parse(decrypted) : undefined;
+      const { endsMs } = Expiry.parse(decrypted);
+      return endsMs > this.#options.clock.now() ? { ...contentSchema.parse(decrypted), endsMs } : undefined;
     } catch {
       // The cookie belongs to another cluster, or was modified.
       return undefined;

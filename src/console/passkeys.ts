@@ -11,7 +11,7 @@ import type { Account, Passkey } from "../cluster/access/account.ts";
 import type { Accounts } from "../cluster/access/accounts.ts";
 import { describeError, type Log } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
-import { allowsPasskeys } from "./app/model/passkeys.ts";
+import { allowsPasskeys, deviceLabel } from "./app/model/passkeys.ts";
 import { type CookieKeyOptions, EncryptedCookie } from "./encrypted_cookie.ts";
 import { jsonResponse, readJson } from "./requests.ts";
 import type { PasskeyAssertion } from "./sign_in_request.ts";
@@ -103,7 +103,7 @@ export class Passkeys {
       return { ...current, passkeys: current.passkeys.map((one) => (one === passkey ? used : one)) };
     });
     log.info("signed in with a passkey", { user: account.name });
-    return accounts.startSession(account.id);
+    return accounts.startSession(account.id, deviceLabel(request.headers.get("user-agent") ?? ""));
   }
 
   async beginRegistration(request: Request, { id, name, passkeys }: Account): Promise<Response> {

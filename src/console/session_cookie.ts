@@ -3,21 +3,29 @@
  * application at the console's address receives it too. The cookie is therefore valid only together with a session key,
  * which the page keeps in localStorage.
  */
-import { timingSafeEqual } from "node:crypto";
+import { hash, timingSafeEqual } from "node:crypto";
 import { z } from "zod";
 import type { Random } from "../env/random.ts";
 import { type CookieKeyOptions, EncryptedCookie } from "./encrypted_cookie.ts";
 
-const Session = z.object({ token: z.string(), key: z.string() });
+const Content = z.object({ token: z.string(), key: z.string() });
+
+export interface Session {
+  /** A hash of the session key. */
+  readonly id: string;
+  readonly token: string;
+  /** When the cookie expires, in Unix milliseconds. */
+  readonly endsMs: number;
+}
 
 export class SessionCookie {
-  readonly #cookie: EncryptedCookie<z.infer<typeof Session>>;
+  readonly #cookie: EncryptedCookie<z.infer<typeof Content>>;
   readonly #random: Random;
 
   constructor(options: CookieKeyOptions) {
     // Earlier Wherry releases do not check the session key, so they must not be able to decrypt this cookie. The "2" in
     // `purpose` ensures that, because the encryption key is derived from `purpose`.
-    const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, contentSchema: Session };
+    const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, contentSchema: Content };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);
     this.#random = options.random;
   }
@@ -33,12 +41,12 @@ export class SessionCookie {
     return this.#cookie.deletionHeader;
   }
 
-  /**
-   * Whether the request has a valid cookie. That alone does not authenticate the request, which also needs the session
-   * key.
-   */
-  hasValidCookie(request: Request): boolean {
-    return this.#cookie.read(request) !== undefined;
+  /** The session of a valid cookie. That alone does not authenticate the request, which also needs the session key. */
+  read(request: Request): Session | undefined {
+    const content = this.#cookie.read(request);
+    return (
+      content && { id: hash("sha256", content.key, "hex").slice(0, 32), token: content.token, endsMs: content.endsMs }
+    );
   }
 
   /** The user's token, if the request has a valid cookie and `key` belongs to that cookie. */

@@ -146,8 +146,8 @@ export class KubeletRequestHandler {
   async exec(request: ExecRequest): Promise<RuntimeStream> {
     const { id } = this.#runningInstance(this.#withLocalUid(request.pod), request.container);
     try {
-      const { command, stdin, tty } = request;
-      return await this.#options.runtime.exec(id, { command, stdin, tty });
+      const { command, stdin, tty, mark } = request;
+      return await this.#options.runtime.exec(id, { command, stdin, tty, mark });
     } catch (error) {
       throw asStatusError(error);
     }

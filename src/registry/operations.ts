@@ -83,6 +83,7 @@ export const operations: readonly NodeOperation[] = [
     "check-ports": "Reports whether the node's pods listen on their ports",
     "recent-connections": "Lists what a namespace's pods have connected to in the last two minutes",
     "refused-connections": "Lists the connections that apps' limits have refused in the last hour",
+    "kill-commands": "Kills the commands that a revoked account has started in the node's containers",
     "app-series": "Returns the node's part of an app's requests and usage over time",
     "recent-requests": "Returns each Service's requests and errors of the last five minutes",
     "node-drain": "Moves a node's apps with failover, because its host is shutting down",

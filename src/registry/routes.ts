@@ -5,16 +5,7 @@
  * kind of identity, checks that no others can.
  */
 export type Callers =
-  | "anyone"
-  | "signed-in"
-  | "users"
-  | "join-token"
-  | "nodes"
-  | "agents"
-  | "peers"
-  | "servers"
-  | "builders"
-  | "admins";
+  "anyone" | "signed-in" | "users" | "join-token" | "nodes" | "agents" | "peers" | "servers" | "builders" | "admins";
 
 export interface Route {
   /**
@@ -184,6 +175,9 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/account", "users", "Nothing", "Returns the caller's name, and the apps of the caller's account"],
     ["POST /wherry/v1/account/link", "users", "A person's account", "Returns a link that signs another device in to that account"],
     ["POST /wherry/v1/end-access", "users", "`delete` on Secrets in the namespace", "Ends the invitations to apps that the caller is removing"],
+    ["GET /wherry/v1/accounts/:name/logins", "users", "That person's account, or `list` on `accounts.wherry`", "Lists the logins and unused links of an account"],
+    ["DELETE /wherry/v1/accounts/:name/logins/:id", "users", "That person's account, or `delete` on `accounts.wherry`", "Ends one login, with its commands in containers"],
+    ["POST /wherry/v1/owner-login", "admins", "`create` on `accounts.wherry`", "Creates the admin login of a computer for `wherry connect`, or replaces its secret"],
     ["GET /wherry/v1/accounts", "admins", "`list` on `accounts.wherry`", "Lists the invited people and jobs"],
     ["POST /wherry/v1/accounts", "admins", "`create` on `accounts.wherry`", "Invites a person or a job"],
     ["DELETE /wherry/v1/accounts/:name", "admins", "`delete` on `accounts.wherry`", "Revokes all access of a person or a job"],

@@ -6,6 +6,7 @@ import { printable } from "../output/table.ts";
 export const Summary = z.looseObject({
   name: z.string(),
   isJob: z.boolean(),
+  isOwner: z.boolean().optional(),
   access: z.array(
     z.object({
       role: z.enum(accessRoles),
@@ -19,6 +20,10 @@ export const Summary = z.looseObject({
   passkeys: z.number(),
   tokens: z.number(),
 });
+
+export const EndedCommands = z
+  .object({ processes: z.number(), unconfirmedNodes: z.array(z.string()) })
+  .default({ processes: 0, unconfirmedNodes: [] });
 
 /** Returns text such as "deploy shop, view blog". */
 export const accessText = ({ access }: Pick<AccountSummary, "access">): string =>

@@ -151,6 +151,9 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     await cli.print(
       "Backups to the original's destination are paused. If this cluster replaces the original, run this when the server is up: wherry backup adopt",
     );
+  await cli.print(
+    "Logins are as they were in the backup. When the server is up, connect each laptop again: wherry connect USER@SERVER",
+  );
   if (flags.starting) return;
   const upFlags = nonDefaultSettings.map(([name, value]) => ` --${name} ${value}`).join("");
   const { isService } = await findLocalNode(env, { dataDir });

@@ -14,7 +14,7 @@ import {
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
-import { accountTokenPrefix } from "../../wherry_api/access/names.ts";
+import { accountTokenPrefix, ownerTokenPrefix } from "../../wherry_api/access/names.ts";
 import type { Impersonation } from "../cli.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
 import { connectionFailure, connectionLostError, notAnApiServerError } from "./connection_errors.ts";
@@ -87,9 +87,7 @@ export function httpConnection({
   const errorFromResponse = (path: string, status: number, body: string): Error =>
     /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
       ? notAnApiServerError(access, `it responded with a web page and HTTP status ${status}`)
-      : status === 401 && access.token?.startsWith(accountTokenPrefix)
-        ? accessEndedError(access.token)
-        : parseStatusError(status, body);
+      : ((status === 401 ? accessEndedError(access.token ?? "") : undefined) ?? parseStatusError(status, body));
 
   /** Combines a request's signal with the timeout. `mapError` returns RequestTimedOut if the timeout fired first. */
   const withTimeout = (signal: AbortSignal | undefined) => {
@@ -167,7 +165,15 @@ const encodeBody = (body: unknown) =>
   body instanceof Uint8Array ? (body as Uint8Array<ArrayBuffer>) : stringifyJson(body);
 
 /** A login takes precedence even on a server, so its owner must learn how to get rid of it. */
-function accessEndedError(token: string): StatusError {
+/** Undefined if the token is not an account's. */
+function accessEndedError(token: string): StatusError | undefined {
+  if (token.startsWith(ownerTokenPrefix))
+    return new StatusError(
+      401,
+      "AccessEnded",
+      "this computer's login was revoked, or is newer than the backup that the cluster was restored from. To log in again, run: wherry connect USER@SERVER",
+    );
+  if (!token.startsWith(accountTokenPrefix)) return undefined;
   const isLogin = token.split(".").length === 2;
   const hint = isLogin ? ', or forget this login: wherry config delete-context "$(wherry config current-context)"' : "";
   return new StatusError(401, "AccessEnded", `your access has expired or was revoked. Ask for a new invitation${hint}`);

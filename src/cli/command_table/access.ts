@@ -24,12 +24,12 @@ export const accessCommands: readonly CommandEntry[] = [
       {
         name: "list",
         aliases: ["ls"],
-        summary: "List who may do what, and when they last did",
+        summary: "List who may do what, or the logins of one name",
         load: () => import("../commands/access/list.ts"),
       },
       {
         name: "revoke",
-        summary: "End all access of a person or a job",
+        summary: "End all access of a person or a job, or one login",
         load: () => import("../commands/access/revoke.ts"),
       },
       {

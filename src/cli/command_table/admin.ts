@@ -19,7 +19,7 @@ export const adminCommands: readonly CommandEntry[] = [
   },
   {
     name: "connect",
-    summary: "Fetch a server's kubeconfig over SSH",
+    summary: "Log this computer in as the owner, over SSH",
     load: () => import("../commands/cluster/connect.ts"),
   },
   {

@@ -1,12 +1,14 @@
 /** Adds a remote cluster to the user's kubeconfig, for `wherry connect`. */
 
 import { parse } from "yaml";
+import { accountIdOfOwnerToken } from "../../cluster/access/codes.ts";
 import { isRecord } from "../../lib/record.ts";
 import { decodeWithBom } from "../../lib/windows/text.ts";
+import type { OwnerLogin } from "../../wherry_api/access/owner_login.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, splitPathList } from "../path.ts";
-import { type Kubeconfig, parseKubeconfig } from "./parse.ts";
+import { caDataKey, type Kubeconfig, parseKubeconfig } from "./parse.ts";
 
 /**
  * The name of the kubeconfig context extension that stores the SSH login for the cluster's servers. Clients such as
@@ -30,45 +32,28 @@ export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubec
   return { path, content: parseKubeconfig(path, parse(text)) };
 }
 
-export interface MergeOptions {
-  /** The name of the new context, cluster and user entries. */
+/** The accounts of the owner's tokens in the kubeconfig. That of the user entry `name` comes first. */
+export function ownerAccountIds({ users }: Kubeconfig, name: string): string[] {
+  const ordered = [...users.filter((one) => one.name === name), ...users];
+  return [...new Set(ordered.flatMap(({ user }) => accountIdOfOwnerToken(user?.token ?? "") ?? []))];
+}
+
+export interface Connection {
+  /** The name of the context, cluster and user entries. */
   readonly name: string;
   /** The SSH login, such as USER@HOST. */
   readonly sshTarget: string;
-  /** The path of the user's kubeconfig. */
-  readonly path: string;
-  /** The host for the server URL. Defaults to the address at which the server accepted the SSH connection. */
-  readonly host?: string | undefined;
-  /** The port for the server URL. Defaults to the port in the server's kubeconfig. */
-  readonly port?: string | undefined;
+  readonly server: string;
   /** The `tls-server-name`. */
   readonly serverName?: string | undefined;
+  readonly caData: string;
+  readonly login: OwnerLogin;
 }
 
-/**
- * Adds a context to the kubeconfig. The first line of `sshOutput` has the addresses of the SSH connection. The rest is
- * the server's kubeconfig, which points to 127.0.0.1. Throws UsageError if `name` already belongs to another cluster.
- */
-export function mergeRemoteKubeconfig(
-  existing: Kubeconfig,
-  sshOutput: string,
-  { name, sshTarget, path, host, port, serverName }: MergeOptions,
-): { readonly file: Kubeconfig; readonly server: string } {
-  const firstLineEnd = sshOutput.indexOf("\n");
-  const address = sshOutput.slice(0, firstLineEnd).split(" ")[2];
-  const remote = parseKubeconfig(`from ${sshTarget}`, parse(sshOutput.slice(firstLineEnd + 1)));
-  const [cluster, user] = [remote.clusters[0], remote.users[0]];
-  if (address === undefined || cluster === undefined || user === undefined)
-    throw new Error(`${sshTarget} returned no kubeconfig: check that "wherry up" is running there`);
-  const url = new URL(cluster.cluster.server);
-  const hostname = host ?? address;
-  url.hostname = hostname.includes(":") ? `[${hostname}]` : hostname;
-  if (port) url.port = port;
-  const server = url.href.replace(/\/$/, "");
-  const caDataKey = "certificate-authority-data";
-  const existingCluster = existing.clusters.find((entry) => entry.name === name)?.cluster;
-  if (existingCluster !== undefined && existingCluster[caDataKey] !== cluster.cluster[caDataKey])
-    throw new UsageError(`${path} already has a different cluster named "${name}": choose another name with --name`);
+/** Adds or replaces a context. Other users of the same account get the new token too, because theirs has ended. */
+export function withConnection(existing: Kubeconfig, connection: Connection): Kubeconfig {
+  const { name, sshTarget, server, serverName, caData, login } = connection;
+  const { token } = login;
   const withoutExisting = <T extends { readonly name: string }>(list: readonly T[]) =>
     list.filter((entry) => entry.name !== name);
   const existingContext = existing.contexts.find((entry) => entry.name === name)?.context;
@@ -78,17 +63,19 @@ export function mergeRemoteKubeconfig(
     user: name,
     extensions: [{ name: sshExtension, extension: { target: sshTarget } }],
   };
-  const file: Kubeconfig = {
+  const cluster = { server, [caDataKey]: caData, ...(serverName ? { "tls-server-name": serverName } : {}) };
+  const otherUsers = withoutExisting(existing.users).map((entry) =>
+    accountIdOfOwnerToken(entry.user?.token ?? "") === login.accountId
+      ? { ...entry, user: { ...entry.user, token } }
+      : entry,
+  );
+  return {
     ...existing,
     "current-context": name,
     contexts: [...withoutExisting(existing.contexts), { name, context }],
-    clusters: [
-      ...withoutExisting(existing.clusters),
-      { name, cluster: { ...cluster.cluster, server, ...(serverName ? { "tls-server-name": serverName } : {}) } },
-    ],
-    users: [...withoutExisting(existing.users), { name, user: user.user }],
+    clusters: [...withoutExisting(existing.clusters), { name, cluster }],
+    users: [...otherUsers, { name, user: { token } }],
   };
-  return { file, server };
 }
 
 /** The SSH login of the current context. Undefined if `wherry connect` did not create the context. */

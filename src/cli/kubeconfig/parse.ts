@@ -49,6 +49,8 @@ const KubeconfigFile = z.looseObject({
       .nullish(),
   }),
 });
+export const caDataKey = "certificate-authority-data";
+
 export type Kubeconfig = z.infer<typeof KubeconfigFile>;
 
 /** Validates parsed YAML. Throws a UsageError that names the file and the problem. */

@@ -27,6 +27,7 @@ export type Grant = z.infer<typeof Grant>;
 
 const Link = z.looseObject({
   sha256: z.string(),
+  createdAt: z.string().optional(),
   expiresAt: z.string(),
   used: z.looseObject({ at: z.string(), retrySha256: z.string().optional() }).optional(),
 });
@@ -35,6 +36,9 @@ export type Link = z.infer<typeof Link>;
 const Token = z.looseObject({
   sha256: z.string(),
   kind: z.enum(["session", "login", "job"]),
+  device: z.string().optional(),
+  createdAt: z.string().optional(),
+  lastUsedAt: z.string().optional(),
   expiresAt: z.string().optional(),
 });
 export type Token = z.infer<typeof Token>;
@@ -57,6 +61,7 @@ const Account = z.looseObject({
   id: z.string(),
   name: AccountName,
   isJob: z.boolean(),
+  isOwner: z.boolean().optional(),
   invitedBy: z.string(),
   createdAt: z.string(),
   lastUsedAt: z.string().optional(),
@@ -92,6 +97,7 @@ export interface AccountUser {
   readonly name: string;
   readonly uid: string;
   readonly groups: readonly string[];
+  readonly extra?: Readonly<Record<string, readonly string[]>>;
 }
 
 export const userOf = (account: Account): AccountUser => ({
@@ -104,9 +110,14 @@ export const isUnexpired = ({ expiresAt }: Token | Link, nowMs: number): boolean
   expiresAt === undefined || Date.parse(expiresAt) > nowMs;
 
 export function summaryOf(account: Account, nowMs: number, isGone?: (grant: Grant) => boolean): AccountSummary {
-  const { name, isJob, invitedBy, createdAt, lastUsedAt, grants, links, tokens, passkeys } = account;
+  const { name, isJob, isOwner, invitedBy, createdAt, lastUsedAt, grants, links, tokens, passkeys } = account;
   return {
-    ...{ name, isJob, invitedBy, createdAt, lastUsedAt },
+    name,
+    isJob,
+    isOwner,
+    invitedBy,
+    createdAt,
+    lastUsedAt,
     access: grants.map((grant) => {
       const { role, app, namespace } = grant;
       return { role, app, namespace, isGone: isGone?.(grant) || undefined };

@@ -6,7 +6,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ignoreNotFound, StatusError } from "../../kinds/meta/status_error.ts";
-import { accountsGroup } from "../../wherry_api/access/names.ts";
+import { accountsGroup, loginIdKey } from "../../wherry_api/access/names.ts";
 import {
   type Account,
   type AccountUser,
@@ -21,7 +21,8 @@ import {
   type Token,
   userOf,
 } from "./account.ts";
-import { codeOfToken, newCode, parseCode, tokenOfCode } from "./codes.ts";
+import { keyOfToken, newCode, newOwnerToken, parseCode, tokenOfCode } from "./codes.ts";
+import { loginIdOf } from "./logins.ts";
 
 export interface AccountsOptions {
   /** A client that may write Secrets in kube-system. */
@@ -34,6 +35,8 @@ export interface AccountsOptions {
 export interface Redemption {
   /** "session" for a browser, and "login" for a command line. */
   readonly kind: "session" | "login";
+  /** What the client calls itself, for the list of logins. */
+  readonly device?: string | undefined;
   /** A secret that the client has chosen. With it, a client that has lost the response can redeem the link again. */
   readonly retryId?: string | undefined;
 }
@@ -55,7 +58,7 @@ const linkError = (reason: keyof typeof linkProblems) =>
 
 export class Accounts {
   readonly #options: AccountsOptions;
-  /** When this server last began to store each account's time of use. */
+  /** When this server last began to store a token's time of use, by the token's hash. */
   readonly #notedAtMs = new Map<string, number>();
 
   constructor(options: AccountsOptions) {
@@ -96,7 +99,6 @@ export class Accounts {
 
   async delete({ id }: Account): Promise<void> {
     await this.#options.client.delete(secretKind, secretOfKey(keyOfId(id))).catch(ignoreNotFound);
-    this.#notedAtMs.delete(id);
   }
 
   /** Returns a link's account, and uses nothing up. Throws StatusError 401 with a sentence for the person. */
@@ -109,10 +111,10 @@ export class Accounts {
   }
 
   /** Uses a link up, and returns a bearer token. Of two concurrent calls, one throws as `peek` does. */
-  async redeem(code: string, { kind, retryId }: Redemption): Promise<{ account: Account; token: string }> {
+  async redeem(code: string, { kind, device, retryId }: Redemption): Promise<{ account: Account; token: string }> {
     const { clock, log } = this.#options;
     const { id } = await this.peek(code, retryId);
-    const { token, stored } = this.#newToken(id, kind);
+    const { token, stored } = this.newToken({ id }, kind, device);
     const used = { at: new Date(clock.now()).toISOString(), retrySha256: retryId ? sha256Of(retryId) : undefined };
     const account = await this.update(id, (current) => {
       const link = this.#requireUsableLink(current, code, retryId);
@@ -127,26 +129,41 @@ export class Accounts {
   }
 
   /** Returns a bearer token that lasts for `sessionLifetimeMs`. */
-  async startSession(id: string): Promise<string> {
-    const { token, stored } = this.#newToken(id, "session");
+  async startSession(id: string, device?: string): Promise<string> {
+    const { token, stored } = this.newToken({ id }, "session", device);
     await this.update(id, (current) => ({ ...current, tokens: [...current.tokens, stored] }));
     return token;
   }
 
-  /** Ends a session. Any other token stays valid, because the browser only borrowed it. */
-  async endSession(token: string): Promise<void> {
+  /** Deletes a session's token. Returns false for any other token, which stays valid: the browser only borrowed it. */
+  async endSession(token: string): Promise<boolean> {
     const account = await this.#accountOfToken(token);
     const isEnded = ({ kind, sha256 }: Token) => kind === "session" && sha256 === sha256Of(token);
-    if (account?.tokens.some(isEnded))
-      await this.update(account.id, (current) => ({ ...current, tokens: current.tokens.filter((t) => !isEnded(t)) }));
+    if (!account?.tokens.some(isEnded)) return false;
+    await this.update(account.id, (current) => ({ ...current, tokens: current.tokens.filter((t) => !isEnded(t)) }));
+    return true;
   }
 
   /** Returns the user of a token that is valid now, and notes the use. */
   async authenticate(token: string): Promise<AccountUser | undefined> {
     const account = await this.#accountOfToken(token);
     if (account === undefined) return undefined;
-    this.#noteUse(account);
-    return userOf(account);
+    const sha256 = sha256Of(token);
+    this.#noteUse(account, sha256);
+    return { ...userOf(account), extra: { [loginIdKey]: [loginIdOf({ sha256 })] } };
+  }
+
+  /** Returns a bearer token, and the entry of `tokens` that makes it valid once it is saved. */
+  newToken(
+    { id, isOwner }: Pick<Account, "id" | "isOwner">,
+    kind: Redemption["kind"],
+    device: string | undefined,
+  ): { token: string; stored: Token } {
+    const { clock, random } = this.#options;
+    const token = isOwner ? newOwnerToken(random, id) : tokenOfCode(newCode(random, id));
+    const createdAt = new Date(clock.now()).toISOString();
+    const expiresAt = kind === "session" ? new Date(clock.now() + sessionLifetimeMs).toISOString() : undefined;
+    return { token, stored: { sha256: sha256Of(token), kind, device, createdAt, expiresAt } };
   }
 
   /** Like `authenticate`, for the check of an open stream, which does not count as a use. */
@@ -156,29 +173,27 @@ export class Accounts {
   }
 
   async #accountOfToken(token: string): Promise<Account | undefined> {
-    const key = parseCode(codeOfToken(token) ?? "")?.key;
+    const key = keyOfToken(token);
     if (key === undefined) return undefined;
     const sha256 = sha256Of(token);
     const isValid = (one: Token) => one.sha256 === sha256 && isUnexpired(one, this.#options.clock.now());
     return this.#find(key, ({ tokens }) => tokens.some(isValid));
   }
 
-  #noteUse({ id, name, lastUsedAt }: Account): void {
+  #noteUse({ id, name, tokens }: Account, sha256: string): void {
     const { clock, log } = this.#options;
     const nowMs = clock.now();
-    const knownMs = this.#notedAtMs.get(id) ?? Date.parse(lastUsedAt ?? "");
-    if (Math.abs(nowMs - knownMs) < lastUseAccuracyMs) return;
-    this.#notedAtMs.set(id, nowMs);
-    this.update(id, (current) => ({ ...current, lastUsedAt: new Date(nowMs).toISOString() })).catch((error: unknown) =>
-      log.debug("cannot store when an account was used", { user: name, error: describeError(error) }),
+    const isRecent = (atMs: number | undefined) => atMs !== undefined && Math.abs(nowMs - atMs) < lastUseAccuracyMs;
+    const storedMs = Date.parse(tokens.find((token) => token.sha256 === sha256)?.lastUsedAt ?? "");
+    if (isRecent(storedMs) || isRecent(this.#notedAtMs.get(sha256))) return;
+    for (const [key, atMs] of this.#notedAtMs) if (!isRecent(atMs)) this.#notedAtMs.delete(key);
+    this.#notedAtMs.set(sha256, nowMs);
+    const lastUsedAt = new Date(nowMs).toISOString();
+    const withUse = (token: Token) => (token.sha256 === sha256 ? { ...token, lastUsedAt } : token);
+    this.update(id, (current) => ({ ...current, lastUsedAt, tokens: current.tokens.map(withUse) })).catch(
+      (error: unknown) =>
+        log.debug("cannot store when an account was used", { user: name, error: describeError(error) }),
     );
-  }
-
-  #newToken(id: string, kind: Redemption["kind"]): { token: string; stored: Token } {
-    const { clock, random } = this.#options;
-    const token = tokenOfCode(newCode(random, id));
-    const expiresAt = kind === "session" ? new Date(clock.now() + sessionLifetimeMs).toISOString() : undefined;
-    return { token, stored: { sha256: sha256Of(token), kind, expiresAt } };
   }
 
   #requireUsableLink({ links }: Account, code: string, retryId: string | undefined) {

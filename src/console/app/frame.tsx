@@ -12,7 +12,7 @@ import { sessionKeyStorageName } from "./model/session_key.ts";
 import { ForkBanner, homeRoute, type Route, routes } from "./routes.tsx";
 import { useScope } from "./scope.ts";
 import { strings } from "./strings.ts";
-import { Icon, Notice } from "./ui/index.ts";
+import { Icon, Notice, useAction } from "./ui/index.ts";
 
 export function Frame({ user }: { readonly user: string }) {
   const [name, ...routeParams] = useRoute();
@@ -34,8 +34,10 @@ export function Frame({ user }: { readonly user: string }) {
   const pageNamespace = linkedNamespace || (ownApps ? undefined : namespace);
   // A user who may not list namespaces may still read their own, which the banner does.
   const mayBeFork = namespaces.failure?.status === 403 || originOfFork(namespaces.items, pageNamespace) !== undefined;
+  const signingOut = useAction();
   const signOut = () =>
-    fetchApi("/console/session", { method: "DELETE" }).then(() => {
+    signingOut.run(async () => {
+      await fetchApi("/console/session", { method: "DELETE" });
       localStorage.removeItem(sessionKeyStorageName);
       location.reload();
     });
@@ -71,6 +73,7 @@ export function Frame({ user }: { readonly user: string }) {
         </div>
       </header>
       <main>
+        {signingOut.failure && <Notice tone="bad">{strings.signIn.notSignedOut}</Notice>}
         {pageNamespace && mayBeFork && <ForkBanner key={pageNamespace} namespace={pageNamespace} nowMs={nowMs} />}
         {members.value?.hasQuorum === false && <Notice tone="bad">{strings.noQuorum}</Notice>}
         {isForbidden && mustChoose && <Notice tone="info">{strings.forbidden}</Notice>}

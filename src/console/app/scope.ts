@@ -1,6 +1,6 @@
 /** Decides which namespace the pages read. See DESIGN.md. */
-import { useLayoutEffect, useState } from "preact/hooks";
-import { type OwnAccount, ownAccountPath } from "../../wherry_api/access/routes.ts";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { type Access, type OwnAccount, ownAccountPath } from "../../wherry_api/access/routes.ts";
 import { type Cluster, useCluster } from "./cluster.ts";
 import { usePolled } from "./hooks.ts";
 
@@ -22,6 +22,17 @@ export interface Scope {
   readonly choose: (namespace: string | undefined) => void;
 }
 
+/** The page would otherwise keep the buttons and the values that the lost role has loaded. */
+function useReloadOnLostRole(access: readonly Access[] | undefined): void {
+  const held = useRef<readonly string[]>([]);
+  useLayoutEffect(() => {
+    if (access === undefined) return;
+    const roles = access.filter(({ role }) => role !== "view").map((one) => `${one.role} ${one.namespace} ${one.app}`);
+    if (held.current.some((role) => !roles.includes(role))) location.reload();
+    held.current = roles;
+  }, [access]);
+}
+
 /** `linked` is the namespace that the page's URL names. */
 export function useScope(linked: string | undefined, nowMs: number): Scope {
   const { value, failure } = usePolled<OwnAccount>(ownAccountPath, 30_000);
@@ -29,6 +40,7 @@ export function useScope(linked: string | undefined, nowMs: number): Scope {
   const ownApps = access?.some(({ role }) => role === "admin")
     ? undefined
     : access?.flatMap(({ app: name, namespace, isGone }) => (name && namespace && !isGone ? { name, namespace } : []));
+  useReloadOnLostRole(access);
   const [chosen, choose] = useState<string>();
   const [isLimited, setLimited] = useState(false);
   const namespace = ownApps || isLimited ? linked || chosen || ownApps?.[0]?.namespace : undefined;
@@ -40,7 +52,10 @@ export function useScope(linked: string | undefined, nowMs: number): Scope {
   }, [isForbidden, cluster.loaded, cluster.failure, linked, namespace]);
   const isKnown = (value ?? failure) !== undefined;
   return {
-    ...{ namespace, ownApps, chosen, choose },
+    namespace,
+    ownApps,
+    chosen,
+    choose,
     // Until the account is known, a refusal is no error.
     cluster: isForbidden && !isKnown ? { ...cluster, loaded: false, failure: undefined } : cluster,
     mustChoose: (isLimited || isForbidden) && isKnown && ownApps === undefined,

@@ -14,6 +14,7 @@ export const strings = {
     token: "Token",
     submit: "Sign in",
     signOut: "Sign out",
+    notSignedOut: "You are still signed in, because the server did not confirm the sign-out. Try again.",
     account: (user: string) => `Your account: ${user}`,
     withIssuer: (issuer: string) => `Sign in with ${issuer}`,
     // The message for each OIDC failure code that the server reports.

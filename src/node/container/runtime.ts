@@ -109,6 +109,8 @@ export interface ContainerRuntime {
 
   logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>>;
   exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream>;
+  /** Kills the execs whose `mark` is selected, with what they have started. Resolves to the number of processes. */
+  killMarkedExecs(isSelected: (mark: string) => boolean): Promise<number>;
   /** Attaches to a created or running container. Throws InvalidArgument if the container has exited. */
   attach(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<RuntimeStream>;
 }
@@ -407,6 +409,8 @@ export interface RuntimeExecOptions {
    * The timeout, used for exec probes. When it expires, the process is abandoned and `exitCode` rejects with Timeout.
    */
   readonly timeoutMs?: number;
+  /** A text by which `killMarkedExecs` finds the process later. */
+  readonly mark?: string | undefined;
 }
 
 export interface RuntimeStream {

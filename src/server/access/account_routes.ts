@@ -1,16 +1,27 @@
 /** The routes that list, invite and revoke. They authorize the caller, and then write with the server's rights. */
 import { z } from "zod";
-import { authorize } from "../../api/authorization.ts";
+import { authorize, isAdministrator } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
 import { AccountName, type Grant, summaryOf } from "../../cluster/access/account.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { refusedConnectionsPath } from "../../wherry_api/access/connections.ts";
-import { accessRoles, accountsPath, endAccessPath, ownAccountPath } from "../../wherry_api/access/routes.ts";
+import { OwnerLoginRequest } from "../../wherry_api/access/owner_login.ts";
+import {
+  accessRoles,
+  accountsPath,
+  endAccessPath,
+  ownAccountPath,
+  ownerLoginPath,
+} from "../../wherry_api/access/routes.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
+import { accountNotFound, pathSegmentsOf } from "./account_path.ts";
 import type { AccessContext } from "./api_location.ts";
 import { deleteBinding, findGoneGrants } from "./bindings.ts";
+import { endCommands, mayRunCommands } from "./end_commands.ts";
 import { endRuns, findUnknownRuns } from "./end_runs.ts";
+import { loginRoutes } from "./login_routes.ts";
+import { createOwnerLogin } from "./owner_login.ts";
 
 const InviteBody = z.strictObject({
   name: AccountName,
@@ -50,17 +61,27 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
       path: `${accountsPath}/:name`,
       async handle(request, caller) {
         if (request.method !== "DELETE") throw methodNotAllowed();
-        const name = decodeName(new URL(request.url).pathname);
+        const [name = ""] = pathSegmentsOf(request);
         requirePermission(caller, "delete", name);
         const account = await accounts.byName(name);
-        if (account === undefined)
-          throw new StatusError(404, "NotFound", `nobody named ${JSON.stringify(name)} has access`, {});
+        if (account === undefined) throw accountNotFound(name);
         for (const grant of account.grants) await deleteBinding(api.admin, grant);
         const endedRuns = await endRuns(api.admin, account, []);
         const unknownRuns = await findUnknownRuns(api.admin, account);
+        const mayHaveCommands = account.grants.some(mayRunCommands);
+        const endedCommands = mayHaveCommands ? await endCommands(context, { accountId: account.id }) : undefined;
         await accounts.delete(account);
         log.info("access was revoked", { user: account.name, by: caller.identity.name });
-        return jsonResponse(200, { ...summaryOf(account, clock.now()), endedRuns, unknownRuns });
+        return jsonResponse(200, { ...summaryOf(account, clock.now()), endedRuns, unknownRuns, endedCommands });
+      },
+    },
+    ...loginRoutes(context),
+    {
+      path: ownerLoginPath,
+      async handle(request, caller) {
+        if (request.method !== "POST") throw methodNotAllowed();
+        requirePermission(caller, "create");
+        return jsonResponse(201, await createOwnerLogin(context, caller, await readJson(request, OwnerLoginRequest)));
       },
     },
     {
@@ -70,7 +91,7 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
         const { authorizer } = api.core;
         const namespace = new URL(url).searchParams.get("namespace") || undefined;
         authorize(authorizer, { identity, verb: "list", group: "", resource: "pods", namespace });
-        const isAdmin = authorizer.decide({ identity, verb: "create", group: "wherry", resource: "accounts" }).allowed;
+        const isAdmin = isAdministrator(authorizer, identity);
         const { readRefusedConnections } = await import("./refused_connections.ts");
         return jsonResponse(200, await readRefusedConnections(context, { namespace, isAdmin }));
       },
@@ -97,14 +118,10 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
       async handle(request, { identity }) {
         if (request.method !== "POST") throw methodNotAllowed();
         const account = await accounts.ofUser(identity);
-        if (account === undefined || account.isJob)
+        if (account === undefined || account.isJob || account.isOwner)
           throw new StatusError(403, "Forbidden", "only a person who was invited can add a device", {});
         return jsonResponse(201, await (await loadInvitations()).linkForDevice(context, account, request));
       },
     },
   ];
 }
-
-/** A name has only ASCII characters, so any other escape can stay as it is. */
-const decodeName = (path: string) =>
-  (/([^/]*)\/?$/.exec(path)?.[1] ?? "").replace(/%[0-7][0-9a-f]/gi, (byte) => decodeURIComponent(byte));

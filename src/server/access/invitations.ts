@@ -11,7 +11,9 @@ import { isConnectionAccess, type Limits, limitsOf, limitsPolicy } from "../../w
 import { limitsPolicyName } from "../../wherry_api/access/names.ts";
 import {
   allowCommandReason,
+  changesRoleReason,
   closesReason,
+  describeEndedCommands,
   describeEndedRun,
   type Invitation,
   type InviteRequest,
@@ -22,7 +24,9 @@ import { type AccessContext, locateApi } from "./api_location.ts";
 import { findInvitedApp, listObjects, neighboursOf, ownFilesAccessOf, presentAccessOf } from "./app_survey.ts";
 import { createBinding, deleteBinding, findGoneGrants, listBindings } from "./bindings.ts";
 import { findClosings } from "./closings.ts";
+import { endCommands, mayRunCommands } from "./end_commands.ts";
 import { endRuns } from "./end_runs.ts";
+import { describeRoleChanges } from "./role_changes.ts";
 
 const linkLifetimeSeconds = 3 * 86_400;
 const deviceLinkLifetimeMs = 15 * 60_000;
@@ -59,7 +63,10 @@ export async function invite(
   ];
   const isGone = await findGoneGrants(api.admin);
   const closings = surveys.flatMap((survey) => survey.closings);
+  const presentGrants = existing?.grants.filter((grant) => !isGone(grant));
+  const roleChanges = presentGrants === undefined ? [] : describeRoleChanges(name, presentGrants, grants);
   const causes = [
+    ...roleChanges.map((message) => ({ reason: changesRoleReason, message })),
     ...(grants.some(isGone) ? givenAway : []).map((message) => ({ message })),
     ...closings.map(({ evidence }) => ({ reason: closesReason, message: evidence })),
   ];
@@ -82,6 +89,7 @@ export async function invite(
   const id = existing?.id ?? keyOfName(name) + random.bytes(16).toHex();
   const code = newCode(random, id, location);
   const nowMs = clock.now();
+  const createdAt = new Date(nowMs).toISOString();
   const expiresAt = new Date(nowMs + (ttlSeconds ?? 0) * 1000).toISOString();
   const expiry = ttlSeconds === undefined ? {} : { expiresAt };
   // A role for one app replaces `admin`, and `admin` replaces all.
@@ -90,18 +98,28 @@ export async function invite(
   for (const old of existing?.grants ?? [])
     if (isReplaced(old) && !grants.includes(old)) await deleteBinding(api.admin, old);
   const keptGrants = [...(existing?.grants ?? []).filter((old) => !isReplaced(old)), ...grants];
-  const isDemoted = existing?.grants.some((old) => old.role !== "view" && !keptGrants.includes(old));
-  const endedRuns = existing && isDemoted ? await endRuns(api.admin, existing, keptGrants) : [];
+  const isDemoted = existing?.grants.some((old) => mayRunCommands(old) && !keptGrants.includes(old));
+  const endedWork = existing && isDemoted && role !== "admin" ? await endWork(context, existing, keptGrants) : [];
   const account = await api.accounts.save(name, (current) => {
     if (current?.id !== existing?.id)
       throw new StatusError(409, "Changed", `${name} was invited or revoked at the same time. Try again`, {});
     const base: Account = current ?? {
-      ...{ version: 1, id, name, isJob, invitedBy: caller.identity.name, createdAt: new Date(nowMs).toISOString() },
-      ...{ grants: [], links: [], tokens: [], passkeys: [] },
+      version: 1,
+      id,
+      name,
+      isJob,
+      invitedBy: caller.identity.name,
+      createdAt,
+      grants: [],
+      links: [],
+      tokens: [],
+      passkeys: [],
     };
     const credential = isJob
-      ? { tokens: [...base.tokens, { sha256: sha256Of(tokenOfCode(code)), kind: "job" as const, ...expiry }] }
-      : { links: [...base.links.filter(({ used }) => used), { sha256: sha256Of(code), expiresAt }] };
+      ? {
+          tokens: [...base.tokens, { sha256: sha256Of(tokenOfCode(code)), kind: "job" as const, createdAt, ...expiry }],
+        }
+      : { links: [...base.links.filter(({ used }) => used), { sha256: sha256Of(code), createdAt, expiresAt }] };
     return { ...base, ...credential, grants: [...base.grants.filter((old) => !isReplaced(old)), ...grants] };
   });
   log.info("access was given", { user: name, role, apps: invitation.apps?.join(), by: caller.identity.name });
@@ -109,12 +127,22 @@ export async function invite(
     ...givenAway,
     ...surveys.flatMap((survey) => survey.notes),
     ...new Set(closings.map(({ outcome }) => outcome)),
-    ...(existing && isJob ? [`the earlier secrets of ${name} still work. To end them, revoke ${name} first`] : []),
-    ...endedRuns.map((run) => describeEndedRun(name, run)),
+    ...(existing && isJob
+      ? [`the earlier secrets of ${name} still work. To list them, run: wherry access list ${name}`]
+      : []),
+    ...endedWork,
     ...addressNotes(location),
   ];
   const credential = isJob ? { secret: tokenOfCode(code) } : { link: linkOfCode(location.consoleHost, code) };
   return { account: summaryOf(account, nowMs), ...credential, ...expiry, notes };
+}
+
+/** Ends the runs and the commands that `keptGrants` do not allow, and returns notes about them. */
+async function endWork(context: AccessContext, account: Account, keptGrants: readonly Grant[]): Promise<string[]> {
+  const runs = await endRuns(context.api.admin, account, keptGrants);
+  const keptNamespaces = keptGrants.filter(mayRunCommands).flatMap(({ namespace }) => namespace ?? []);
+  const commands = await endCommands(context, { accountId: account.id, keptNamespaces });
+  return [...runs.map((run) => describeEndedRun(account.name, run)), ...describeEndedCommands(account.name, commands)];
 }
 
 /** A link for another device of a person who is signed in. */
@@ -122,10 +150,11 @@ export async function linkForDevice(context: AccessContext, { id }: Account, req
   const { api, clock, random } = context;
   const location = await locateApi(context, request);
   const code = newCode(random, id, location);
+  const createdAt = new Date(clock.now()).toISOString();
   const expiresAt = new Date(clock.now() + deviceLinkLifetimeMs).toISOString();
   const account = await api.accounts.update(id, (current) => ({
     ...current,
-    links: [...current.links, { sha256: sha256Of(code), expiresAt }],
+    links: [...current.links, { sha256: sha256Of(code), createdAt, expiresAt }],
   }));
   return {
     account: summaryOf(account, clock.now()),
@@ -139,6 +168,8 @@ const isSameScope = (a: Grant, b: Grant) => a.app === b.app && a.namespace === b
 
 function checkInvitation({ name, role, apps = [], ci = false }: InviteRequest, existing: Account | undefined): void {
   if (name.toLowerCase() === "wherry-admin") throw badRequest(`${name} is the owner's user. Choose another name`);
+  if (existing?.isOwner)
+    throw badRequest(`${existing.name} is a computer that "wherry connect" has logged in. Choose another name`);
   if (role === "admin" && apps.length > 0)
     throw badRequest("the role admin covers every app and the servers. For one app, choose view or deploy");
   if (role !== "admin" && apps.length === 0) throw badRequest(`the role ${role} needs an app`);

@@ -1,4 +1,4 @@
-/** The node operations that tell which connections an app's limits would close, and which they have refused. */
+/** The node operations for accounts: the connections that an app's limits close, and the end of a user's commands. */
 import { z } from "zod";
 
 const Connection = z.object({
@@ -15,6 +15,17 @@ export const recentConnectionsOperation = {
   allowed: "servers",
   request: z.object({ namespace: z.string() }),
   result: z.object({ items: z.array(Connection) }),
+} as const;
+
+export const killCommandsOperation = {
+  name: "kill-commands",
+  allowed: "servers",
+  request: z.object({
+    accountId: z.string(),
+    loginId: z.string().optional(),
+    keptNamespaces: z.array(z.string()).readonly().optional(),
+  }),
+  result: z.object({ processes: z.number() }),
 } as const;
 
 export const refusedConnectionsOperation = {

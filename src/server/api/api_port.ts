@@ -18,6 +18,7 @@ import type { ControllerMetrics } from "../../client/controller_meters.ts";
 import type { UpgradeService } from "../../cluster/upgrade/status.ts";
 import type { AppFiles } from "../../console/app_files.ts";
 import { withConsole } from "../../console/console.ts";
+import { EndedSessions } from "../../console/ended_sessions.ts";
 import { withPublicHostRestrictions } from "../../console/public_host.ts";
 import { createSessionCookie } from "../../console/session_cookie.ts";
 import { sleep } from "../../env/clock.ts";
@@ -33,6 +34,7 @@ import type { AgentApiWrappers } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
 import { clusterStats } from "../console/cluster_stats.ts";
 import { readConsoleHost } from "../console/console_host.ts";
+import { withoutEndedSessions } from "../console/ended_sessions.ts";
 import { externalEtcdClusterService } from "../datastore/external_etcd.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { createClusterService, type Datastore } from "../members/membership.ts";
@@ -165,6 +167,14 @@ export async function serveApi(
   const oidc = await oidcSettings(config.oidc, disk);
   const clientSecret = await readOidcClientSecret(config, disk);
   const cookieOptions = { caKeyPem: ca.privateKeyPem, clock, random };
+  const sessionCookie = createSessionCookie(cookieOptions);
+  const endedSessions = new EndedSessions({
+    client: api.admin,
+    accounts: api.accounts,
+    clock,
+    log: log.with({ area: "console" }),
+    signal: lifecycle.stopSignal,
+  });
   const handlerWithAccounts = withAccounts(handler, api.accounts, clock);
   const handlerWithConsole =
     consoleApp === undefined
@@ -172,6 +182,7 @@ export async function serveApi(
       : withConsole({
           api: handlerWithAccounts,
           accounts: api.accounts,
+          endedSessions,
           log: log.with({ area: "console" }),
           loadAppFiles: consoleApp,
           address: `${urlHostOf(config.nodeIp, config.node.externalIps)}:${config.httpsListenPort}`,
@@ -180,6 +191,8 @@ export async function serveApi(
           isValidToken: async (token) => (await core.authentication.tokens.identityOf(token)) !== undefined,
           ...cookieOptions,
         });
+  const handlerWithNodeRoutes = rpc.withRpcRoute(options.agents.wrapHandler(handlerWithConsole), handler);
+  const handlerWithPublicHost = withPublicHostRestrictions(handlerWithNodeRoutes, sessionCookie);
   const listener = await env.http.listen(
     {
       address: config.bindAddress,
@@ -188,10 +201,7 @@ export async function serveApi(
       tls: { ...certificate, clientCaPem: ca.certificatePem },
     },
     withWebhooks(
-      withPublicHostRestrictions(
-        rpc.withRpcRoute(options.agents.wrapHandler(handlerWithConsole), handler),
-        createSessionCookie(cookieOptions),
-      ),
+      withoutEndedSessions(handlerWithPublicHost, sessionCookie, endedSessions, clock),
       options.receiveWebhook,
     ),
   );

@@ -22,9 +22,11 @@ import { Holds } from "../../proxy/holds.ts";
 import { excludingProxyHttpPorts } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
+import { selectsCommand } from "../../wherry_api/access/commands.ts";
 import type { PortCheck } from "../../wherry_api/networking/checks.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { type PathCheck, pathProblems } from "../../wherry_api/node/pod_network.ts";
+import { killCommandsOperation } from "../access/operations.ts";
 import { startBuilds } from "../builds/start_builds.ts";
 import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
@@ -177,6 +179,9 @@ export async function startNode(
   let closeConnections: Kubelet["closeConnections"] = async () => {};
   handlers.handle(closeConnectionsOperation, ({ uid, clients }) => closeConnections(uid, clients).then(() => ({})));
   serveConnections(handlers, pods, env);
+  handlers.handle(killCommandsOperation, async (selector) => ({
+    processes: await runtime.killMarkedExecs((mark) => selectsCommand(selector, mark)),
+  }));
   handlers.handle(checkWireguardOperation, (request) => env.podNetwork.checkWireguard(request));
   serveAppImages(handlers, { runtime, origins: imageOrigins, log: env.log.with({ area: "images" }) });
   const prefetcher = Promise.withResolvers<ImagePrefetcher>();

@@ -42,7 +42,7 @@ export const KubeletStreamHeader = z.discriminatedUnion("type", [
   z.object({ type: z.literal("logs"), request: LogRequestSchema }),
   z.object({
     type: z.literal("exec"),
-    request: AttachRequestSchema.extend({ command: z.array(z.string()).readonly() }),
+    request: AttachRequestSchema.extend({ command: z.array(z.string()).readonly(), mark: z.string().optional() }),
   }),
   z.object({ type: z.literal("attach"), request: AttachRequestSchema }),
   z.object({ type: z.literal("portForward"), pod: Pod, port: z.int() }),

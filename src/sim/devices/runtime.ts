@@ -59,17 +59,7 @@ export interface SimContainer {
 }
 
 export type RuntimeOperation =
-  | "list"
-  | "create"
-  | "start"
-  | "stop"
-  | "remove"
-  | "update"
-  | "pull"
-  | "exec"
-  | "logs"
-  | "version"
-  | "image";
+  "list" | "create" | "start" | "stop" | "remove" | "update" | "pull" | "exec" | "logs" | "version" | "image";
 
 /** What the runtime needs from the daemon. `SimDocker` implements it. */
 export interface SimDaemon {
@@ -112,6 +102,7 @@ export interface SimDaemon {
 export class SimRuntime implements ContainerRuntime {
   readonly #docker: SimDaemon;
   readonly #cluster: string;
+  readonly #markedExecs = new Map<{ kill(): void }, string>();
 
   constructor(docker: SimDaemon, cluster: string) {
     this.#docker = docker;
@@ -440,6 +431,12 @@ export class SimRuntime implements ContainerRuntime {
     })();
   }
 
+  async killMarkedExecs(isSelected: (mark: string) => boolean): Promise<number> {
+    const selected = [...this.#markedExecs].filter(([, mark]) => isSelected(mark));
+    for (const [process] of selected) process.kill();
+    return selected.length;
+  }
+
   async exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream> {
     await this.#docker.simulateCall("exec", 60, 90);
     if (this.#container(containerId).state !== "running")
@@ -452,7 +449,11 @@ export class SimRuntime implements ContainerRuntime {
     const script = this.#docker.programs.get(options.command[0] ?? "")?.(this.#container(containerId).config);
     const process = this.#docker.startProcess(script ?? options.command, () => undefined);
     if (!options.stdin) process.endStdin();
-    const { timeoutMs } = options;
+    const { timeoutMs, mark } = options;
+    if (mark !== undefined) {
+      this.#markedExecs.set(process, mark);
+      void process.exitCode.then(() => this.#markedExecs.delete(process));
+    }
     const exitCode = (async () => {
       if (timeoutMs === undefined) return process.exitCode;
       const cancelTimeout = new AbortController();

@@ -6,6 +6,12 @@ export const accountsGroup = "system:wherry:accounts";
 
 export const accountTokenPrefix = "wherry_";
 
+/** Starts the token that `wherry connect` saves. The command line treats its user as the owner, not as a colleague. */
+export const ownerTokenPrefix = "wherry-owner_";
+
+/** The key in a user's `extra` whose value is the ID of the login that the request came with. */
+export const loginIdKey = "authentication.kubernetes.io/credential-id";
+
 export const roleNames = { view: "wherry:app-view", deploy: "wherry:app-deploy", admin: "cluster-admin" } as const;
 
 /** Marks the bindings of accounts and an app's limits. A copy of the app gets neither. */

@@ -4,6 +4,8 @@ export const accountsPath = "/wherry/v1/accounts";
 export const ownAccountPath = "/wherry/v1/account";
 export const endAccessPath = "/wherry/v1/end-access";
 export const loginPath = "/wherry/v1/login";
+export const ownerLoginPath = "/wherry/v1/owner-login";
+export const loginsPathOf = (name: string): string => `${accountsPath}/${encodeURIComponent(name)}/logins`;
 
 export const accessRoles = ["view", "deploy", "admin"] as const;
 export type AccessRole = (typeof accessRoles)[number];
@@ -38,6 +40,8 @@ export interface InviteRequest {
 export const needsForceReason = "NeedsForce";
 /** The cause is a sentence about a connection that the app's limits would close. */
 export const closesReason = "Closes";
+/** The cause is a sentence about an existing account that would lose a role, or become an admin. */
+export const changesRoleReason = "ChangesRole";
 /** The cause is a command that keeps such a connection open. */
 export const allowCommandReason = "AllowCommand";
 
@@ -55,6 +59,8 @@ export interface Invitation {
 export interface AccountSummary {
   readonly name: string;
   readonly isJob: boolean;
+  /** True if `wherry connect` has created the account, for one of the owner's computers. */
+  readonly isOwner?: boolean | undefined;
   /** `isGone` is set if the app was removed permanently, which has ended that access. */
   readonly access: readonly (Access & { readonly isGone?: boolean | undefined })[];
   readonly invitedBy: string;
@@ -66,6 +72,41 @@ export interface AccountSummary {
   readonly passkeys: number;
   /** The number of sessions, logins and secrets that work. */
   readonly tokens: number;
+}
+
+export const loginKinds = ["browser", "command-line", "job", "link"] as const;
+
+/** An item of `GET loginsPathOf(NAME)`: a token or an unused link, which can be ended alone. */
+export interface Login {
+  readonly id: string;
+  readonly kind: (typeof loginKinds)[number];
+  /** What the client has called itself, such as "Firefox on Linux" or a hostname. */
+  readonly device?: string | undefined;
+  readonly createdAt?: string | undefined;
+  /** Accurate to a minute. */
+  readonly lastUsedAt?: string | undefined;
+  readonly expiresAt?: string | undefined;
+  /** True if the request came with this login. */
+  readonly isCurrent?: boolean | undefined;
+}
+
+/** What became of the commands that a user has started in containers, with `exec` or a shell. */
+export interface EndedCommands {
+  /** The number of processes that were killed. */
+  readonly processes: number;
+  /** The nodes that did not confirm, on which commands may still run. */
+  readonly unconfirmedNodes: readonly string[];
+}
+
+export function describeEndedCommands(user: string, { processes, unconfirmedNodes }: EndedCommands): string[] {
+  const count = processes === 1 ? "1 process" : `${processes} processes`;
+  return [
+    ...(processes === 0 ? [] : [`killed ${count} that ${user} had started in containers`]),
+    ...unconfirmedNodes.map(
+      (node) =>
+        `the node ${node} did not respond, so commands that ${user} started in its containers may still run. To end them, run: wherry restart APP`,
+    ),
+  ];
 }
 
 /** A container of `run` that is being stopped, because its user may no longer start it. */
@@ -80,6 +121,7 @@ export interface Revocation extends AccountSummary {
   readonly endedRuns?: readonly EndedRun[] | undefined;
   /** Runs in the user's apps that go on, because their starter was not recorded. */
   readonly unknownRuns?: readonly EndedRun[] | undefined;
+  readonly endedCommands?: EndedCommands | undefined;
 }
 
 export const describeEndedRun = (user: string, { name, namespace, app = namespace }: EndedRun): string =>

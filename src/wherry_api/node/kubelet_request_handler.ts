@@ -51,6 +51,8 @@ export interface AttachRequest {
 
 export interface ExecRequest extends AttachRequest {
   readonly command: readonly string[];
+  /** Says which account has started the command. See `access/commands.ts`. */
+  readonly mark?: string | undefined;
 }
 
 /** A process's standard streams. With a TTY, all output is on stdout. */

@@ -1,5 +1,6 @@
 import type { ProtocolSwitch, WebSocketAccept } from "../../../env/http.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
+import { commandMarkOf } from "../../../wherry_api/access/commands.ts";
 import { webSocketTokenPrefix } from "../authentication.ts";
 import { protobufType } from "../codec/negotiate.ts";
 import type { HttpContext, HttpOptions } from "../options.ts";
@@ -73,8 +74,11 @@ export async function upgradePodStream(
     ...connectRequest,
     options: { kind, container, ...requestedStreams, ...(subresource === "exec" ? { command } : {}) },
   });
+  const mark = commandMarkOf(resourceRequest.identity, target.ref.namespace);
   const open = () =>
-    subresource === "exec" ? kubelet.exec({ ...streamRequest, command }) : kubelet.attach(streamRequest);
+    subresource === "exec"
+      ? kubelet.exec({ ...streamRequest, command, ...(mark && { mark }) })
+      : kubelet.attach(streamRequest);
   if (protocol === undefined)
     return switchToSpdy(request, jsonStatusProtocols, (connection) =>
       serveSpdyStreams(connection, open(), requestedStreams),

@@ -6,6 +6,7 @@ import {
   accessRoles,
   accountsPath,
   allowCommandReason,
+  changesRoleReason,
   closesReason,
   type InviteRequest,
   needsForceReason,
@@ -38,7 +39,7 @@ export function define(cli: Cli) {
     .option("--ci", "Print a secret for a job's WHERRY_ACCESS instead of a link")
     .option(
       "--force",
-      "Invite although the app has access to the server, shares its namespace, or would lose connections",
+      "Invite although that lowers a role, makes an existing name an admin, gives away more than the app, or closes connections",
     )
     .option(
       "--ttl <duration>",
@@ -85,15 +86,20 @@ function explained(error: unknown, name: string): unknown {
     const causes = (error.details?.causes ?? []).filter((cause) => cause.reason === reason);
     return causes.length === 0 ? [] : [heading, ...causes.map(({ message = "" }) => `  ${printable(message)}${end}`)];
   };
-  const givenAway = section(`${name} was not invited, because:`, undefined, ".");
-  const intro = givenAway.length > 0 ? "Also," : `${name} was not invited, because`;
+  const roleChanges = section(`${name} was not invited, because:`, changesRoleReason, ".");
+  const givenAway = section(roleChanges.length > 0 ? "Also:" : `${name} was not invited, because:`, undefined, ".");
+  const intro = roleChanges.length + givenAway.length > 0 ? "Also," : `${name} was not invited, because`;
   const closed = section(
     `${intro} the app would get limits that close its connections to other apps:`,
     closesReason,
     ".",
   );
   const commands = section("To keep them open, run this first:", allowCommandReason, "");
-  const effects = [givenAway.length > 0 && "give that away", closed.length > 0 && "close what is not allowed"];
+  const effects = [
+    roleChanges.length > 0 && "change the role",
+    givenAway.length > 0 && "give that away",
+    closed.length > 0 && "close what is not allowed",
+  ];
   const advice = `To ${effects.filter(Boolean).join(" and ")}, add --force`;
-  return new Error([...givenAway, ...closed, ...commands, advice].join("\n"));
+  return new Error([...roleChanges, ...givenAway, ...closed, ...commands, advice].join("\n"));
 }

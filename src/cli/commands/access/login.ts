@@ -42,7 +42,7 @@ export function define(cli: Cli) {
       const api = httpConnection({ ...env, httpClient, access, userAgent, requestTimeoutMs: 30_000, warn: () => {} });
       // The response to a login has no version, so the check needs a request of its own. The login reports any failure.
       if (env.isClient) await api.json({ method: "GET", path: "/version" }).catch(() => undefined);
-      const body = { code, retryId: env.random.bytes(16).toHex() };
+      const body = { code, retryId: env.random.bytes(16).toHex(), device: await env.hostName?.() };
       const redeem = () => api.json({ method: "POST", path: loginPath, body });
       const response = await redeem()
         .catch((error: unknown) => (error instanceof ConnectionFailed ? redeem() : Promise.reject(error)))

@@ -1,4 +1,4 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath, splitPathList } from "../../path.ts";
@@ -12,8 +12,9 @@ export function define(cli: Cli) {
       "Data directory of the node (default: $WHERRY_DATA_DIR, the running node's directory, or /var/lib/wherry)",
     )
     .option("--path", "Print only the path of the file")
+    .addOption(new Option("--login <request>", "Create a login for wherry connect").hideHelp())
     .addHelpText("after", "\nExample:\n  wherry kubeconfig > ~/.kube/config")
-    .action(async ({ dataDir, path }) => {
+    .action(async ({ dataDir, path, login }) => {
       const { workingDirectory, environment } = cli.env;
       const kubeconfigFlag = cli.flags.kubeconfig;
       const candidates =
@@ -25,6 +26,10 @@ export function define(cli: Cli) {
       for (const file of candidates) {
         if (!(await cli.env.disk.exists(absolutePath(workingDirectory, file)))) continue;
         if (path === true) return cli.print(file);
+        if (login !== undefined) {
+          const { answerLoginQuestion } = await import("../../kubeconfig/owner_login.ts");
+          return cli.print(JSON.stringify(await answerLoginQuestion(cli, file, login)));
+        }
         return cli.env.terminal.write(await cli.env.disk.readFile(absolutePath(workingDirectory, file)));
       }
       throw new UsageError(

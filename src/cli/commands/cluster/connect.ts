@@ -2,54 +2,104 @@ import { Command } from "@commander-js/extra-typings";
 import type { ApiConnection } from "../../../client/rest/api_connection.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
-import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import { isValidSan } from "../../../wherry_api/cluster/tls_san.ts";
 import type { Cli } from "../../cli.ts";
 import { httpConnection } from "../../client/http_connection.ts";
 import { UsageError } from "../../errors.ts";
 import { addCertificateSan } from "../../kubeconfig/certificate_name.ts";
-import { type MergeOptions, mergeRemoteKubeconfig, readUserKubeconfig } from "../../kubeconfig/connect.ts";
-import { normalizeKubeconfig } from "../../kubeconfig/edit.ts";
+import { ownerAccountIds, readUserKubeconfig, type UserKubeconfig, withConnection } from "../../kubeconfig/connect.ts";
+import { saveKubeconfig } from "../../kubeconfig/edit.ts";
+import { askForLogin, fingerprintOfCluster } from "../../kubeconfig/owner_login.ts";
 import { type Kubeconfig, resolveClusterAccess } from "../../kubeconfig/parse.ts";
 import { directoryOf } from "../../path.ts";
-import { readOutput, runOverSsh } from "../../ssh.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Fetch a server's kubeconfig over SSH, merge it into your kubeconfig, and switch to the new context")
+    .description("Log this computer in as the owner, over SSH, and switch your kubeconfig to that cluster")
     .argument("<server>", "SSH destination as USER@HOST. The user must be root or have passwordless sudo")
     .option("--name <name>", "Name of the context (default: the hostname)")
     .addHelpText(
       "after",
-      "\nExample:\n  wherry connect root@192.0.2.7\n  wherry connect root@192.0.2.7 --server https://api.example.com:6443",
+      "\nEach computer gets its own admin account, which wherry access revoke ends. Connecting again replaces its secret.\n\nExample:\n  wherry connect root@192.0.2.7\n  wherry connect root@192.0.2.7 --server https://api.example.com:6443",
     )
     .action(async (sshTarget, { name = hostOf(sshTarget) }) => {
       const addresses = candidateAddresses(sshTarget, cli.flags.server);
-      const output = await readOutput(
-        // `runOverSsh` defines $S as the prefix that runs a command as root.
-        runOverSsh(cli, sshTarget, 'echo "$SSH_CONNECTION"; $S wherry kubeconfig'),
-        `read the kubeconfig of ${sshTarget}`,
-      );
       const { path, content } = await readUserKubeconfig(cli);
-      const merge = (address: ServerAddress) =>
-        mergeRemoteKubeconfig(content, output, { name, sshTarget, path, ...address });
-      const { address, failure } = await chooseAddress(cli, addresses, (candidate) =>
-        connectionTo(cli, path, merge(candidate).file),
-      );
-      const merged = merge(address);
       await cli.env.disk.makeDirectory(directoryOf(path));
-      const text = goYaml(normalizeKubeconfig(merged.file));
-      await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
+      const { answer, sshAddress } = await logIn(cli, sshTarget, name, { path, content });
+      const { caData, login } = answer;
+      const serverOf = ({ host = sshAddress, port }: ServerAddress) => withAddress(answer.server, host, port);
+      const merge = (address: ServerAddress) =>
+        withConnection(content, {
+          name,
+          sshTarget,
+          server: serverOf(address),
+          serverName: address.serverName,
+          caData,
+          login,
+        });
+      const { address, failure } = await chooseAddress(cli, addresses, (candidate) =>
+        connectionTo(cli, path, merge(candidate)),
+      );
+      await saveKubeconfig(cli, { path, file: merge(address) }, {});
+      await cli.print(
+        login.isNew
+          ? `Logged in as ${login.name}. If you lose this computer, run this on the server: wherry access revoke ${login.name}`
+          : `Logged in as ${login.name}, with a new secret.`,
+      );
       await cli.print(`Switched to context "${name}", saved in ${path}.`);
       if (failure !== undefined)
         throw new Error(
-          `cannot reach ${merged.server} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${sshTarget}" and use --server https://127.0.0.1:6443`,
+          `cannot reach ${serverOf(address)} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${sshTarget}" and use --server https://127.0.0.1:6443`,
         );
       await cli.print("The API server is reachable. Try: wherry get nodes");
     });
 }
 
-type ServerAddress = Pick<MergeOptions, "host" | "port" | "serverName">;
+/** Throws, with the kubeconfig and its login unchanged, if the server gives no login. */
+async function logIn(cli: Cli, sshTarget: string, name: string, { path, content }: UserKubeconfig) {
+  const existing = content.clusters.find((entry) => entry.name === name);
+  const device = (await cli.env.hostName?.()) ?? "computer";
+  const { answer, sshAddress } = await askForLogin(cli, sshTarget, {
+    name: accountNameOf(cli.env.environment, device),
+    device,
+    accountIds: ownerAccountIds(content, name),
+    caFingerprint: existing && fingerprintOfCluster(existing),
+  });
+  if (answer.outcome === "LoggedIn") return { answer, sshAddress };
+  if (answer.outcome === "OtherCluster")
+    throw new UsageError(`${path} already has a different cluster named "${name}": choose another name with --name`);
+  const kept = existing === undefined ? "" : ` The existing login in ${path} is kept.`;
+  throw new Error(
+    `cannot create a login on ${sshTarget}, because that needs a running server and a quorum: ${answer.problem}\nUntil then, work on the server: run "ssh ${sshTarget}", and then "wherry status" as root.${kept}`,
+  );
+}
+
+/** Returns USER@HOSTNAME, in the characters that an account's name may have. */
+function accountNameOf({ USER, USERNAME }: Cli["env"]["environment"], hostName: string): string {
+  const plain = (text: string, maxLength: number) =>
+    text
+      .replace(/[^\w.-]+/g, "-")
+      .replace(/^[^A-Za-z0-9]+/, "")
+      .slice(0, maxLength);
+  const user = plain(USER ?? USERNAME ?? "", 24) || "owner";
+  return `${user}@${plain(hostName.replace(/\..*/, ""), 32) || "computer"}`;
+}
+
+interface ServerAddress {
+  /** Defaults to the address at which the server accepted the SSH connection. */
+  readonly host?: string | undefined;
+  /** Defaults to the port in the server's kubeconfig. */
+  readonly port?: string | undefined;
+  readonly serverName?: string | undefined;
+}
+
+function withAddress(server: string, host: string, port: string | undefined): string {
+  const url = new URL(server);
+  url.hostname = host.includes(":") ? `[${host}]` : host;
+  if (port) url.port = port;
+  return url.href.replace(/\/$/, "");
+}
 
 /**
  * Returns the API server addresses to try, in order. Without --server, there are two:

@@ -46,7 +46,8 @@ function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array]
     [/^ssh .*image' 'ls'/, "sha256:a\n"],
     [/^ssh .*image' 'inspect' 'sha256:a'/, JSON.stringify(image(["low", "other"]))],
     [/^ssh .*image' 'load'/, "Loaded image: shop:2\n"],
-    [/^ssh .*wherry kubeconfig/, `192.0.2.200 40000 192.0.2.11 22\n${serverKubeconfig}`],
+    [/^ssh .*wherry kubeconfig .*caFingerprint/, '192.0.2.200 40000 192.0.2.11 22\n{"outcome":"OtherCluster"}\n'],
+    [/^ssh .*wherry kubeconfig/, `192.0.2.200 40000 192.0.2.11 22\n${loginAnswer}\n`],
   ];
   const commandRunner: CommandRunner = {
     start(program, args, input) {
@@ -69,13 +70,14 @@ function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array]
   return { started, commandRunner };
 }
 
-const serverKubeconfig = `
-apiVersion: v1
-current-context: wherry
-contexts: [{name: wherry, context: {cluster: wherry, user: admin}}]
-clusters: [{name: wherry, cluster: {server: "https://127.0.0.1:6443", certificate-authority-data: QQ==}}]
-users: [{name: admin, user: {token: t}}]
-`;
+const accountId = "a".repeat(48);
+const ownerToken = (letter: string) => `wherry-owner_${accountId}.${letter.repeat(32)}`;
+const loginAnswer = JSON.stringify({
+  outcome: "LoggedIn",
+  server: "https://127.0.0.1:6443",
+  caData: "QQ==",
+  login: { accountId, name: "me@laptop", token: ownerToken("n"), isNew: true },
+});
 const userKubeconfig = `
 current-context: work
 contexts: [{name: work, context: {cluster: work, user: work, namespace: mine}}]
@@ -116,6 +118,27 @@ test("connect adds a context with the server's SSH address, and keeps the existi
     err: expect.stringContaining('already has a different cluster named "work"'),
   });
   expect((await wherry(["connect", "--", "-oProxyCommand=x"], { commandRunner, environment })).code).toBe(2);
+});
+
+test("connect names the account that the kubeconfig has, and gives all of its entries the new secret", async () => {
+  const { commandRunner, started } = fakeDockers();
+  const kubeconfig = userKubeconfig.replace("token: w", `token: ${ownerToken("o")}`);
+  const options = { commandRunner, environment, files: { "/home/me/.kube/config": kubeconfig } };
+  const { writtenFiles } = await wherry(["connect", "root@boat"], options);
+  expect(started[0]?.line).toContain(`"accountIds":["${accountId}"]`);
+  expect(started[0]?.line).not.toContain(ownerToken("o"));
+  expect(writtenFiles["/home/me/.kube/config"]?.match(/wherry-owner_\S+/g)).toEqual([ownerToken("n"), ownerToken("n")]);
+});
+
+test("without a quorum, connect changes nothing, and says to work on the server", async () => {
+  const answer = JSON.stringify({ outcome: "Unavailable", problem: "quorum lost" });
+  const { commandRunner } = fakeDockers([[/^ssh/, `192.0.2.200 40000 192.0.2.11 22\n${answer}\n`]]);
+  const result = await wherry(["connect", "root@boat", "--name", "work"], { commandRunner, environment, files });
+  expect(result).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/work on the server.*existing login .* is kept/),
+  });
+  expect(result.writtenFiles["/home/me/.kube/config"]).toBeUndefined();
 });
 
 test("push sends a node only the layers that it lacks", async () => {

@@ -3,6 +3,7 @@ import type { Duplex, Readable } from "node:stream";
 import { finished } from "node:stream/promises";
 import { type Clock, sleep, withinTime } from "../../../env/clock.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";
+import { commandMarkVariable } from "../../../wherry_api/access/commands.ts";
 import {
   detachDelayMs,
   type LogChunk,
@@ -18,6 +19,7 @@ import { CreateResponse, type InspectedContainer, InspectedExec } from "../respo
 import { asStdout, demultiplex } from "../streams.ts";
 import { type DockerConnection, slowRequestTimeoutMs } from "./connection.ts";
 import { canReadLogFiles, readLogFiles } from "./log_files.ts";
+import { killMarkedProcesses } from "./marked_processes.ts";
 
 export interface DockerProcessesOptions {
   readonly connection: DockerConnection;
@@ -80,6 +82,7 @@ export class DockerProcesses {
       const created = await this.#connection.request("POST", `/containers/${containerId}/exec`, {
         body: {
           Cmd: options.command,
+          ...(options.mark !== undefined && { Env: [`${commandMarkVariable}=${options.mark}`] }),
           AttachStdin: options.stdin,
           AttachStdout: true,
           AttachStderr: true,
@@ -103,6 +106,11 @@ export class DockerProcesses {
     } catch (error) {
       throw dockerError(action, error);
     }
+  }
+
+  async killMarkedExecs(isSelected: (mark: string) => boolean): Promise<number> {
+    if (this.#options.isLocal) return killMarkedProcesses(isSelected);
+    throw new RuntimeError("Unavailable", "Cannot kill commands in containers: Docker runs on another host");
   }
 
   /** No answer counts as an exit, because Docker holds the exec's lock while it waits for the rest of the output. */

@@ -593,6 +593,10 @@ class DockerRuntime implements ContainerRuntime {
     return this.#processes.exec(containerId, options);
   }
 
+  killMarkedExecs(isSelected: (mark: string) => boolean): Promise<number> {
+    return this.#processes.killMarkedExecs(isSelected);
+  }
+
   attach(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<RuntimeStream> {
     return this.#processes.attach(containerId, options);
   }

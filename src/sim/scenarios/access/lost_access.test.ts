@@ -34,7 +34,7 @@ scenario("a promised rollback outlasts a revocation, a demotion, an expiry and a
   const files = Object.entries(crashing).map(([path, text]) => ({ path, text }));
   const applied = await bob.send({ method: "POST", path: `${deployPath}/apply`, body: { files } });
   expect(applied.text).toContain("goes back to release 1");
-  await Job.invite(shop, "bob --app shop --role view");
+  await Job.invite(shop, "bob --app shop --role view --force");
   await cluster.restartServer();
   await expectRollback(shop);
 
@@ -57,7 +57,7 @@ scenario("a deploy is rolled back if its user is demoted, or its server stops, h
   await ada.checkOut(files("2"));
   const deploying = ada.run("deploy");
   await cluster.sleep(15_000);
-  await Job.invite(shop, "ada --app shop --role view");
+  await Job.invite(shop, "ada --app shop --role view --force");
   for (let step = 0; step < 100 && (await shop.releaseOutcomes()).length < 3; step++) await cluster.sleep(2000);
   expect((await shop.releaseOutcomes())[0]).toBe("3 unfinished");
   await cluster.restartServer();

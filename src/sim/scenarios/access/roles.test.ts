@@ -453,7 +453,10 @@ for (const [file, fields] of [
       };
       await cluster.writeProjectFiles(projectDir, files(1, "production"));
       await shop.mustRun("deploy");
-      const job = await Job.invite(shop, file === ".env" ? "github --app shop --role deploy" : "github --role admin");
+      const job = await Job.invite(
+        shop,
+        file === ".env" ? "github --app shop --role deploy" : "github --role admin --force",
+      );
       await job.checkOut(files(2));
       expect(await job.mustRun("deploy --name shop")).not.toContain("not yours");
       const laptop = { host: "laptop", project: "clone" } as const;

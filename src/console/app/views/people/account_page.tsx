@@ -10,9 +10,11 @@ import { WithCode } from "../../ui/with_code.tsx";
 import type { ViewProps } from "../../view_props.ts";
 import { InvitationNotice } from "./invitation_notice.tsx";
 import { sendInvite } from "./invite_form.tsx";
+import { LastUse } from "./last_use.tsx";
+import { Logins } from "./logins.tsx";
 import { NoPasskeys } from "./no_passkeys.tsx";
 import { addPasskey, knownObstacle } from "./passkeys.ts";
-import { LastUse, useAccounts } from "./people_page.tsx";
+import { useAccounts } from "./people_page.tsx";
 import { strings } from "./strings.ts";
 
 const text = strings.account;
@@ -26,10 +28,11 @@ export function AccountPage({ nowMs }: ViewProps) {
     <>
       <PageHeader title={text.title} subtitle={subtitle} />
       <Failure failure={failure} />
-      {value !== undefined && account === undefined && <OwnerAccount />}
-      {account?.isJob === false && (
+      {value !== undefined && (account === undefined || account.isOwner) && <OwnerAccount />}
+      {account?.isJob === false && !account.isOwner && (
         <>
           <Passkeys nowMs={nowMs} />
+          <Logins name={account.name} title={strings.logins.title} nowMs={nowMs} />
           <AddDevice />
         </>
       )}
@@ -129,7 +132,9 @@ function OwnerAccount() {
     const taken = accounts.value?.items.find((one) => one.name.toLowerCase() === name.trim().toLowerCase());
     const question = taken && { title: text.nameTaken(taken.name), text: text.nameTakenText };
     if (question && !(await confirmAction({ ...question, confirmLabel: text.continue }))) return;
-    const link = new URL((await sendInvite({ name: name.trim(), role: "admin" })).link ?? "");
+    const link = new URL(
+      (await sendInvite({ name: name.trim(), role: "admin", force: taken !== undefined })).link ?? "",
+    );
     // Without a domain, stay at this address, which the browser is known to reach.
     location.assign(allowsPasskeys(link.hostname) ? link : link.hash);
   };

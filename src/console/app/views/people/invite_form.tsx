@@ -4,6 +4,7 @@ import {
   accessRoles,
   accountsPath,
   allowCommandReason,
+  changesRoleReason,
   closesReason,
   type Invitation,
   type InviteRequest,
@@ -22,17 +23,18 @@ const text = strings.invite;
 export const sendInvite = (request: InviteRequest) =>
   fetchJson<Invitation>(accountsPath, { method: "POST", body: JSON.stringify(request) });
 
-/** Asks first if the role gives away more than the app, or closes connections. Undefined if declined. */
+/** Asks first if it changes a role, gives away more than the app, or closes connections. Undefined if declined. */
 async function invite(request: InviteRequest): Promise<Invitation | undefined> {
   try {
     return await sendInvite(request);
   } catch (error) {
     if (!(error instanceof ApiFailure && error.reason === needsForceReason)) throw error;
     const closes = error.causes.some(({ reason }) => reason === closesReason);
+    const changesRole = error.causes.some(({ reason }) => reason === changesRoleReason);
     const commands = error.causes.filter(({ reason }) => reason === allowCommandReason);
     const reasons = error.causes.filter((cause) => !commands.includes(cause));
     const isConfirmed = await confirmAction({
-      title: closes ? text.closesTitle : text.forceTitle,
+      title: changesRole ? text.changesRoleTitle : closes ? text.closesTitle : text.forceTitle,
       text: [
         ...reasons.map(({ message }) => <p key={message}>{message}.</p>),
         commands.length > 0 && <p>{text.keepOpen}</p>,
@@ -64,7 +66,13 @@ export function InviteForm({ apps, invitation, onChange }: InviteFormProps) {
     event.preventDefault();
     const app = role === "admin" ? undefined : apps.find(({ key }) => key === appKey);
     const request = { name: name.trim(), role, apps: app && [app.name], namespace: app?.namespace, ci: isJob };
-    void run(async () => onChange((await invite(request)) ?? invitation));
+    void run(async () => {
+      const created = await invite(request);
+      if (created === undefined) return;
+      onChange(created);
+      // A second click would otherwise replace the link that was just copied.
+      setName("");
+    });
   };
   const isAmbiguous = (app: Project) => apps.some((other) => other !== app && other.name === app.name);
   return (

@@ -3,18 +3,21 @@ import { useState } from "preact/hooks";
 import {
   type AccountSummary,
   accountsPath,
+  describeEndedCommands,
   describeEndedRun,
   describeUnknownRun,
   type Invitation,
   type Revocation,
 } from "../../../../wherry_api/access/routes.ts";
 import { fetchJson } from "../../api.ts";
-import { Age, Failure, TableHead } from "../../components.tsx";
+import { Failure, TableHead } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { projectsOf } from "../../model/projects.ts";
 import { Badge, confirmAction, Empty, Notice, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { InviteForm } from "./invite_form.tsx";
+import { LastUse } from "./last_use.tsx";
+import { Logins } from "./logins.tsx";
 import { strings } from "./strings.ts";
 
 const text = strings.people;
@@ -25,6 +28,7 @@ export function PeoplePage({ cluster, nowMs }: ViewProps) {
   const accounts = useAccounts();
   const [invitation, setInvitation] = useState<Invitation>();
   const [revocation, setRevocation] = useState<Revocation>();
+  const [shownName, setShownName] = useState<string>();
   const { run, failure } = useAction();
   const revoke = async (name: string) => {
     if (!(await confirmAction({ title: text.revokeLabel(name), text: text.revokeText, confirmLabel: text.revoke })))
@@ -58,6 +62,10 @@ export function PeoplePage({ cluster, nowMs }: ViewProps) {
           {revocation.unknownRuns?.map((one) => (
             <p key={`${one.namespace}/${one.name}`}>Note: {describeUnknownRun(revocation.name, one)}</p>
           ))}
+          {revocation.endedCommands &&
+            describeEndedCommands(revocation.name, revocation.endedCommands).map((note) => (
+              <p key={note}>Note: {note}</p>
+            ))}
         </Notice>
       )}
       {items?.length === 0 && (
@@ -70,10 +78,19 @@ export function PeoplePage({ cluster, nowMs }: ViewProps) {
           <TableHead names={text.columns} />
           <tbody>
             {items.map((item) => (
-              <AccountRow key={item.name} account={item} nowMs={nowMs} onRevoke={() => run(() => revoke(item.name))} />
+              <AccountRow
+                key={item.name}
+                account={item}
+                nowMs={nowMs}
+                onShowLogins={() => setShownName(item.name)}
+                onRevoke={() => run(() => revoke(item.name))}
+              />
             ))}
           </tbody>
         </table>
+      )}
+      {shownName !== undefined && items?.some(({ name }) => name === shownName) && (
+        <Logins key={shownName} name={shownName} title={strings.logins.titleOf(shownName)} nowMs={nowMs} />
       )}
       {items && (
         <InviteForm
@@ -89,16 +106,18 @@ export function PeoplePage({ cluster, nowMs }: ViewProps) {
 interface AccountRowProps {
   readonly account: AccountSummary;
   readonly nowMs: number;
+  readonly onShowLogins: () => void;
   readonly onRevoke: () => void;
 }
 
-function AccountRow({ account, nowMs, onRevoke }: AccountRowProps) {
-  const { name, isJob, access, lastUsedAt, linkExpiresAt, passkeys, tokens } = account;
+function AccountRow({ account, nowMs, onShowLogins, onRevoke }: AccountRowProps) {
+  const { name, isJob, isOwner, access, lastUsedAt, linkExpiresAt, passkeys, tokens } = account;
   const [, accessName, activeName, credentialsName] = text.columns;
   return (
     <tr>
       <td>
         <b>{name}</b> {isJob && <Badge tone="neutral">{text.job}</Badge>}
+        {isOwner && <Badge tone="neutral">{text.computer}</Badge>}
       </td>
       <td data-name={accessName}>
         <div>
@@ -120,20 +139,13 @@ function AccountRow({ account, nowMs, onRevoke }: AccountRowProps) {
         </div>
       </td>
       <td>
+        <button type="button" aria-label={strings.logins.titleOf(name)} onClick={onShowLogins}>
+          {text.showLogins}
+        </button>{" "}
         <button type="button" class="danger" aria-label={text.revokeLabel(name)} onClick={onRevoke}>
           {text.revoke}
         </button>
       </td>
     </tr>
-  );
-}
-
-export function LastUse({ at, nowMs }: { readonly at: string | undefined; readonly nowMs: number }) {
-  if (at === undefined) return <>{strings.never}</>;
-  return (
-    <span>
-      <Age since={at} nowMs={nowMs} />
-      {strings.ago}
-    </span>
   );
 }

@@ -32,7 +32,8 @@ export const strings = {
     columns: ["Device", "Added", "Last used", "Remove"],
     remove: "Remove",
     removeLabel: (label: string) => `Remove the passkey of ${label}`,
-    removeText: "It can no longer sign you in, and your other browsers are signed out.",
+    removeText:
+      "It can no longer sign you in, and your other browsers are signed out. Command lines stay, under Logins.",
     elsewhere: (origin: string) => `Works only at ${origin}`,
     notCreated: "No passkey was created. The request was cancelled, or this device cannot store one.",
     notChosen:
@@ -45,6 +46,19 @@ export const strings = {
     trustCertificate: "If the domain has --tls internal, install the CA that this command prints:",
     giveDomain: "To get passkeys, the owner points a domain at a server, and runs this there:",
     domainCommand: "wherry console --host console.example.com",
+  },
+  logins: {
+    title: "Logins",
+    titleOf: (name: string) => `Logins of ${name}`,
+    intro: "End the login of a device that is lost, or no longer used. A passkey can still sign in again.",
+    columns: ["Login", "Created", "Last used", "End"],
+    kinds: { browser: "Browser", "command-line": "Command line", job: "Secret", link: "Unused link" },
+    current: "This one",
+    none: "There is no login, and no unused link.",
+    end: "End",
+    endLabel: (login: string) => `End the login: ${login}`,
+    endText: "It stops working within seconds, and the commands that it has started in containers are killed.",
+    ended: "The login has ended.",
   },
   account: {
     title: "Your account",
@@ -68,16 +82,19 @@ export const strings = {
     emptyTitle: "Nobody is invited yet",
     emptyHint: "Give a colleague or a CI job one app, without giving away the server.",
     job: "CI job",
+    computer: "Owner's computer",
+    showLogins: "Logins",
     gone: "the app was removed",
     credentials: (passkeys: number, tokens: number, isJob: boolean) =>
       isJob
         ? counted(tokens, "secret")
-        : [passkeys && counted(passkeys, "passkey"), tokens && counted(tokens, "session")].filter(Boolean).join(", "),
+        : [passkeys && counted(passkeys, "passkey"), tokens && counted(tokens, "login")].filter(Boolean).join(", "),
     lockedOut: "Needs a new link",
     pending: (expiresAt: string) => `An unused link, until ${dateOf(expiresAt)}`,
     revoke: "Revoke",
     revokeLabel: (name: string) => `Revoke ${name}`,
-    revokeText: "Their sessions, passkeys, links and secrets stop working within seconds. Their apps keep running.",
+    revokeText:
+      "Their sessions, passkeys, links and secrets stop working within seconds, and their commands in containers are killed. Their apps keep running.",
     revoked: (name: string) => `${name} no longer has access.`,
   },
   invite: {
@@ -96,6 +113,7 @@ export const strings = {
     forJob: "This is a CI job: create a secret instead of a link",
     submit: "Create invitation",
     forceTitle: "This gives away more than the app",
+    changesRoleTitle: "This changes an existing account's role",
     closesTitle: "This closes connections to other apps",
     keepOpen: "To keep them open, cancel, and run this first:",
     force: "Invite anyway",
