@@ -645,7 +645,9 @@ test("a person is invited, registers a passkey, signs in with it, deploys, and i
   await button("Add a passkey", phone).click();
   await shows(phone.getByRole("status"), "The passkey is ready.");
 
-  await shows(ui.page.getByRole("row", { name: "ada" }), /View and deploy blog.*2 passkeys, 2 sessions/);
+  await shows(ui.page.getByRole("row", { name: "ada" }), /View and deploy blog.*2 passkeys, 2 logins/);
+  await button("Logins of ada").click();
+  await shows(card("Logins of ada"), /Browser, Chrome on Linux.*Browser, Chrome on Linux/s);
   await button("Revoke ada").click();
   await confirm("Revoke");
   await shows(ui.page.getByRole("status"), "ada no longer has access.");

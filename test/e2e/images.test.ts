@@ -74,6 +74,20 @@ describe("a laptop", () => {
     expect(await laptop.run("stat -c %a .kube/config")).toBe("600\n");
   });
 
+  test("has a login that a revocation ends, with the commands that it has left on another node", async () => {
+    const overrides = JSON.stringify({ spec: { nodeName: second.host.name, terminationGracePeriodSeconds: 0 } });
+    await first.run(`wherry run shell --image=busybox:1.36 --overrides='${overrides}' -- sleep 600`);
+    await first.run("wherry wait --for=condition=Ready pod/shell --timeout=60s");
+    await laptop.run("wherry exec shell -- sh -c 'sleep 555 >/dev/null 2>&1 &'");
+    expect(await first.run("wherry exec shell -- ps")).toContain("sleep 555");
+    const { items } = JSON.parse(await first.run("wherry access list -o json"));
+    await first.run(`wherry access revoke ${items[0].name}`);
+    expect(await first.run("wherry exec shell -- ps")).not.toContain("sleep 555");
+    await laptop.until("wherry get nodes 2>&1 || true", "To log in again, run: wherry connect");
+    await laptop.run("wherry connect skipper@192.0.2.11");
+    await laptop.run("wherry delete pod shell");
+  });
+
   test("pushes an image to every node, and later sends only the new layer", async () => {
     const sent = async () => Number(await laptop.run("awk '/uplink0/ { print $10 }' /proc/net/dev"));
     await build("shop:1", "one");

@@ -78,7 +78,7 @@ export const strings = {
   people: {
     title: "People",
     subtitle: "The people and CI jobs that you have let in",
-    columns: ["Name", "Access", "Last active", "Signs in with", "Revoke"],
+    columns: ["Name", "Access", "Last active", "Signs in with", "Actions"],
     emptyTitle: "Nobody is invited yet",
     emptyHint: "Give a colleague or a CI job one app, without giving away the server.",
     job: "CI job",
