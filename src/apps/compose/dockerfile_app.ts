@@ -14,7 +14,7 @@ import { type Project, readProject, type Source } from "./project.ts";
 import { likelyHttpPort } from "./route_port.ts";
 import { schedulesKey } from "./schedules.ts";
 import { developmentServerNote, isDevelopmentServer } from "./source_code/development_server.ts";
-import { frameworkNotes, keyVariables, providedVariables } from "./source_code/frameworks.ts";
+import { appliesTo, frameworkNotes, keyVariables, providedVariables } from "./source_code/frameworks.ts";
 import {
   frameworkOf,
   hasGeneratedHeading,
@@ -298,7 +298,7 @@ function notesOn(app: DockerfileApp): Note[] {
   const [unshared] = app.images?.web?.volumes?.filter((path) => !(path in volumes)) ?? [];
   const viewVolume = Object.keys(volumes).find((path) => /\/storage(\/framework(\/views)?)?\/?$/.test(path));
   return [
-    ...(app.notes ?? []),
+    ...(app.notes ?? []).filter((note) => appliesTo(app, note)),
     ...frameworkNotes(app),
     app.procfileText !== undefined &&
       !usesProcfile(app.dockerfile.path, app) &&

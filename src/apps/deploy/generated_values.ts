@@ -83,6 +83,7 @@ export async function loadOrGenerateValues(
     stored: await withoutReplacedDomain(api, project, variables, valuesOf(secret)),
     domain: appsDomain?.domain,
     previouslySetNames: deployedVariableNames,
+    isDeployed: Boolean(record?.services.length),
   });
 }
 

@@ -1,7 +1,9 @@
 /** Prints the Compose file that a deployed Dockerfile app stands for. */
+
 import { posix } from "node:path";
 import { dockerfileComposeFile } from "../../apps/compose/dockerfile_app.ts";
 import { normalisedProjectName } from "../../apps/compose/namespace.ts";
+import { djangoKey } from "../../apps/compose/source_code/frameworks.ts";
 import { databaseImagesIn } from "../../apps/deploy/compose/earlier_choices.ts";
 import { usesRollingUpdate } from "../../apps/deploy/plan/rolling_updates.ts";
 import { selectInput } from "../../apps/deploy/read/select.ts";
@@ -47,8 +49,11 @@ export async function printComposeFile(cli: Cli, request: DeployRequest): Promis
   const generated =
     code && generateFor({ ...settings, files, detected: (await readSettings(api, id))?.detected }, code);
   const procfile = files.get(posix.join(path, "../Procfile"));
+  // The file refers to Django's generated key only if the app has one, and never shows a value.
+  const hasDjangoKey = record.services.some(({ interpolated }) => interpolated?.includes(djangoKey.generated));
   const file = dockerfileComposeFile({
     ...{ ...settings, name, root, procfileText: procfile && decodeText(procfile.bytes) },
+    variables: { ...settings.variables, ...(hasDjangoKey && { [djangoKey.generated]: "stored" }) },
     // The limits remain settings, so the file must not fix a heap size that follows from them.
     ...{ memory: undefined, cpus: undefined },
     dockerfile: {

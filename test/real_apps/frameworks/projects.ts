@@ -65,8 +65,8 @@ export const frameworks: readonly Framework[] = [
     name: "django",
     language: "python",
     make: "pip install -q django && django-admin startproject mysite . && pip freeze | grep -i ^django >requirements.txt",
-    prints: /^(?=.*DEBUG = True)(?=.*SQLite \(db.sqlite3\))/s,
-    pages: { "/": /Django/, "/admin/login/": /csrfmiddlewaretoken/, "/static/admin/css/base.css": /body/ },
+    prints: /SQLite \(db.sqlite3\)/,
+    pages: { "/": 404, "/admin/login/": /csrfmiddlewaretoken/, "/static/admin/css/base.css": /body/ },
   },
   {
     // Gunicorn 20 imports pkg_resources, and Flask 2.0 accepts a Werkzeug with which it cannot start.

@@ -71,7 +71,7 @@ test("the last known image is the app's language", () => {
 });
 
 test.each<[Framework, Values, number]>([
-  ["laravel", { APP_DEBUG: "true", APP_ENV: "local" }, 2],
+  ["laravel", { APP_DEBUG: "true", APP_ENV: "local" }, 1],
   ["laravel", { APP_DEBUG: "(false)", APP_ENV: "staging" }, 0],
   ["symfony", { APP_DEBUG: "0", APP_ENV: "dev" }, 1],
   ["spring", { APP_DEBUG: "true" }, 0],

@@ -13,10 +13,17 @@ export interface FrameworkApp {
   readonly databases?: Values | undefined;
 }
 
+/**
+ * The image uses it in place of a `django-insecure-` key. Only a new app gets it, because any other app has used the
+ * key in its settings.
+ */
+export const djangoKey = { name: "WHERRY_SECRET_KEY", generated: "SERVICE_HEX_64_DJANGOKEY", prefix: "" };
+
 /** The generated variables (see ../coolify.ts). Their names identify stored values. */
 const keys: Partial<Record<Framework, { name: string; generated: string; prefix: string }>> = {
   laravel: { name: "APP_KEY", generated: "SERVICE_REALBASE64_APPKEY", prefix: "base64:" },
   symfony: { name: "APP_SECRET", generated: "SERVICE_HEX_APPSECRET", prefix: "" },
+  django: djangoKey,
 };
 
 export const frameworkKeys = Object.values(keys);
@@ -95,6 +102,7 @@ const forms: Readonly<Record<Framework, { readonly sql: Form; readonly redis?: F
     }),
     redis: ({ url }) => ({ QUARKUS_REDIS_HOSTS: url }),
   },
+  django: { sql: () => ({}) },
   jdbc: {
     sql: (server) => ({
       JDBC_DATABASE_URL: `jdbc:${addressOf(server)}?user=app&password=${server.password}`,
@@ -125,7 +133,8 @@ function connectionsOf({ dockerfile, databases, variables = {} }: FrameworkApp, 
 
 /** The variables that Wherry gives to the app's services, in Compose's syntax. */
 export function providedVariables(app: FrameworkApp, tagOf?: (service: string) => string): Values {
-  const key = generatedKeyOf(app);
+  const wanted = generatedKeyOf(app);
+  const key = wanted === djangoKey && !app.variables?.[djangoKey.generated] ? undefined : wanted;
   return {
     ...Object.fromEntries(connectionsOf(app, tagOf).flatMap(({ given }) => given)),
     ...(key && { [key.name]: `${key.prefix}\${${key.generated}}` }),
@@ -136,17 +145,12 @@ export function providedVariables(app: FrameworkApp, tagOf?: (service: string) =
 export const mayBeProvided = (name: string): boolean =>
   /^(APP_(KEY|SECRET)$|(DB|REDIS|JDBC_DATABASE|SPRING|QUARKUS)_)/.test(name);
 
-const isOn = /^(?!(\(?(false|null|empty)\)?|0|)$)/i;
-const showsErrors = "shows your code and settings to visitors after an error";
-
 /** The variable, its unsafe values, its safe one, and the effect. */
 const debugVariables: Partial<Record<Framework, readonly (readonly [string, RegExp, string, string])[]>> = {
   laravel: [
-    ["APP_DEBUG", isOn, "false", showsErrors],
     ["APP_ENV", /^(local|dev|development|testing)$/, "production", "can open tools such as Horizon to every visitor"],
   ],
   symfony: [
-    ["APP_DEBUG", isOn, "0", showsErrors],
     ["APP_ENV", /^(dev|test)$/, "prod", "shows the profiler to visitors, and needs packages that the image lacks"],
   ],
 };
@@ -178,6 +182,10 @@ export const frameworkNotes = (app: FrameworkApp): Note[] => [
   ...connectionNotes(app),
   ...extensionNotes(app),
 ];
+
+/** Whether a note on the source code applies. The generator runs before the app has its generated variables. */
+export const appliesTo = ({ variables = {} }: FrameworkApp, { code }: Note): boolean =>
+  code !== "DjangoSecretKey" || !(variables[djangoKey.generated] || variables[djangoKey.name]);
 
 const connectionNotes = (app: FrameworkApp): Note[] =>
   connectionsOf(app).flatMap(({ name, rivals }) =>

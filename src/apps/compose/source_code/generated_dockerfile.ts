@@ -24,7 +24,7 @@ export function recipesOf(text = ""): string[] {
 }
 
 /** `jdbc` is any other Java app. */
-const frameworks = ["laravel", "symfony", "spring", "quarkus", "jdbc"] as const;
+const frameworks = ["laravel", "symfony", "spring", "quarkus", "jdbc", "django"] as const;
 export type Framework = (typeof frameworks)[number];
 
 /** A rollback, a fork and a saved copy have only the Dockerfile, so this line tells them which variables to give. */

@@ -72,10 +72,10 @@ test.each<[Files, boolean]>([
   expect(generate(files).codes.includes("DevelopmentServer")).toBe(expected),
 );
 
-test("debugging is warned of", () => {
-  expect(generate(python("gunicorn app:app"), { variables: { FLASK_DEBUG: "1" } }).codes).toContain("DebugMode");
-  expect(generate(python("gunicorn app:app"), { variables: { FLASK_DEBUG: "0" } }).codes).not.toContain("DebugMode");
-  expect(generate(python("uvicorn app:app", "app = FastAPI(debug=True)")).codes).toContain("DebugMode");
+test("Node's development mode is warned of", () => {
+  const files = node("express", "node a.js");
+  expect(generate(files, { variables: { NODE_ENV: "development" } }).codes).toContain("DebugMode");
+  expect(generate(files).codes).not.toContain("DebugMode");
 });
 
 const django = (settings: string): Files => ({
@@ -83,38 +83,6 @@ const django = (settings: string): Files => ({
   "manage.py": 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "shop.settings")',
   "shop/wsgi.py": "",
   "shop/settings.py": settings,
-});
-
-test.each<[string, Files, string | undefined]>([
-  ["False  # never", {}, undefined],
-  ["'RENDER' not in os.environ", {}, "Use DEBUG ="],
-  ["'RENDER' not in os.environ", { RENDER: "1" }, undefined],
-  ["'DEV' in os.environ", {}, undefined],
-  ["os.environ.get('DEBUG', False)", {}, undefined],
-  ["os.environ.get('DEBUG', 'False')", {}, "Use DEBUG ="],
-  ["os.environ.get('DEBUG', True)", { DEBUG: "False" }, "Use DEBUG ="],
-  ["bool(os.getenv('DEBUG'))", { DEBUG: "0" }, "Use DEBUG ="],
-  ["bool(int(os.getenv('DEBUG', 0)))", { DEBUG: "0" }, undefined],
-  ["int(os.environ.get('DEBUG', default=1))", {}, "Turn it off"],
-  ["os.getenv('DEBUG', 'False').lower() in ('true', '1', 't')", {}, undefined],
-  ["os.getenv('DEBUG', 'True').lower() in ['true', '1']", {}, "-e DEBUG=False"],
-  ["(\n    os.getenv('DEBUG', '0') == '1'\n)", {}, undefined],
-  ["os.environ.get('ENVIRONMENT') == 'development'", {}, undefined],
-  ["os.environ.get('MODE') != 'production'", {}, "-e MODE=production"],
-  ["not os.getenv('PRODUCTION')", {}, "so an error"],
-  ["config('DEBUG', default=False, cast=bool)", {}, undefined],
-  ["config('DEBUG', cast=bool, default=True)", {}, "-e DEBUG=False"],
-  ["env.bool('DJANGO_DEBUG', False)", {}, undefined],
-  ["env('DEBUG')\nenv = Env(DEBUG=(bool, False))", { DEBUG: "off" }, undefined],
-  ["env('DEBUG')\nenv = Env(DEBUG=(bool, True))", {}, "-e DEBUG=False"],
-  ["True if os.getenv('DEBUG') == 'True' else False", {}, undefined],
-  ["not IS_PRODUCTION", {}, "If that turns it on"],
-  ["os.getenv('DEBUG', IS_LOCAL)", {}, "If that turns it on"],
-  ["False\nif not ON_HEROKU:\n    DEBUG = True", {}, "If that turns it on"],
-  ["True\nDEBUG = False", {}, undefined],
-])("DEBUG = %s with %j gets the warning %j", (expression, variables, expected) => {
-  const text = generate(django(`DEBUG = ${expression}\n`), { variables }).textOf("DjangoDebug");
-  expect(text).toEqual(expected && expect.stringContaining(expected));
 });
 
 test("a start command that migrates ends the note on migrations", () => {

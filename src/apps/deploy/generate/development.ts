@@ -1,6 +1,7 @@
-/** Warns of development servers and debug pages, which must not reach visitors without a warning. */
+/** Finds development servers and debug pages in the start command and in the code that it runs. */
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { developmentServerNote, isDevelopmentServer } from "../../compose/source_code/development_server.ts";
+import { debugSourceComment } from "../../compose/source_code/exposures.ts";
 import type { Project } from "./recipe.ts";
 
 /** Matches Python code that calls Flask's own server, or one that reloads. */
@@ -10,25 +11,35 @@ const startsServer =
 /** Matches JavaScript that always loads such a server, as the start script of an ejected Create React App does. */
 const loadsServer = /^(?![\s/]).*["'/](browser-sync|webpack-dev-server|live-server)["']/m;
 
-/** `command` is the start command, with the scripts that it runs. */
-export function developmentNotes({ read, settings }: Project, command: string): (Note | false)[] {
-  const modules = [...command.matchAll(/([\w./-]+)(?:\.py\b|:[a-z_])/g)].map(
+const pythonModulesOf = (command: string) =>
+  [...command.matchAll(/([\w./-]+)(?:\.py\b|:[a-z_])/g)].map(
     ([, name = ""]) => `${name.replace(/^\.\//, "").replaceAll(".", "/")}.py`,
   );
-  const codeOf = (path: string) => read(path)?.replace(/#.*/g, "") ?? "";
+
+const withoutComments = (code = "") => code.replace(/#.*/g, "");
+
+/** Records the debugging that the image cannot turn off, so that a deploy to an open domain asks. */
+export function debugSourceLines({ read }: Project, command: string): string[] {
+  const modules = pythonModulesOf(command).filter((path) =>
+    /\b(FastAPI|Starlette|Litestar)\((?:[^()]|\([^()]*\))*\bdebug *= *True/.test(withoutComments(read(path))),
+  );
+  const assignments = command.match(/\b(APP|DJANGO|FLASK)_DEBUG=(1|true|on|yes)\b/gi) ?? [];
+  return [
+    ...modules.map((path) => debugSourceComment(`debug=True in ${path}`)),
+    ...assignments.map((text) => debugSourceComment(`${text} in the start command`)),
+  ];
+}
+
+/** `command` is the start command, with the scripts that it runs. */
+export function developmentNotes({ read, settings }: Project, command: string): (Note | false)[] {
   // Gunicorn and Uvicorn import the module, so they never reach its call of run().
   const script =
-    modules.find((path) => command.includes(path) && startsServer.test(codeOf(path))) ??
+    pythonModulesOf(command).find((path) => command.includes(path) && startsServer.test(withoutComments(read(path)))) ??
     command.match(/\w[\w./-]*\.[cm]?[jt]s\b/g)?.find((path) => loadsServer.test(read(path) ?? ""));
-  const debugApp = modules.find((path) => /\b(FastAPI|Starlette|Litestar)\([^)]*\bdebug *= *True/.test(codeOf(path)));
-  const assignments = Object.entries(settings.variables ?? {}).map(([name, value]) => `${name}=${value}`);
-  const variable = [...assignments, ...command.split(" ")].find((one) =>
-    /^(FLASK_DEBUG=(1|true|on|yes)|(FLASK|NODE)_ENV=development)$/i.test(one),
-  );
-  const debug = variable ?? (debugApp && `debug=True in ${debugApp}`);
+  const isDevelopmentMode = settings.variables?.NODE_ENV === "development" || /\bNODE_ENV=development\b/.test(command);
   return [
     (script !== undefined || isDevelopmentServer(command)) && developmentServerNote(script),
-    debug !== undefined &&
-      noteOf`DebugMode: ${debug} turns on debugging, so an error may show your code to visitors. Remove it`,
+    isDevelopmentMode &&
+      noteOf`DebugMode: NODE_ENV=development turns on debugging, so an error may show your code to visitors. Remove it`,
   ];
 }

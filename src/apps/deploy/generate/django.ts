@@ -1,6 +1,9 @@
 /** Makes a Django project answer on its domain and serve its static files, without changing its code. */
+
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
-import { debugNote } from "./django_debug.ts";
+import { debugAliasComment } from "../../compose/source_code/exposures.ts";
+import { djangoKey } from "../../compose/source_code/frameworks.ts";
+import { debugModuleLines, modulesDirectory } from "./python_debug.ts";
 import { jsonArray, type Lines, type Project, type Start, writeFile } from "./recipe.ts";
 
 export interface Django {
@@ -38,8 +41,11 @@ export function djangoOf(project: Project): Django | undefined {
       files.add(file.replace(/\w+\.py$/, `${name}.py`));
   const text = [...files].map(codeOf).join("\n");
   const keyFile = [...files].find((file) => /^SECRET_KEY *=/m.test(codeOf(file)));
-  const lastDebugFile = [...files].findIndex((file) => /^DEBUG *[:=]/m.test(codeOf(file)));
-  const debugFiles = [...files].slice(0, lastDebugFile + 1 || undefined);
+  const debugCode = [...files].map(codeOf).find((code) => /^DEBUG *[:=]/m.test(code)) ?? "";
+  const debugVariables = debugVariablesOf(debugCode, text);
+  const keepsUploads =
+    /^DEBUG *= *True\b/m.test(debugCode) &&
+    project.paths.some((file) => file.endsWith("urls.py") && codeOf(file).includes("MEDIA_ROOT"));
 
   const application = wsgi.slice(root.length, -".py".length).replaceAll("/", ".");
   const hasStaticFiles = text.includes("django.contrib.staticfiles") || !text.includes("INSTALLED_APPS");
@@ -52,7 +58,9 @@ export function djangoOf(project: Project): Django | undefined {
     ) ||
     /^SECRET_KEY *= *os\.[\w.]+\(["']\w+["']\)/m.test(text);
   const settingsModule = [
+    "import wherry_debug",
     `from ${module} import *`,
+    "wherry_debug.secure(globals())",
     "# Only requests for the domains of the app arrive here.",
     `if set(globals().get("ALLOWED_HOSTS", [])) <= {"", "localhost", ".localhost", "127.0.0.1", "0.0.0.0", "[::1]", "[::]"}:`,
     `    ALLOWED_HOSTS = ["*"]`,
@@ -72,13 +80,14 @@ export function djangoOf(project: Project): Django | undefined {
     text.includes("backends.sqlite3") &&
     !/DATABASE_URL|database_url|\benv\.db|backends\.(postg|mysql)/.test(text) &&
     Object.keys({ ...volumes, ...databases }).every((name) => name === "redis");
-  const environment = `ENV DJANGO_SETTINGS_MODULE=wherry_settings PYTHONPATH=/opt/venv/django:/app${root && `/${root}`}`;
+  const environment = `ENV DJANGO_SETTINGS_MODULE=wherry_settings PYTHONPATH=${modulesDirectory}:/app${root && `/${root}`}`;
   return {
     start: { basis: wsgi, command: `gunicorn ${application} --bind 0.0.0.0:$PORT --threads 4` },
     packages: hasStaticFiles ? ["whitenoise"] : [],
     buildLines: [
-      "RUN mkdir /opt/venv/django",
-      writeFile("/opt/venv/django/wherry_settings.py", settingsModule),
+      ...debugVariables.map((name) => debugAliasComment(name, "DJANGO_DEBUG")),
+      ...debugModuleLines(debugVariables, /* isDjango */ true),
+      writeFile(`${modulesDirectory}/wherry_settings.py`, settingsModule),
       ...(hasStaticFiles && !needsVariables ? [environment, `RUN ${collect}`] : []),
     ],
     runLines: [
@@ -91,10 +100,10 @@ export function djangoOf(project: Project): Django | undefined {
         : []),
     ],
     notes: [
-      ...debugFiles.map((file) => debugNote(file, codeOf(file), text, variables)),
       /^SECRET_KEY *= *["']django-insecure-/m.test(codeOf(keyFile ?? "")) &&
-        noteOf`DjangoSecretKey: ${keyFile} has the SECRET_KEY for development. Read it with os.environ["SECRET_KEY"], and set that with -e`,
+        noteOf`DjangoSecretKey: ${keyFile} has the SECRET_KEY for development. The app keeps it, because a new key ends all sessions. To replace it, add -e ${djangoKey.name}=VALUE, with a long random value`,
       /^MEDIA_ROOT\b/m.test(text) &&
+        !keepsUploads &&
         noteOf`DjangoUploads: without DEBUG, Django serves no uploads from MEDIA_ROOT. Add a route with django.views.static.serve, or use object storage`,
       "DJANGO_SETTINGS_MODULE" in variables &&
         noteOf`DjangoSettings: DJANGO_SETTINGS_MODULE is set, so those settings must set ALLOWED_HOSTS and STATIC_ROOT, and serve static files`,
@@ -106,4 +115,15 @@ export function djangoOf(project: Project): Django | undefined {
             noteOf`DjangoMigrations: migrations do not run by themselves. To run them before each release, add ${migrate}`),
     ],
   };
+}
+
+/**
+ * Returns the variables with which the owner can turn DEBUG on: none if the settings fix it at False. `code` is the
+ * file that decides DEBUG, and `text` is all of the settings.
+ */
+function debugVariablesOf(code: string, text: string): string[] {
+  const assignments = code.match(/^[ \t]*DEBUG(?: *: *bool)? *=(?!=).*/gm) ?? [];
+  if (/^DEBUG[^=]*= *False\s*(#.*)?$/.test(assignments.at(-1) ?? "")) return [];
+  const named = [...text.matchAll(/^[ \t]*DEBUG\b[^"'\n]*(?:\(\s+[^"'\n]*)?["'](\w*DEBUG\w*)["']/gm)];
+  return [...new Set(["DEBUG", "DJANGO_DEBUG", ...named.flatMap(([, name]) => name ?? [])])];
 }

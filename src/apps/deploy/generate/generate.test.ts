@@ -326,14 +326,11 @@ test("a Procfile's last program receives signals", () => {
 });
 
 test.each<[string, Files]>([
-  ["-e DEBUG=False", django('DEBUG = os.environ.get("DEBUG", "True") == "True"')],
-  ["-e DJANGO_DEBUG=False", django("DEBUG = os.environ.get('DJANGO_DEBUG', '') != 'False'")],
   ["need Python 3.9, which gets no", { ...flask, "requirements.txt": "flask\nPillow==8.1.0" }],
   ["yarn.lock is ignored", server({}, { "yarn.lock": "", "package-lock.json": "" })],
   ["client/package.json is not built", server({}, { "client/package.json": '{"scripts": {"build": "b"}}' })],
   [".env.local is not read, so the build lacks NEXT_PUBLIC_A", built("next", { ".env.local": "NEXT_PUBLIC_A=1" })],
   ["--env-file client/.env", server({}, { "client/package.json": "{}", "client/.env": "VITE_A=1" })],
-  ["shop/dev.py has DEBUG = True", { ...django("from .dev import *"), "shop/dev.py": "DEBUG = True" }],
 ])("a note says %j", (expected, files) => expect(textsOf(generate(files).notes).join()).toContain(expected));
 
 test.each([
@@ -346,23 +343,6 @@ test.each([
 ])("a site of %s with the base %s is served under %s", (tool, base, prefix) => {
   const { dockerfile } = generate(built(tool, { "index.html": "", [`${tool}.config.js`]: `base: "${base}"` }));
   expect(/rewrite \^([^(]*)/.exec(dockerfile)?.[1]).toBe(prefix);
-});
-
-test.each([
-  ["os.environ.get('DEBUG') == 'True'", "True", true],
-  ["env.bool('DEBUG', default=False)", "on", true],
-  ["os.getenv('DEBUG', 'True') == 'True'", "False", false],
-  ["os.getenv('DEBUG', '') != 'False'", "False", false],
-])("DEBUG = %s with the value %s is warned of: %p", (expression, DEBUG, isOn) => {
-  const { notes } = generate(django(`DEBUG = ${expression}`), { variables: { DEBUG } });
-  expect(textsOf(notes).join().includes("Turn it off")).toBe(isOn);
-});
-
-test("DEBUG that is off is not warned of", () => {
-  for (const settings of ['DEBUG = os.environ.get("DEBUG") == "True"', "from .base import *\nDEBUG = False"])
-    expect(textsOf(generate({ ...django(settings), "shop/base.py": "DEBUG = True" }).notes).join()).not.toContain(
-      "DEBUG",
-    );
 });
 
 test("a volume over code is warned of", () => {

@@ -12,7 +12,7 @@ import {
 import { parseProcfile, processArguments } from "../../compose/source_code/procfile.ts";
 import { DeployError } from "../context.ts";
 import type { ConversionSettings, Detected } from "../settings/schema.ts";
-import { developmentNotes } from "./development.ts";
+import { debugSourceLines, developmentNotes } from "./development.ts";
 import { goRecipe } from "./go.ts";
 import { javaRecipe } from "./java/java.ts";
 import { hasOnlyMysqlDriver, missingDriverNotes } from "./jdbc_drivers.ts";
@@ -68,6 +68,7 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
     generatedHeading,
     recipe.framework && frameworkComment(recipe.framework, hasOnlyMysqlDriver(tree)),
     ...recipe.lines,
+    ...(start ? debugSourceLines(project, recipe.expandedCommand ?? start.command) : []),
     `ENV PORT=${port}`,
     `EXPOSE ${port}`,
     `USER ${user}`,

@@ -2,6 +2,7 @@
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { DeployError } from "../context.ts";
 import { djangoOf } from "./django.ts";
+import { debugModuleLines } from "./python_debug.ts";
 import { type Packages, packagesOf } from "./python_packages.ts";
 import { companionsOf, newestPythonFor, series } from "./python_pins.ts";
 import {
@@ -63,6 +64,11 @@ export function pythonRecipe(project: Project): Recipe {
     "ENV VIRTUAL_ENV=/opt/venv PATH=/opt/venv/bin:$PATH",
     manager === "uv" && "ENV UV_PROJECT_ENVIRONMENT=/opt/venv UV_PYTHON=/opt/venv/bin/python UV_NO_SYNC=1",
   ];
+  // Other packages, such as Dash, bring Flask with them.
+  const hasFlask =
+    django === undefined &&
+    (/\b(flask|werkzeug|dash)\b/i.test(packages.text) ||
+      project.paths.some((path) => path.endsWith(".py") && /^(from|import) flask/m.test(project.read(path) ?? "")));
   const lines = [
     `FROM python:${version}${needsCompiler ? "" : "-slim"} AS build`,
     ...packages.setup,
@@ -72,6 +78,7 @@ export function pythonRecipe(project: Project): Recipe {
     ...argLines(argumentNames(project, project.read("requirements.txt"))),
     ...packages.install([missing.length > 0 && `RUN pip install --no-cache-dir ${missing.join(" ")}`]),
     ...(django?.buildLines ?? []),
+    ...(hasFlask ? debugModuleLines(["FLASK_DEBUG"], /* isDjango */ false) : []),
     "",
     `FROM python:${version}${keepsFullImage ? "" : "-slim"}`,
     ...(commands.includes(`${manager.toLowerCase()} run`) ? packages.setup : []),
@@ -84,6 +91,7 @@ export function pythonRecipe(project: Project): Recipe {
     "COPY --from=build --chown=app:app /app .",
     ...environment,
     "ENV PYTHONUNBUFFERED=1 FORWARDED_ALLOW_IPS=*",
+    hasFlask && "ENV FLASK_DEBUG=0",
     ...(django?.runLines ?? []),
   ];
   const framework = django ? "Django" : applications.find(({ basis }) => basis === start.basis)?.framework;
@@ -98,7 +106,13 @@ export function pythonRecipe(project: Project): Recipe {
   return {
     title: `Python ${version} with ${manager}${framework ? ` and ${framework}` : ""}`,
     port: fixedPortIn([start.command, project.read(script ?? config ?? "gunicorn.conf.py")]) ?? 8000,
-    ...{ version, versionAdvice, start, lines, user: "app", notes },
+    framework: django && "django",
+    version,
+    versionAdvice,
+    start,
+    lines,
+    user: "app",
+    notes,
   };
 }
 

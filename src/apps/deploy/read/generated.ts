@@ -7,7 +7,7 @@ import { nameSuffix, type Random } from "../../../env/random.ts";
 import { urlOfHost } from "../../../wherry_api/networking/apps_domain.ts";
 import { canonicalVariableName, coolifyGeneratorOf, type ValueGenerator } from "../../compose/coolify.ts";
 import { databasesOf } from "../../compose/databases.ts";
-import { type FrameworkApp, generatedKeyOf } from "../../compose/source_code/frameworks.ts";
+import { djangoKey, type FrameworkApp, generatedKeyOf } from "../../compose/source_code/frameworks.ts";
 import type { Variable } from "./input.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
@@ -22,6 +22,8 @@ export interface GenerateOptions {
    * because a new password would lock the app out of its data.
    */
   readonly previouslySetNames?: readonly string[] | undefined;
+  /** True if the app has run before, so that it has used the key in Django's settings. */
+  readonly isDeployed?: boolean | undefined;
   /** The cluster's apps domain. Without it, no domain is generated. */
   readonly domain?: string | undefined;
 }
@@ -39,7 +41,7 @@ export const dockerfileAppVariables = (app: FrameworkApp): Variable[] =>
 export function generatedValues(
   variables: readonly Variable[],
   random: Random,
-  { userValues = {}, stored = {}, previouslySetNames = [], domain }: GenerateOptions = {},
+  { userValues = {}, stored = {}, previouslySetNames = [], isDeployed, domain }: GenerateOptions = {},
 ): Record<string, string> {
   const userSetNames = new Set([
     ...Object.keys(userValues).flatMap((name) => (userValues[name] ? canonicalVariableName(name) : [])),
@@ -57,6 +59,7 @@ export function generatedValues(
     if (generate === undefined || isPrivate || userSetNames.has(canonicalVariableName(name)) || values[name]) continue;
     const generator = coolifyGeneratorOf(name);
     if (generator !== undefined && previouslySetNames.includes(name)) continue;
+    if (name === djangoKey.generated && isDeployed) continue;
     if (generator !== undefined) values[name] = randomValue(generator, random);
     else if (domain !== undefined && !canonicalNamesWithValue.includes(canonicalVariableName(name))) {
       const label = name.replace(/^SERVICE_[A-Z]+_|_\d+$/g, "").toLowerCase();

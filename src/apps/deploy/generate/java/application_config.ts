@@ -9,11 +9,13 @@ function parseDocument(document: string, isYaml: boolean): Config {
   const config: Config = new Map();
   let parents: { indent: number; key: string }[] = [];
   const withJoinedLists = isYaml ? document.replace(/\r?\n[ \t]*- /g, ",") : document;
-  for (const [, { length: indent } = "", key = "", value = ""] of withJoinedLists.matchAll(
-    /^([ \t]*)["']?([%\w.,-]+)["']?[ \t]*[:=](.*)/gm,
+  for (const [, { length: indent } = "", key = "", index, value = ""] of withJoinedLists.matchAll(
+    /^([ \t]*)["']?([%\w.,-]+)(\[\d+\])?["']?[ \t]*[:=](.*)/gm,
   )) {
     parents = [...parents.filter((parent) => parent.indent < indent && isYaml), { indent, key }];
-    config.set(parents.map((parent) => parent.key).join("."), value.replace(/ #.*|["']|^\s*,/g, "").trim());
+    const name = parents.map((parent) => parent.key).join(".");
+    const text = value.replace(/ #.*|["']|^\s*,/g, "").trim();
+    config.set(name, index !== undefined && config.has(name) ? `${config.get(name)},${text}` : text);
   }
   return config;
 }
@@ -55,13 +57,6 @@ export function applicationConfig(project: Project, isQuarkus: boolean): Config 
   return new Map([...entries, ...ofQuarkus]);
 }
 
-const exposures = [
-  ["spring.h2.console.enabled", /^true$/i, "false", "H2's console is on"],
-  ["server.error.include-stacktrace", /^(always|on.param)$/i, "never", "error pages show stack traces"],
-  ["management.endpoints.web.exposure.include", /\*|heapdump|env/, "health", "Actuator shows the app's internals"],
-  ["spring.profiles.active", /\b(dev|development|local)\b/, "prod", "the app runs with its development profile"],
-] as const;
-
 export function configNotes(
   project: Project,
   config: ReadonlyMap<string, string>,
@@ -74,11 +69,8 @@ export function configNotes(
   const isInMemory = url ? /jdbc:(h2|hsqldb|derby):mem/.test(url) : hasH2 && buildText.includes("springframework.boot");
   const isInContainer = /jdbc:(h2|hsqldb|derby):(file:)?[.~]/.test(url) && Object.keys(volumes).length === 0;
   return [
-    ...exposures.map(
-      ([key, pattern, off, effect]) =>
-        pattern.test(valueFor(key)) &&
-        noteOf`JavaDebug: ${effect}, because of ${key}. To change that, add -e ${variableOf(key)}=${off}`,
-    ),
+    /\b(dev|development|local)\b/.test(valueFor("spring.profiles.active")) &&
+      noteOf`JavaDebug: the app runs with its development profile, because of spring.profiles.active. To change that, add -e SPRING_PROFILES_ACTIVE=prod`,
     (isInMemory || isInContainer) &&
       Object.keys(databases).every((name) => name === "redis") &&
       noteOf`EmbeddedDatabase: the app's database is ${isInMemory ? "in memory" : "inside the container"}, so it is lost at each restart. Add --with postgres and its driver, or keep the database's file in a volume`,

@@ -152,20 +152,32 @@ test("a token of settings.xml reaches only the build stage", () => {
   expect(image).not.toContain("TOKEN");
 });
 
-test.each<[RegExp, Files]>([
-  [/H2's console.*SPRING_H2_CONSOLE_ENABLED=false/, config("properties", "  spring.h2.console.enabled = true\r\n")],
-  [/H2's console/, config("yml", "---\nspring:\n  h2:\n    console:\n      path: /h2\n      enabled: true # for now")],
-  [/^$/, config("yml", "a: b\n---\nspring:\n  config.activate.on-profile: dev\n  h2.console.enabled: true")],
-  [/^$/, config("properties", "#spring.h2.console.enabled=true")],
-  [/H2's console/, config("properties", `#-----\na=b\n#-----\nspring.h2.console.enabled=${reference("H2:true")}`)],
-  [/Actuator/, config("yaml", 'management.endpoints.web:\n  exposure:\n    include: "*"')],
-  [/Actuator/, config("yml", "management.endpoints.web.exposure:\r\n  include:\r\n    - health\r\n    - env")],
-  [/lost at each restart/, config("properties", "spring.datasource.url=jdbc:h2:mem:shop")],
-])("the notes match %p (%#)", (pattern, files) => expect(textsOf(generate(files).notes).join()).toMatch(pattern));
+test("a database in memory is warned of", () => {
+  const { notes } = generate(config("properties", "spring.datasource.url=jdbc:h2:mem:shop"));
+  expect(textsOf(notes).join()).toContain("lost at each restart");
+});
 
-test("a variable ends the note that advises it", () => {
-  const variables = { SPRING_H2_CONSOLE_ENABLED: "false" };
-  expect(generate(config("properties", "spring.h2.console.enabled=true"), { variables }).notes).toEqual([]);
+test("H2's console and stack traces are off, unless the owner sets the project's own variable", () => {
+  const { dockerfile } = generate(config("properties", `spring.h2.console.enabled=${reference("H2:true")}`));
+  expect(dockerfile).toContain(`ENV SPRING_H2_CONSOLE_ENABLED='${reference("H2:false")}'`);
+  expect(dockerfile).toContain("ENV SERVER_ERROR_INCLUDE_STACKTRACE=never");
+  expect(dockerfile).toContain("ENV SPRING_WEB_ERROR_INCLUDE_STACKTRACE=never");
+  expect(generate(config("properties", "")).dockerfile).toContain("ENV SPRING_H2_CONSOLE_ENABLED=false");
+});
+
+const include = "management.endpoints.web.exposure.include";
+
+test.each<[string | undefined, Files]>([
+  [undefined, config("properties", "a=b")],
+  ["health,info,metrics,prometheus", config("yaml", 'management.endpoints.web:\n  exposure:\n    include: "*"')],
+  ["health", config("yml", "management.endpoints.web.exposure:\r\n  include:\r\n    - health\r\n    - env")],
+  ["info,prometheus", config("yml", `${include}: [prometheus, heapdump, info]`)],
+  ["health,metrics", config("properties", `${include}[0]=health\n${include}[1]=metrics\n${include}[2]=env`)],
+  ["none", config("properties", `${include}=env,loggers`)],
+  ["health", config("yml", `a: b\n---\nspring.config.activate.on-profile: dev\n${include}: "*"`)],
+])("Actuator exposes %s (%#)", (expected, files) => {
+  const variables = { MANAGEMENT_ENDPOINTS_WEB_EXPOSURE_INCLUDE: "info" };
+  expect(/EXPOSURE_INCLUDE=(.*)/.exec(generate(files, { variables }).dockerfile)?.[1]).toBe(expected);
 });
 
 test.each<[string, Files]>([

@@ -15,6 +15,7 @@ import {
 import { applicationConfig, configNotes } from "./application_config.ts";
 import { assetsOf } from "./assets.ts";
 import { buildHeapArgument } from "./build_tool.ts";
+import { consoleMatcherLines, debuggingLines } from "./debugging.ts";
 import { gradleOf } from "./gradle.ts";
 import { javaVersion } from "./java_version.ts";
 import { mavenOf } from "./maven.ts";
@@ -76,11 +77,12 @@ export function javaRecipe(project: Project): Recipe {
     // Ubuntu has a user with that ID since 24.04.
     "RUN useradd --uid 1000 --non-unique --create-home app",
     ownedDirectories(project, "app"),
-    ...entrypoint(portVariable),
+    ...entrypoint(portVariable, framework === "spring" ? consoleMatcherLines(project, config) : []),
     "WORKDIR /app",
     "COPY --from=build --chown=app:app /app .",
     proxyKey !== "" && !config.has(proxyKey) && `ENV ${variableOf(proxyKey)}=${proxyValue}`,
     framework === "spring" && "ENV SPRING_DOCKER_COMPOSE_ENABLED=false",
+    ...(framework === "spring" ? debuggingLines(project, config) : []),
     ...schema.lines,
   ];
   const ownPort = portVariable ? `port=${project.settings.variables?.[portVariable]}` : mainSources(project);

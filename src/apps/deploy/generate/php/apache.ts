@@ -34,7 +34,22 @@ export function startOf(project: Project, isFramework: boolean) {
       !/apache2(\s+[^-\s]\S*)?\s*$/.test(replaced) &&
       noteOf`ReplacedServer: Apache serves the app instead of "${replaced.trim()}", whose options have no effect. Put rules for URLs in .htaccess, and settings of PHP in .user.ini`,
   ];
-  return { start: { ...chosen, command }, root, notes };
+  return { start: { ...chosen, command }, root, droppedRules: droppedRulesOf(project, replaced), notes };
+}
+
+/** The directives with which nginx or Apache refuses visitors. */
+const accessRule =
+  /(^|[;{}])\s*(deny\s|internal\s*;|auth_(basic|request)\s|return\s+(40[134]|410|444)\b|AuthType\s|Require\s+(?!all\s+granted)\S|Redirect(Match)?\s+40[34]\s|RewriteRule\s.*[[,](F|R=40[34])[\],])/im;
+
+/** Returns the configuration file of Heroku's server if that file may refuse visitors, because Apache ignores it. */
+function droppedRulesOf({ read }: Project, replaced = ""): string | undefined {
+  const mayRefuse = (path: string) => {
+    // Of a file with an unusual name, only the path is known.
+    const text = read(path)?.replace(/(^|\s)#.*/g, "");
+    return text === undefined || accessRule.test(text) || /^\s*include\s+(?!\S*(fastcgi|mime\.types))/im.test(text);
+  };
+  const paths = [...replaced.matchAll(/\s-[Cc]\s*["']?(?:\.\/|\/app\/)?([\w./@+-]+)/g)].map(([, path = ""]) => path);
+  return paths.find(mayRefuse);
 }
 
 const archive = "(zip|tar|t?gz|bz2|xz|zst|7z|rar)";

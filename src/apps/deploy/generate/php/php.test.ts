@@ -181,8 +181,6 @@ describe("notes", () => {
     [laravel({ "config/view.php": "realpath(storage_path('framework/views'))" }), kept, ["CompiledViewsInVolume"]],
     [symfony({ "doctrine/doctrine-migrations-bundle": "*" }), {}, ["PhpMigrations"]],
     [composer({ require: { php: "^7.4" } }), {}, ["OldPhp"]],
-    [{ "web/index.php": "defined('YII_DEBUG') or define('YII_DEBUG', true);" }, {}, ["PhpDebug"]],
-    [{ "web/index.php": "// define('YII_DEBUG', true);" }, {}, []],
     [{ "index.php": "", "config.php": "", ".gitignore": "vendor\r\n/config.php\r\n" }, {}, ["IgnoredSettings"]],
     [{ "index.php": "", "inc/.gitignore": "db.php" }, {}, ["IgnoredSettings"]],
     [{ "index.php": "", ".gitignore": "config/*.php" }, {}, ["IgnoredSettings"]],

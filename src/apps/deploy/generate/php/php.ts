@@ -1,6 +1,7 @@
 /** Builds a PHP project, and serves it with Apache. */
 import { posix } from "node:path";
 import { noteOf } from "../../../../wherry_api/deploy/note.ts";
+import { debugSourceComment, droppedRulesComment } from "../../../compose/source_code/exposures.ts";
 import { nodeVersion } from "../node.ts";
 import { installLines, managerLines, managerOf, readPackageJson } from "../node_packages.ts";
 import {
@@ -25,7 +26,7 @@ import { dotEnvLines, ignoredSettingsNote } from "./local_settings.ts";
 export function phpRecipe(project: Project): Recipe {
   const composer = readComposer(project);
   const framework = frameworkOf(project, composer);
-  const { start, root, notes } = startOf(project, framework !== undefined);
+  const { start, root, droppedRules, notes } = startOf(project, framework !== undefined);
   const allowed = allowedVersions(project, composer);
   const version = allowed.find((one) => one === project.earlier?.version) ?? allowed[0];
   const usesComposer = project.has("composer.json");
@@ -66,6 +67,9 @@ export function phpRecipe(project: Project): Recipe {
     project.has(inRoot(".user.ini")) && `COPY ${inRoot(".user.ini")} $PHP_INI_DIR/conf.d/zz-user.ini`,
     framework && "# These steps need the app's variables and volumes, which the build does not have.",
     framework && `ENTRYPOINT ${jsonArray(["/bin/sh", "-c", `${framework.start}; exec "$@"`, "sh"])}`,
+    /^[^/#*\n]*define\(\s*["']YII_DEBUG["'],\s*true/m.test(project.read("web/index.php") ?? "") &&
+      debugSourceComment("YII_DEBUG in web/index.php"),
+    droppedRules && droppedRulesComment(droppedRules),
   ];
   const tools = [usesComposer && "Composer", framework?.name].filter(Boolean).join(" and ");
   return {
@@ -77,8 +81,6 @@ export function phpRecipe(project: Project): Recipe {
       ...notes,
       assets?.note ?? false,
       ...(framework?.notes ?? [ignoredSettingsNote(project)]),
-      /^[^/#*\n]*define\(\s*["']YII_DEBUG["'],\s*true/m.test(project.read("web/index.php") ?? "") &&
-        noteOf`PhpDebug: web/index.php turns on YII_DEBUG, which shows your code and settings to visitors after an error. Remove its lines for YII_DEBUG and YII_ENV`,
       version < "8.1" &&
         noteOf`OldPhp: the project allows nothing newer than PHP ${version}, which gets no security fixes, and whose Debian packages may be gone. Allow a newer one in composer.json, and run composer update`,
     ],

@@ -1,5 +1,5 @@
 import { databasesOf } from "../../../compose/databases.ts";
-import { frameworkKeys, keyVariables, mayBeProvided } from "../../../compose/source_code/frameworks.ts";
+import { djangoKey, frameworkKeys, keyVariables, mayBeProvided } from "../../../compose/source_code/frameworks.ts";
 import { variablesOf } from "../../record/variables.ts";
 import { containersOf } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
@@ -14,7 +14,9 @@ export function frameworkValueHazards({ bundle, changes, liveOf, manifestsToAppl
   if (bundle.copyOf === "release" || !manifest || !before?.interpolated || !next) return [];
   const { interpolated, description } = before;
   const hasGeneratedKey = bundle.isDockerfileApp && keyVariables.some((name) => interpolated.includes(name));
-  const keys = description?.recipe === "php" || hasGeneratedKey ? frameworkKeys.map(({ name }) => name) : [];
+  const isDjango = interpolated.includes(djangoKey.generated);
+  const possibleKeys = isDjango ? [djangoKey] : frameworkKeys;
+  const keys = description?.recipe === "php" || hasGeneratedKey ? possibleKeys.map(({ name }) => name) : [];
   if (keys.length === 0 && description?.recipe !== "java") return [];
 
   const webOf = (object = {}) => containersOf(object).find(({ name }) => name === next.name) ?? { name: next.name };
@@ -46,7 +48,7 @@ export function frameworkValueHazards({ bundle, changes, liveOf, manifestsToAppl
   };
   return [
     ...keys.filter((name) => oldValues.get(name) && oldValues.get(name) !== newValues.get(name)).flatMap(keyHazards),
-    ...databases.flatMap(([service]) => {
+    ...(isDjango ? [] : databases).flatMap(([service]) => {
       const names = connections.filter((name) => name.includes("REDIS") === (service === "redis"));
       return hazardOf(service, names, `it may no longer use its data in ${service}`);
     }),
