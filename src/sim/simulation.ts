@@ -104,13 +104,15 @@ function stubNondeterministicGlobals(): () => void {
   const forbiddenDate = () => {
     throw new Error("Date was used to read the current time in the simulator: use env.clock instead");
   };
+  // bcryptjs reads the time only to decide when to yield, so its result is deterministic.
+  const now = () => (new Error().stack?.includes("bcryptjs") ? 0 : forbiddenDate());
   replace(
     globalThis,
     "Date",
     new Proxy(RealDate, {
       construct: (target, args) => (args.length === 0 ? forbiddenDate() : Reflect.construct(target, args)),
       apply: forbiddenDate,
-      get: (target, key) => (key === "now" ? forbiddenDate : Reflect.get(target, key, target)),
+      get: (target, key) => (key === "now" ? now : Reflect.get(target, key, target)),
     }),
   );
   forbid(Math, "random", "Math.random");

@@ -40,8 +40,11 @@ export function withPreviewFlags<T extends { addOption(option: never): unknown }
     new Option("--preview-ttl <duration>", "How long a preview lasts after a push (default: 168h)").argParser(
       parseDurationMs,
     ),
-    new Option("--preview-password <user:password>", "Password of the previews (default: that of the app, if any)"),
-    new Option("--no-preview-password", "Use the default again"),
+    new Option(
+      "--preview-password <user:password>",
+      "Set the password of the previews, or auto for the default (default: that of the app, or else a generated one)",
+    ),
+    new Option("--no-preview-password", "Make the previews public, unless the app has a password"),
     repeatable("--preview-allow-egress <destination>", 'Let the previews reach HOST[:PORT] or a range, or "" for none'),
   ];
   // Safe cast: a command accepts any option, and `never` only keeps its type from being inferred.
@@ -61,7 +64,7 @@ const flagNames: Readonly<Record<string, string>> = {
 
 function passwordOf(text: string): string {
   const hashed = domainChangeOf({ password: [text] }).passwords?.["*"];
-  if (!hashed) throw new UsageError("--preview-password must be USER:PASSWORD");
+  if (!hashed) throw new UsageError("--preview-password must be USER:PASSWORD, or auto");
   return hashed;
 }
 
@@ -75,7 +78,9 @@ export async function previewChangeOf(cli: Cli, parsedFlags: object): Promise<Pr
     variables: (env ?? envFile) && (await readVariableFlags(cli, { env, envFile })),
     limit: flags.previewLimit,
     ttlMs: flags.previewTtl,
-    password: password === false ? null : password === undefined ? undefined : passwordOf(password),
+    password:
+      password === false || password === "auto" ? null : password === undefined ? undefined : passwordOf(password),
+    isPublic: password === "auto" ? false : undefined,
     allowEgress: flags.previewAllowEgress?.filter((destination) => destination !== ""),
   };
   const isEmpty = Object.values(change).every((value) => value === undefined);
@@ -96,3 +101,6 @@ export function previewLines({ items, branches }: PreviewSummary): string[] {
     return `${branch}: ${url} (${state}${hint})`;
   });
 }
+
+export const previewLoginLines = ({ login }: PreviewSummary): string[] =>
+  login === undefined ? [] : [`User: ${login.user}`, `Password: ${login.password}`];

@@ -22,7 +22,7 @@ import { acceptsHazards } from "../hazard_prompt.ts";
 import type { ErrorCode } from "../output/event_schema.ts";
 import { showNotices, showOutput, warningOf } from "../output/events.ts";
 import { BuildLogReader, mayBeCausedByFailover } from "./build_log_reader.ts";
-import { previewLines } from "./preview_flags.ts";
+import { previewLines, previewLoginLines } from "./preview_flags.ts";
 import { formatRemovedObjects, overrideLines, printableLines, rolloutLines } from "./source_details.ts";
 
 export const jsonOption = new Option("-o, --output <format>", "Output format").choices(["json"] as const);
@@ -95,6 +95,10 @@ export async function setPreviews(
   if (output !== undefined) return source;
   await cli.print(`source/${name} previews ${previews ? "configured" : "turned off"}`);
   if (previews?.isCurrent) await cli.print(printableLines(previewLines(previews).join("\n")));
+  if (previews?.login) {
+    await cli.print(previewLoginLines(previews).join("\n"));
+    await cli.warn(`To make the previews public, run: wherry source set ${name} --no-preview-password`);
+  }
   return source;
 }
 

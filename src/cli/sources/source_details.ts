@@ -13,7 +13,7 @@ import { formatGoDuration } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
-import { previewLines } from "./preview_flags.ts";
+import { previewLines, previewLoginLines } from "./preview_flags.ts";
 
 /** Removes control characters from each line, because text from a repository is untrusted. */
 export const printableLines = (text: string): string => text.split("\n").map(printable).join("\n");
@@ -86,6 +86,7 @@ function previewRows({ previews }: Source): [title: string, text: string | undef
   const rule = `${branches.join(", ")} at *.${domain}; at most ${limit}, for ${formatGoDuration(ttlMs)} after a push`;
   return [
     ["Previews", [rule, ...previewLines(previews)].join("\n")],
+    ["Preview login", previewLoginLines(previews).join("\n")],
     ["Preview variables", variables.join(", ")],
     ["Preview egress", allowEgress.join(", ")],
     ["Preview error", error],

@@ -2,7 +2,7 @@
 
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { consoleBackend, consoleHosts } from "../../wherry_api/networking/console_ingress.ts";
-import { httpsRedirectOf } from "../../wherry_api/networking/https_redirect.ts";
+import { httpsRedirectOf, isHttpsOnly } from "../../wherry_api/networking/https_redirect.ts";
 import { type BalancingSettings, balancingForRule } from "../annotations/balancing.ts";
 import { closedRouteFilter } from "../annotations/closing.ts";
 import { redirectFilter } from "../annotations/redirects.ts";
@@ -79,7 +79,7 @@ export function ruleAction(parsed: ParsedIngress, rule: Rule, listener: Listener
     !hasRedirect &&
     !isChallengePath(rule.path) &&
     ownChoice(parsed, rule) &&
-    listener.hasCertificate(rule.host);
+    (listener.hasCertificate(rule.host) || isHttpsOnly(parsed.ingress.metadata.annotations, rule.host));
   const earlyFilters = upgradesVisitors ? [...corsFilters, { ...httpsRedirect, onlyIfPlainHttp: true }] : corsFilters;
   const filters = [
     ...withAccessControl(accessControlFor(parsed, rule, listener), earlyFilters, listener),

@@ -9,6 +9,7 @@ import { readAppsDomain, requireDomain } from "../../apps/deploy/settings/auto_h
 import { CommitStatusRequest } from "../../apps/sources/commit_status/commit_status.ts";
 import { disableCommitStatus, enableCommitStatus } from "../../apps/sources/commit_status/status_settings.ts";
 import type { SourceContext } from "../../apps/sources/context.ts";
+import { withPreviewLogin } from "../../apps/sources/previews/preview_login.ts";
 import { changePreviews } from "../../apps/sources/previews/preview_settings.ts";
 import { PreviewChange } from "../../apps/sources/previews/previews.ts";
 import { SourceError } from "../../apps/sources/source_error.ts";
@@ -49,7 +50,8 @@ export async function serveProviderSettings(
       case "PATCH previews": {
         const change = await readJson(request, PreviewChange);
         if (change.domain === autoHost) change.domain = requireDomain(await readAppsDomain(api));
-        return sourceResponse(await changePreviews(context, () => service.getForPreviews(name), change));
+        const changed = await changePreviews(context, () => service.getForPreviews(name), change);
+        return jsonResponse(200, withPreviewLogin(context.signingKey, changed, toApiSource(changed)));
       }
       case "DELETE previews":
         return sourceResponse(await changePreviews(context, loadSource, null));

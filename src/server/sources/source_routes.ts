@@ -14,6 +14,7 @@ import { NeedsApproval } from "../../apps/sources/commit_check.ts";
 import type { SourceContext } from "../../apps/sources/context.ts";
 import { withHistory } from "../../apps/sources/history.ts";
 import type { Poller } from "../../apps/sources/poller.ts";
+import { withPreviewLogin } from "../../apps/sources/previews/preview_login.ts";
 import { withPreviewStates } from "../../apps/sources/previews/preview_settings.ts";
 import { Approval, NewSource, SourcePatch, SyncRequest, sourceInspectionPath } from "../../apps/sources/source.ts";
 import { SourceError } from "../../apps/sources/source_error.ts";
@@ -67,7 +68,10 @@ export async function serveSources(options: SourceRouteOptions, request: Request
   const shownOf = (stored: StoredSource, pollTimes: PollTimes) => {
     const source = toApiSource(stored, pollTimes[stored.uid]);
     const isViewer = hidesValuesFrom(options.api.core.authorizer, { identity, namespace: source.namespace });
-    return isViewer ? { ...source, spec: withHiddenSettings(source.spec) } : source;
+    if (isViewer) return { ...source, spec: withHiddenSettings(source.spec) };
+    const readSecrets = { verb: "get", group: "", resource: "secrets", namespace: source.namespace };
+    const seesSecrets = options.context.isAllowed({ ...identity, groups: [...identity.groups] }, readSecrets);
+    return seesSecrets ? withPreviewLogin(options.context.signingKey, stored, source) : source;
   };
   const respond = async (source: StoredSource) => {
     const pollTimes = request.method === "GET" ? await lastPollTimes(options) : {};

@@ -3,7 +3,8 @@ import { tlsAnnotation } from "./tls_annotation.ts";
 
 /**
  * An Ingress annotation that says whether hosts with a certificate redirect HTTP to HTTPS. The value is "true",
- * "false", or a list such as "a.example.com=true,b.example.com=false".
+ * "false", or a list such as "a.example.com=true,b.example.com=false". A further entry such as
+ * "a.example.com=always" redirects that host even while it has no certificate. Earlier releases ignore that entry.
  */
 export const httpsRedirectAnnotation = "wherry.io/https-redirect";
 
@@ -14,6 +15,15 @@ export function httpsRedirectOf(
 ): boolean | undefined {
   const entries = annotations?.[httpsRedirectAnnotation]?.split(/[\s,]+/) ?? [];
   return [true, false].find((choice) => entries.includes(`${choice}`) || entries.includes(`${host}=${choice}`));
+}
+
+export const isHttpsOnly = (annotations: Readonly<Record<string, string>> | null | undefined, host: string): boolean =>
+  annotations?.[httpsRedirectAnnotation]?.split(/[\s,]+/).includes(`${host}=always`) === true;
+
+/** Returns the annotation's value, in which `hosts` are never served over plain HTTP. */
+export function withHttpsOnly(value: string | undefined, hosts: readonly string[]): string {
+  const entries = value?.split(/[\s,]+/).filter((entry) => !hosts.includes(entry.replace(/=.*/, ""))) ?? [];
+  return [...entries, ...hosts.flatMap((host) => [`${host}=true`, `${host}=always`])].join();
 }
 
 /** Returns the annotation's value, which is empty if nothing is decided. */

@@ -3,7 +3,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { addressInHost } from "../../../wherry_api/networking/apps_domain.ts";
-import { httpsRedirectAnnotation } from "../../../wherry_api/networking/https_redirect.ts";
+import { httpsRedirectAnnotation, withHttpsOnly } from "../../../wherry_api/networking/https_redirect.ts";
 import { parseRouters, routersAnnotation } from "../../../wherry_api/networking/routers.ts";
 import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
@@ -37,13 +37,14 @@ export function ingressInFork(ingress: AnyObject, fork: ForkRecord): AnyObject |
   // A drill is compared with the original, and many apps reject a host that they do not know.
   const original = given.map(({ host }) => String(host)).find((host) => host in domains && !host.startsWith("*"));
   // Such a name may never get a public certificate, and a copy of production's data is not served over plain HTTP.
-  const ownTls = rules.every(({ host }) => addressInHost(host) !== undefined) ? "internal" : undefined;
+  const addressNames = rules.map(({ host }) => host).filter((host) => addressInHost(host) !== undefined);
+  const ownTls = addressNames.length === rules.length ? "internal" : undefined;
   const annotations = {
     ...(fork.purpose === "drill" && original && { "nginx.ingress.kubernetes.io/upstream-vhost": original }),
     ...Object.fromEntries(kept),
     ...routersInFork(ingress, fork),
     [tlsAnnotation]: fork.tls ?? ownTls ?? ingress.metadata?.annotations?.[tlsAnnotation] ?? "auto",
-    [httpsRedirectAnnotation]: "true",
+    [httpsRedirectAnnotation]: withHttpsOnly("true", isPublic ? [] : addressNames),
     ...(!isPublic && {
       "nginx.ingress.kubernetes.io/auth-type": "basic",
       "nginx.ingress.kubernetes.io/auth-secret": passwordSecretName,

@@ -7,6 +7,7 @@ import { objectName } from "../../compose/names.ts";
 import { type Bundle, resolveBundle } from "../bundle.ts";
 import { findEarlierChoices } from "../compose/earlier_choices.ts";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
+import { DeployError } from "../context.ts";
 import { loadOrGenerateValues, readWithPlaceholders } from "../generated_values.ts";
 import { unusedVariablesNotes } from "../read/convert.ts";
 import { withGenerated } from "../read/generated.ts";
@@ -17,6 +18,7 @@ import type { AppDefinition } from "../settings/definition.ts";
 import { readSettings } from "../settings/saved.ts";
 import { withDroppedVariables } from "./dropped_variables.ts";
 import { earlierDetection } from "./earlier_detection.ts";
+import { withLoginsOverHttps } from "./login_over_https.ts";
 import { deployedServiceNames } from "./running_services.ts";
 import { type SettingsToSave, withSettingsSecret } from "./settings_secret.ts";
 
@@ -139,8 +141,10 @@ async function bundleOf<Read extends ReadResult>(
 ): Promise<Bundle> {
   const { namespace, manifests, owner } = source;
   const required = read.project === undefined && manifests?.maySpanNamespaces ? undefined : namespace;
-  let bundle = await resolveBundle(api, read, required, namespace || manifests?.defaultNamespace);
+  if (read.problem !== undefined) throw new DeployError(read.problem);
   const { definition, settings } = await source.stored(read, images);
+  const secured = await withLoginsOverHttps(api, read, definition);
+  let bundle = await resolveBundle(api, secured, required, namespace || manifests?.defaultNamespace);
   if (read.isDockerfileApp) bundle = await withDroppedVariables(api, bundle, source.isRemoved);
   if (settings !== undefined) bundle = await withSettingsSecret(api, bundle, read, settings);
   if (source.isSaved) requireEditorsScope(bundle);

@@ -1,8 +1,9 @@
 /** Parses an app's Compose files or its Dockerfile. Every entry point uses this, with its own access to the files. */
 
 import { type DockerfileApp, dockerfileProject } from "../../compose/dockerfile_app.ts";
-import { withService } from "../../compose/domain_text.ts";
+import { everyDomain, parseDomainText, withService } from "../../compose/domain_text.ts";
 import { type Project, type ProjectOptions, readProject, type Source } from "../../compose/project.ts";
+import { templateFileOf } from "../../compose/template/header.ts";
 import type { ConversionSettings } from "../settings/schema.ts";
 import type { DeployInput } from "./input.ts";
 
@@ -28,19 +29,29 @@ export const envFilesOf = (
   settings: Pick<ProjectChoices, "ignoresDotEnv"> | undefined,
 ) => envFiles ?? (settings?.ignoresDotEnv ? [] : undefined);
 
+/** Whether the host has HTTPS even under an address domain, because of a login (../load/login_over_https.ts). */
+export function needsHttps(
+  { passwords = {}, httpsRedirect }: ProjectChoices,
+  isTemplate: boolean,
+  host: string,
+): boolean {
+  return [everyDomain, host].some((key) => Object.hasOwn(passwords, key)) || (isTemplate && httpsRedirect !== "off");
+}
+
 /** Without `name`, the Compose files or their directory name the project. Throws ComposeError. */
 export function readAppProject(app: AppFiles, name: string | undefined, choices: ProjectChoices): Promise<Project> {
   const { sources, dockerfileApp, files, directory } = app;
   const [dockerfile] = sources;
   if (dockerfileApp && dockerfile)
     return dockerfileProject({ ...choices, ...dockerfileApp, name: name ?? "", dockerfile });
+  const isTemplate = templateFileOf(sources) !== undefined;
   return readProject(sources, {
     // A saved variable outranks the shell and .env, because those often hold a developer's local values.
     environment: { ...app.environment, ...choices.variables, ...(name && { COMPOSE_PROJECT_NAME: name }) },
     envFiles: envFilesOf(app, choices),
     profiles: choices.profiles ?? [],
     host: mainHostOf(choices),
-    tls: choices.tls,
+    tls: needsHttps(choices, isTemplate, parseDomainText(choices.host ?? "").host) ? "internal" : choices.tls,
     directory,
     files,
   });

@@ -13,3 +13,7 @@ export const passwordProblem = (password: string): string | undefined =>
 /** A password that is a bcrypt hash already is kept. */
 export const passwordHash = (password: string): string =>
   /^\$2[aby]\$\d\d\$.{53}$/.test(password) ? password : hashSync(password, 10);
+
+/** Returns the line of htpasswd for a generated password. That is long and random, so it needs no salt or slow hash. */
+export const generatedLogin = (user: string, password: string): string =>
+  `${user}:${hashSync(password, `$2b$04$${".".repeat(22)}`)}`;

@@ -186,7 +186,8 @@ export class PreviewKeeper {
       await client.patch(namespaceKind, { name }, mergePatch, {
         metadata: { uid: namespace.metadata.uid, annotations: { [forkAnnotation]: record } },
       });
-    const [definition, target] = [definitionOf(preview), statusTargetOf(preview)];
+    const definition = definitionOf(preview, signingKey);
+    const target = statusTargetOf(preview);
     const control = encodeValue({ revision: nameSuffix(random, 10) });
     const data = { ...signedData(signingKey, name, definition), control };
     if (source === undefined) {

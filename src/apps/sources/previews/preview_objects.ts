@@ -3,18 +3,18 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import type { Role } from "../../../kinds/rbac/role.ts";
 import type { RoleBinding } from "../../../kinds/rbac/role_binding.ts";
-import { urlOfHost } from "../../../wherry_api/networking/apps_domain.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
 import { backendText, entryText, everyDomain, parseDomainText } from "../../compose/domain_text.ts";
 import { settingNames } from "../../deploy/settings/schema.ts";
 import { settingTable } from "../../deploy/settings/table.ts";
 import type { StatusTarget } from "../commit_status/commit_status.ts";
 import type { Definition, StoredSource } from "../stored_source.ts";
+import { ofMainDomain, passwordLinesOf } from "./preview_login.ts";
 import { refOfBranch } from "./preview_plan.ts";
-import { type PreviewBranch, type PreviewSettings, previewHost } from "./previews.ts";
+import { type PreviewBranch, type PreviewSettings, previewHost, previewUrl } from "./previews.ts";
 
 export interface Preview extends PreviewBranch {
-  readonly parent: Pick<StoredSource, "name" | "definition" | "statusTarget">;
+  readonly parent: Pick<StoredSource, "name" | "uid" | "definition" | "statusTarget">;
   readonly settings: PreviewSettings;
 }
 
@@ -49,15 +49,12 @@ export function rightsOf({ name: namespace }: Preview): { role: Role; bindings: 
 
 const inheritedSettings: readonly string[] = settingNames.filter((name) => settingTable[name].reachesPreviews);
 
-export function definitionOf({ parent, settings, name, branch }: Preview): Definition {
+export function definitionOf({ parent, settings, name, branch }: Preview, signingKey: Uint8Array): Definition {
   const { spec, credentials, isDockerfileApp } = parent.definition;
   const { url, path, profiles, intervalSeconds, buildsNamedImages, setsPortVariable } = spec;
   const inherited = Object.entries(spec).filter(([key]) => inheritedSettings.includes(key));
   const main = parseDomainText(spec.host ?? "");
   const onEveryDomain = (value: string | undefined) => (value === undefined ? undefined : { [everyDomain]: value });
-  // If only labels name the domains, any of them may be the main one.
-  const ofMainDomain = (values: Readonly<Record<string, string>> = {}) =>
-    values[main.host] ?? values[everyDomain] ?? (main.host === "" ? Object.values(values)[0] : undefined);
   const { variables } = settings;
   const buildArgs = Object.entries(variables).filter(([variable]) => Object.hasOwn(spec.buildArgs ?? {}, variable));
   return {
@@ -74,8 +71,8 @@ export function definitionOf({ parent, settings, name, branch }: Preview): Defin
       autoRollback: false,
       extendsDotEnv: true,
       host: entryText([previewHost(settings, name), backendText(main)]),
-      passwords: onEveryDomain(settings.password ?? ofMainDomain(spec.passwords)),
-      allowFrom: onEveryDomain(ofMainDomain(spec.allowFrom)),
+      passwords: onEveryDomain(passwordLinesOf(signingKey, parent, settings)),
+      allowFrom: onEveryDomain(ofMainDomain(parent, "allowFrom")),
       buildArgs: buildArgs.length === 0 ? undefined : Object.fromEntries(buildArgs),
     },
     credentials,
@@ -89,5 +86,5 @@ export function statusTargetOf({ parent: { statusTarget }, settings, name }: Pre
   if (statusTarget === undefined) return undefined;
   const host = previewHost(settings, name);
   const context = `${statusTarget.context}/preview`;
-  return { ...statusTarget, id: `${statusTarget.id}/${host}`, context, link: urlOfHost(host) };
+  return { ...statusTarget, id: `${statusTarget.id}/${host}`, context, link: previewUrl(settings, name) };
 }

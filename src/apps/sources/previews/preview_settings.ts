@@ -32,6 +32,7 @@ function withChange(source: StoredSource, change: PreviewChange, id: string): Pr
     id,
     sourceUrl: (change.branches === undefined && before?.sourceUrl) || definition.spec.url,
     password: merged.password ?? undefined,
+    isPublic: change.isPublic ?? (change.password === undefined ? before?.isPublic : change.password === null),
     variables: Object.fromEntries(variables),
   });
   try {

@@ -22,8 +22,10 @@ const settings = {
   limit: z.number().refine((limit) => Number.isInteger(limit) && limit >= 1 && limit <= 50, "must be 1 to 50"),
   /** How long a preview lasts after its last push. */
   ttlMs: z.number().refine((ms) => ms >= 1000 && ms <= 365 * dayMs, "must be 1 second to 365 days"),
-  /** Lines of htpasswd. Absent if the previews have the password of the app's main domain. */
+  /** Lines of htpasswd. Absent if the previews have the password of the app's main domain, or a generated one. */
   password: z.string().max(10_000).optional(),
+  /** True if the owner has turned the generated password off. */
+  isPublic: z.boolean().optional(),
   allowEgress: z.array(z.string().max(300)).max(100),
 };
 
@@ -39,7 +41,10 @@ export const PreviewSettings = z.object({
 });
 export type PreviewSettings = z.infer<typeof PreviewSettings>;
 
-/** The body of PATCH NAME/previews. Absent fields are kept. Null removes the password or a variable. */
+/**
+ * The body of PATCH NAME/previews. Absent fields are kept. Null removes the password or a variable. A change of
+ * the password also sets `isPublic`, unless the body has that: true for null, and otherwise false.
+ */
 export const PreviewChange = z
   .strictObject({
     ...settings,
@@ -77,6 +82,8 @@ export const PreviewSummary = z.object({
   ttlMs: z.number(),
   allowEgress: z.array(z.string()),
   variables: z.array(z.string()),
+  /** The generated login. Only a reader of the app's Secrets gets it. */
+  login: z.object({ user: z.string(), password: z.string() }).optional(),
   /** False until the leader has acted on these settings. */
   isCurrent: z.boolean(),
   error: z.string().optional(),
@@ -85,6 +92,10 @@ export const PreviewSummary = z.object({
 export type PreviewSummary = z.infer<typeof PreviewSummary>;
 
 export const previewHost = ({ domain }: PreviewSettings, name: string): string => `${name}.${domain}`;
+
+/** A preview with a password has HTTPS under an address domain too. */
+export const previewUrl = (settings: PreviewSettings, name: string): string =>
+  urlOfHost(previewHost(settings, name), settings.isPublic ? undefined : "internal");
 
 export function previewSummary(previews: PreviewSettings, stored: PreviewState | undefined): PreviewSummary {
   const { branches, domain, limit, ttlMs, allowEgress, variables } = previews;
@@ -95,7 +106,7 @@ export function previewSummary(previews: PreviewSettings, stored: PreviewState |
     error: stored?.error,
     items: (stored?.branches ?? []).map(({ branch, name, state }) => ({
       ...{ branch, name, state },
-      url: state === "active" ? urlOfHost(previewHost(previews, name)) : undefined,
+      url: state === "active" ? previewUrl(previews, name) : undefined,
     })),
   };
 }

@@ -124,3 +124,28 @@ scenario("bad settings for previews are rejected with the cause", async (shop) =
 
 const grantSources = (shop: Shop, user: string) =>
   shop.mustRun(`create rolebinding sources -n shop --clusterrole cluster-admin --user ${user}`);
+
+scenario(
+  "previews have a generated password, which only those who read Secrets see, until they are made public",
+  async (shop, cluster) => {
+    const [, password = "none"] = /^User: preview\nPassword: (\w{24})$/m.exec(await setUp(shop)) ?? [];
+    const hasPassword = async () => {
+      await cluster.sleep(100_000);
+      return (await shop.mustRun("get ingress -n shop-feature-a -o yaml")).includes("auth-type");
+    };
+    expect(await hasPassword()).toBe(true);
+    expect(await shop.mustRun("source show shop")).toContain(password);
+    const rules = [{ apiGroups: ["wherry"], resources: ["sources"], verbs: ["get", "list"] }];
+    const role = { apiVersion: "rbac.authorization.k8s.io/v1", kind: "Role", metadata: { name: "reader" }, rules };
+    await cluster.writeProjectFiles(projectDir, { "role.json": JSON.stringify(role) });
+    await shop.mustRun("apply -n shop -f role.json");
+    await shop.mustRun("create rolebinding reader -n shop --role reader --user reader");
+    expect(await shop.mustRun("source show shop -o json --as reader")).not.toContain(password);
+
+    await shop.mustRun("source set shop --no-preview-password");
+    expect(await shop.mustRun("source set shop --preview-limit 2")).not.toContain("Password");
+    expect(await hasPassword()).toBe(false);
+    expect(await shop.mustRun("source set shop --preview-password auto")).toContain(password);
+    expect(await hasPassword()).toBe(true);
+  },
+);

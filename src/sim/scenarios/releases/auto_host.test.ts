@@ -66,7 +66,7 @@ scenario(
     await shop.mustRun(`template add ${await cluster.push("team", { "templates/compose/wiki.yaml": template })}`);
     await shop.mustRun("deploy --template team/wiki --host auto");
     expect(await shop.mustRun("deploy --template team/wiki --host auto")).toContain("wiki is up to date");
-    expect(await shop.levelEnvByService()).toEqual({ web: `http://wiki.${domain}` });
+    expect(await shop.levelEnvByService()).toEqual({ web: `https://wiki.${domain}` });
 
     // In any other file, the first domain variable follows the domain too.
     const hostsOf = (name: string) => shop.mustRun(`get ingress -n ${name} -o jsonpath={..host}`);
@@ -96,7 +96,25 @@ scenario(
     cluster.git.push(url, unnamed, "new");
     expect(await urlsOf(shop, `source add ${url} --host auto`)).toEqual([`http://docs.${domain}`]);
     expect(await shop.mustRun("source set docs --previews new --preview-domain auto")).toContain(
-      `new: http://docs-new.${domain}`,
+      `new: https://docs-new.${domain}`,
     );
   },
 );
+
+scenario("a password never crosses plain HTTP under an automatic name", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, files);
+  const routes = () => shop.mustRun("get ingress -n shop -o yaml");
+  const [url = ""] = await urlsOf(shop, "deploy --host auto --no-probe");
+  const host = url.replace("http://", "");
+  expect(await urlsOf(shop, "deploy --password ann:secret")).toEqual([`https://${host}`]);
+  expect(await routes()).toContain("tls: internal");
+  expect(await shop.mustRun("deploy --no-https-redirect")).toContain(`does not apply to ${host}`);
+  expect(await routes()).toContain(`${host}=always`);
+
+  await shop.mustRun("set apps-domain apps.example.com");
+  await shop.mustRun("deploy --host shop.apps.example.com --host +www.example.com --https-redirect");
+  expect(await routes()).toContain("shop.apps.example.com=always");
+  expect(await routes()).not.toMatch(/www.example.com=always|tls: internal/);
+  await shop.mustRun("deploy --no-password");
+  expect(await routes()).not.toContain("=always");
+});

@@ -136,7 +136,8 @@ export function ForkCards({ source, forkLink, ...props }: ForkCardsProps) {
   const all = useForksOf(props);
   const [forks, previews] = ["fork", "preview"].map((purpose) => all.filter(({ fork }) => fork.purpose === purpose));
   // The list of sources lacks the states of their previews.
-  const states = usePolled<Source>(source?.previews && sourcePath(source.name), 5000).value?.previews?.items;
+  const summary = usePolled<Source>(source?.previews && sourcePath(source.name), 5000).value?.previews;
+  const states = summary?.items;
   const list = (entries: typeof all = []) => (
     <ul class="entries">
       {entries.map(({ object, object: { metadata }, fork }) => (
@@ -146,7 +147,10 @@ export function ForkCards({ source, forkLink, ...props }: ForkCardsProps) {
             {fork.hosts?.map((text) => (
               <AddressLink
                 key={text}
-                address={{ text, url: urlOfHost(text, fork.preview ? undefined : (fork.tls ?? "internal")) }}
+                address={{
+                  text,
+                  url: urlOfHost(text, fork.preview && !summary?.login ? undefined : (fork.tls ?? "internal")),
+                }}
               />
             ))}
             {fork.preview && <div>{states?.find(({ name }) => name === metadata.name)?.state}</div>}
@@ -177,7 +181,17 @@ export function ForkCards({ source, forkLink, ...props }: ForkCardsProps) {
       >
         {forks?.[0] ? list(forks) : <p class="quiet">{strings.form.subtitle}</p>}
       </Card>
-      {previews?.[0] && <Card title={strings.previews}>{list(previews)}</Card>}
+      {previews?.[0] && (
+        <Card title={strings.previews}>
+          {list(previews)}
+          {summary?.login && (
+            <>
+              <p>{strings.previewLogin(summary.login.user)}</p>
+              <Command line={summary.login.password} />
+            </>
+          )}
+        </Card>
+      )}
       {!previews?.[0] && source && (
         <Card title={strings.previews}>
           <p>{strings.noPreviews}</p>
