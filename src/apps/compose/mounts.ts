@@ -5,6 +5,7 @@
 
 import * as z from "zod/mini";
 import type { ServiceDescription } from "../../wherry_api/deploy/service_description.ts";
+import type { ImageExposures } from "./source_code/exposures.ts";
 
 /**
  * Identifies a mount's data in Docker's terms: by volume name or by path. The identity does not depend on the names of
@@ -98,6 +99,8 @@ export interface ServiceInfo {
   readonly volumesOverCode?: readonly string[] | undefined;
   /** The order from the setting `updateOrder` or from `deploy.update_config.order`, or `startFirstOnVolumes`. */
   readonly updateOrder?: string | undefined;
+  /** What the Dockerfile of a Dockerfile app says about debugging. A release does not store it. */
+  readonly exposures?: ImageExposures | undefined;
   /** True for the service that a Dockerfile app builds. */
   readonly isDockerfileService?: boolean | undefined;
 }

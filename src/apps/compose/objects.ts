@@ -22,6 +22,7 @@ import { scheduleObjectsOf } from "./schedules.ts";
 import { assignBuiltImages, type ServiceBuild, serviceBuilds } from "./service_builds.ts";
 import { readService, type ServiceSpec } from "./service_spec.ts";
 import { networkObjectsOf } from "./services.ts";
+import { imageExposuresOf } from "./source_code/exposures.ts";
 import { ignoredProjectKeyNotes } from "./unsupported.ts";
 import { type Workload, workloadOf } from "./workload.ts";
 
@@ -130,7 +131,7 @@ export async function projectToObjects(
     dedicatedNamespace: projectNamespace(project.name),
     objects: [...supportingObjects.values(), ...networkObjects, ...workloadObjects, ...scheduleObjects],
     services: workloads
-      .flatMap(([, , { services }]) => services)
+      .flatMap(([, spec, { services }]) => services.map((service) => withExposures(project, spec, service)))
       .map((one) => {
         const labelError = context.labelErrors.get(one.name);
         return labelError ? { ...one, labelError } : one;
@@ -141,6 +142,13 @@ export async function projectToObjects(
     domain: domainOptions.host ? context.domains[0] : undefined,
     isDockerfileApp: project.dockerfile !== undefined,
   };
+}
+
+function withExposures({ dockerfile }: Project, { build }: ServiceSpec, service: ServiceInfo): ServiceInfo {
+  if (dockerfile === undefined || !service.isDockerfileService) return service;
+  const exposures = imageExposuresOf(dockerfile.text, service.description?.recipe, build?.target !== undefined);
+  const saysNothing = exposures.kind === undefined && Object.keys(exposures.environment).length === 0;
+  return saysNothing ? service : { ...service, exposures };
 }
 
 async function withLabelFiles(files: ProjectFiles, spec: ServiceSpec): Promise<ServiceSpec> {

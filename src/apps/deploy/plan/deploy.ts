@@ -23,6 +23,7 @@ import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
 import { droppedTableHazards } from "./hazards/dropped_tables.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
 import { endedForkHazards } from "./hazards/ended_fork.ts";
+import { planExposures } from "./hazards/exposures.ts";
 import { firewallHazards } from "./hazards/firewall.ts";
 import { hostAccessHazards } from "./hazards/host_access.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
@@ -84,6 +85,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
 
   const unfinished = bundle.copyOf === undefined ? unfinishedSetups(comparison) : undefined;
+  const exposures = planExposures(comparison);
   const hazards = [
     ...(unfinished ?? []).map(({ hazard }) => hazard),
     ...endedForkHazards(comparison),
@@ -99,6 +101,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...emptiedValueHazards(comparison),
     ...droppedTableHazards(comparison),
     ...restrictionHazards(comparison, deleted),
+    ...exposures.hazards,
     ...firewallHazards(comparison),
     ...hostAccessHazards(comparison),
     ...templateDomainHazards(comparison),
@@ -158,7 +161,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     inspected: versions.flatMap(({ inspected }) => inspected ?? []),
     archived: archiving.turnedOn,
     kept,
-    record: record && { ...record, notes: lasting.digests },
+    record: record && { ...record, notes: lasting.digests, confirmedExposures: exposures.confirmed },
   };
 }
 

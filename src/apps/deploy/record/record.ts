@@ -151,6 +151,8 @@ export const DeploymentRecord = z.object({
   routePorts: z.optional(z.array(RoutePort)),
   /** Short digests of the notes that applied to the last deploy. */
   notes: z.optional(z.array(z.string())),
+  /** The debugging and the dropped access rules that the owner has confirmed (plan/hazards/exposures.ts). */
+  confirmedExposures: z.optional(z.array(z.string())),
   objects: z.array(RecordedObject),
   /** The services. A removed service stays in this list as long as its data exists. */
   services: z.array(RecordedService),
