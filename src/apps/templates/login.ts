@@ -1,10 +1,27 @@
 /** Finds the login of an app that is from a template. The web console imports this file. */
 
 import { urlOfHost } from "../../wherry_api/networking/apps_domain.ts";
-import type { TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import { headerOf } from "../compose/template/header.ts";
+import { generatedLogin } from "../deploy/settings/password_hash.ts";
 
 type Row = readonly [label: string, value: string];
+
+export const domainUser = "owner";
+/** The generated value with the password that Wherry has put on the app's domains (domain_password.ts). */
+export const domainPasswordVariable = "WHERRY_DOMAIN_PASSWORD";
+
+/** `passwords` is the app's setting. The result is empty if the owner has removed or replaced that password. */
+export function domainLoginOf(
+  values: Readonly<Record<string, string>>,
+  passwords: Readonly<Record<string, string>> | undefined,
+): Row[] {
+  const password = values[domainPasswordVariable];
+  if (!password || !Object.values(passwords ?? {}).includes(generatedLogin(domainUser, password))) return [];
+  return [
+    ["User", domainUser],
+    ["Password", password],
+  ];
+}
 
 /**
  * `values` are the app's generated variables, and its own on top. If the file's header names no password, as in
@@ -26,7 +43,7 @@ export function loginOf(text: string, values: Readonly<Record<string, string>>):
 }
 
 /** Returns the address of the login page, or undefined if the app has no domain. */
-export function loginUrlOf(text: string, hostname: string | undefined, tls?: TlsMode): string | undefined {
+export function loginUrlOf(text: string, hostname: string | undefined, httpsRedirect?: string): string | undefined {
   const path = /^\/[\w./-]*$/.exec(headerOf(text).get("login-path") ?? "")?.[0] ?? "";
-  return hostname ? urlOfHost(hostname, tls) + path : undefined;
+  return hostname ? urlOfHost(hostname, httpsRedirect === "off" ? undefined : "internal") + path : undefined;
 }

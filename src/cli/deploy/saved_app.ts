@@ -177,6 +177,7 @@ export async function deployFiles(
     seed,
     isCommand: true,
     hasEnvFile,
+    isPublic: flags.change.passwords === null,
     owner: origin?.owner,
   });
   const { bundle, buildPlan } = loaded;

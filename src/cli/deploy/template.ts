@@ -68,7 +68,8 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
   const deployed = await deployFiles(cli, { ...files, saved: earlier && saved }, { ...request, allow });
   if (deployed === undefined) return;
   await reportDeploy(cli, deployed);
-  if (await showLogin(cli, definition, deployed.result.bundle.generated ?? {}))
+  const { bundle } = deployed.result;
+  if (await showLogin(cli, bundle.definition ?? definition, bundle.generated ?? {}))
     await cli.warn(`To see the login again, run: wherry template login ${app.name}${namespaceFlagOf(app)}`);
 }
 

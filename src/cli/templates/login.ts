@@ -1,7 +1,7 @@
 import { parseDomainText } from "../../apps/compose/domain_text.ts";
 import { templateFileOf } from "../../apps/compose/template/header.ts";
 import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
-import { loginOf, loginUrlOf } from "../../apps/templates/login.ts";
+import { domainLoginOf, loginOf, loginUrlOf } from "../../apps/templates/login.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 
@@ -12,9 +12,12 @@ export async function showLogin(
   generated: Readonly<Record<string, string>>,
 ): Promise<boolean> {
   const { text = "" } = templateFileOf(files) ?? {};
-  const rows = loginOf(text, { ...generated, ...settings.variables });
+  const rows = [
+    ...domainLoginOf(generated, settings.passwords),
+    ...loginOf(text, { ...generated, ...settings.variables }),
+  ];
   if (rows.length === 0) return false;
-  const url = loginUrlOf(text, parseDomainText(settings.host ?? "").host, settings.tls);
+  const url = loginUrlOf(text, parseDomainText(settings.host ?? "").host, settings.httpsRedirect);
   const lines = [...(url ? [["Log in at", url]] : []), ...rows].map(([label, value]) =>
     printable(`${label}: ${value}`),
   );

@@ -5,6 +5,7 @@ import { findObject } from "../../../client/rest/object.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { withService } from "../../compose/domain_text.ts";
+import { domainPasswordFor } from "../../templates/domain_password.ts";
 import { selectUploadedFiles } from "../builds/untracked/upload.ts";
 import type { Bundle } from "../bundle.ts";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
@@ -32,6 +33,8 @@ export interface LoadOptions {
   readonly isCommand?: boolean | undefined;
   /** True if the variables came from --env-file, which replaces .env. */
   readonly hasEnvFile?: boolean | undefined;
+  /** True if the owner has declined a password for a new app from a template. */
+  readonly isPublic?: boolean | undefined;
   /** The Git source that keeps the app, and its variables. */
   readonly owner?: Bundle["owner"];
   /** Called each time the files are parsed. */
@@ -103,7 +106,7 @@ export function toDeployInput({ settings, files, ...rest }: AppDefinition, reque
 export async function loadRequest(
   context: DeployContext,
   request: DeployRequest,
-  { read: parseFiles, seed, onRead, isCommand, hasEnvFile, owner }: LoadOptions,
+  { read: parseFiles, seed, onRead, isCommand, hasEnvFile, isPublic, owner }: LoadOptions,
 ): Promise<LoadedRequest> {
   const { api } = context;
   const { variables = {}, namespace, allow, prune: prunes, recreate = false, noCache = false } = request;
@@ -153,16 +156,31 @@ export async function loadRequest(
   // The automatic name follows from the app's, too.
   const named = project ? await withAutoHost(api, project, before, given) : { change: given, notes: [] };
   if (named.change !== requested.settings) app = await load({ ...requested, settings: named.change });
+  const login =
+    project && base === undefined && !isPublic
+      ? await domainPasswordFor(
+          api,
+          { project, definition: requested, read: app.read, before },
+          seededRandom(`${seed}/domain`),
+        )
+      : undefined;
+  if (login)
+    app = await load({
+      ...requested,
+      settings: { ...named.change, passwords: { ...named.change.passwords, ...login.passwords } },
+    });
   if (base?.keptImages && app.read.problem === undefined) requireSameBuilds((await load(base)).read, app.read, noCache);
   const bundleWith = async (images?: BuiltImages): Promise<Bundle> => {
     const { read, bundle } = await app.bundleWith(images);
     const skipsNamespace = request.saved && bundle.manifests.some(({ kind }) => kind.kind === "Namespace");
     return {
       ...bundle,
+      ...(login && { generated: { ...bundle.generated, ...login.generated } }),
       replacedByDotEnv: isCommand || requested.keptImages ? [] : replacedVariables(read, variables, before),
       notes: [
         ...bundle.notes,
         ...named.notes,
+        ...(login ? [login.note] : []),
         ...(skipsNamespace
           ? [noteOf`NamespaceUnchanged: the Namespace stays as it is, because saved files cannot change it`]
           : []),

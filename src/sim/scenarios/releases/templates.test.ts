@@ -145,3 +145,31 @@ scenario("a template gets a domain of its own only if the owner agrees", async (
   expect(await shop.mustRun("get ingress -n quiet -o jsonpath={..host}")).toBe("c.example.com");
   expect(await shop.mustRun(`${quiet} -e SERVICE_URL_MAIL_8025=m.test --dry-run`)).toContain("gets the domain m.test");
 });
+
+scenario(
+  "a new app from another author's template has a password, unless it declares a login",
+  async (shop, cluster) => {
+    const files = {
+      "templates/compose/shop.yaml": template(),
+      "templates/compose/own.yaml": `# password: $SERVICE_PASSWORD_WEB\n${template()}`,
+    };
+    await shop.mustRun(`template add ${await cluster.push("team", files)}`);
+    const deploy = (name: string, flags: string) =>
+      shop.mustRun(`deploy --name ${name} --host ${name}.example.com --no-probe -e LEVEL=1 --template ${flags}`);
+    const hasPassword = async (name: string) =>
+      (await shop.mustRun(`get ingress -n ${name} -o yaml`)).includes("auth-type");
+    const [login = "none"] = /^User: owner\nPassword: \w{24}$/m.exec(await deploy("shop", "team/shop")) ?? [];
+    expect(await deploy("shop", "team/shop")).toContain("shop is up to date");
+    expect(await shop.mustRun("template login shop")).toContain(login);
+    expect(await hasPassword("shop")).toBe(true);
+
+    await cluster.writeProjectFiles(projectDir, { "notes.txt": "" });
+    await shop.mustRun("deploy --name shop --no-password");
+    await deploy("shop", "team/shop");
+    expect(await shop.mustRun("template login shop")).not.toContain(login);
+    await deploy("open", "team/shop --no-password");
+    await deploy("own", "team/own");
+    for (const name of ["shop", "open", "own"]) expect(await hasPassword(name), name).toBe(false);
+    expect(await deploy("chosen", "team/shop --password ann:secret")).not.toContain("User: owner");
+  },
+);

@@ -3,7 +3,14 @@ import { parseDomainText } from "../../../../apps/compose/domain_text.ts";
 import { objectName } from "../../../../apps/compose/names.ts";
 import { templateFileOf } from "../../../../apps/compose/template/header.ts";
 import { type DeployRequest, generatedValuesLabel } from "../../../../apps/deploy/route/protocol.ts";
-import { loginOf, loginUrlOf } from "../../../../apps/templates/login.ts";
+import { generatedLogin } from "../../../../apps/deploy/settings/password_hash.ts";
+import {
+  domainLoginOf,
+  domainPasswordVariable,
+  domainUser,
+  loginOf,
+  loginUrlOf,
+} from "../../../../apps/templates/login.ts";
 import { Card, Failure } from "../../components.tsx";
 import { useLiveObjects } from "../../hooks.ts";
 import type { LiveObject } from "../../live_objects.ts";
@@ -17,15 +24,18 @@ interface LoginProps {
   readonly namespace: string;
 }
 
-function useLogin({ request, namespace }: LoginProps, isEnabled: boolean) {
+function useLogin({ request, namespace }: LoginProps, isEnabled: boolean, isNewApp = false) {
   const selector = encodeURIComponent(`${generatedValuesLabel}=${objectName(request.name ?? "")}`);
   const path = isEnabled ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${selector}` : undefined;
   const secrets = useLiveObjects<LiveObject & ConfigObject>(path);
   const data = Object.entries(secrets.items[0]?.data ?? {});
-  const generated = data.map(([name, value]) => [name, decodeValue("Secret", value)]);
+  const generated = Object.fromEntries(data.map(([name, value]) => [name, decodeValue("Secret", value) ?? ""]));
   const { text = "" } = templateFileOf(request.files) ?? {};
-  const rows = loginOf(text, { ...Object.fromEntries(generated), ...request.variables });
-  const url = loginUrlOf(text, parseDomainText(request.host ?? "").host, request.tls);
+  // The server adds the domain's password to the request for a new app.
+  const password = isNewApp ? generated[domainPasswordVariable] : undefined;
+  const passwords = password ? { "*": generatedLogin(domainUser, password) } : request.passwords;
+  const rows = [...domainLoginOf(generated, passwords), ...loginOf(text, { ...generated, ...request.variables })];
+  const url = loginUrlOf(text, parseDomainText(request.host ?? "").host, request.httpsRedirect);
   const link = url && (
     <a href={url} target="_blank" rel="noreferrer">
       {strings.loginPage}
@@ -52,7 +62,7 @@ function LoginFields({ rows, hint }: { readonly rows: ReturnType<typeof loginOf>
 
 /** Appears as soon as a deploy has stored the generated values. */
 export function Login(props: LoginProps) {
-  const { secrets, rows, link } = useLogin(props, true);
+  const { secrets, rows, link } = useLogin(props, true, /* isNewApp */ true);
   if (secrets.items.length === 0 || rows.length === 0) return null;
   return (
     <Card title={strings.login} actions={link}>
