@@ -8,6 +8,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import { noteOf, textsOf, uniqueNotes } from "../../wherry_api/deploy/note.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
+import { isInvitedUser } from "./current_user.ts";
 import { archiverProblems, readExtensions } from "./databases/checks.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { requestConversion } from "./execute/failover.ts";
@@ -17,6 +18,7 @@ import { appOf, askForData, withDataNotes } from "./outside_data/notes.ts";
 import { deploymentIdOf } from "./plan/comparison.ts";
 import { planDeploy } from "./plan/deploy.ts";
 import type { ClusterSnapshot } from "./plan/plan.ts";
+import { closingHazardId } from "./plan/ports/local_ports.ts";
 import { areSameInputs, inputsOf, type PlanInputs } from "./plan_inputs.ts";
 import type { Preview, PreviewOptions } from "./preview_types.ts";
 import { domainsOf } from "./record/exposure.ts";
@@ -87,7 +89,11 @@ export async function checkBundle(
   const recreatedJobs = inputs.recreated.flatMap(({ kind, name }) => (kind === "Job" ? name : []));
   const first = planDeploy(observed, bundle, { ...options, recreatedJobs });
   const extensions = first.inspected?.length ? await readExtensions(context, bundle, first.inspected) : undefined;
-  const planned = extensions ? planDeploy(observed, bundle, { ...options, recreatedJobs, extensions }) : first;
+  const isInvited = first.hazards.some(({ id }) => id === closingHazardId) && (await isInvitedUser(context.api));
+  const planned =
+    extensions || isInvited
+      ? planDeploy(observed, bundle, { ...options, recreatedJobs, extensions, isInvited })
+      : first;
   const { problems = [], notes = [] } =
     (planned.failover && (await requestConversion(context, bundle.namespace, planned.failover, true))) ?? {};
   const refusals = planned.problems.length > 0 ? planned.problems : await archiverProblems(context, bundle, planned);

@@ -41,6 +41,7 @@ import { leftoversOf, whyNotPruned } from "./leftovers.ts";
 import { newNotes } from "./new_notes.ts";
 import { nextRecord } from "./next_record.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, PlanOptions } from "./plan.ts";
+import { planLocalPorts } from "./ports/local_ports.ts";
 import { removalSteps } from "./removal_steps.ts";
 import { withKeptRestrictions } from "./restricted_routes.ts";
 import { reuseExistingVolumes } from "./reuse_volumes.ts";
@@ -59,7 +60,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     originalBundle.manifests.filter((one) => options.only?.(one) !== false).map((one) => one.originalObject),
   );
   const isApplied = ({ originalObject }: Manifest) => chosen.has(originalObject);
-  const { bundle, notes, changedClasses, versions } = fitToCluster(observed, originalBundle, options, isApplied);
+  const { bundle, notes, changedClasses, versions, ports } = fitToCluster(observed, originalBundle, options, isApplied);
   const comparison = compare(observed, bundle, options, isApplied);
   const upgrades = versions.flatMap(({ upgrade }) => upgrade ?? []);
   // Leftovers are the app's live objects that are not in the new files. They are removed automatically, except
@@ -102,6 +103,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...droppedTableHazards(comparison),
     ...restrictionHazards(comparison, deleted),
     ...exposures.hazards,
+    ...ports.hazards,
     ...firewallHazards(comparison),
     ...hostAccessHazards(comparison),
     ...templateDomainHazards(comparison),
@@ -132,6 +134,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...updateOrderNotes(observed, bundle),
     ...sharedVolumeNotes(bundle),
     ...archiving.lastingNotes,
+    ...ports.lastingNotes,
     ...dnsNameConflictNotes(comparison),
   ]);
   const record = nextRecord(comparison, orphans, deleted);
@@ -161,7 +164,12 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     inspected: versions.flatMap(({ inspected }) => inspected ?? []),
     archived: archiving.turnedOn,
     kept,
-    record: record && { ...record, notes: lasting.digests, confirmedExposures: exposures.confirmed },
+    record: record && {
+      ...record,
+      notes: lasting.digests,
+      ...(ports.localPorts.length > 0 && { localPorts: ports.localPorts }),
+      confirmedExposures: exposures.confirmed,
+    },
   };
 }
 
@@ -185,8 +193,9 @@ function fitToCluster(observed: ClusterSnapshot, original: Bundle, options: Plan
   );
   const versions = planVersions(observed, fitted.bundle, options, isApplied);
   const { bundle, notes } = withKeptRestrictions(observed, withStorageOfServices(versions.bundle));
-  const final = withSyncWritesTurnedOff(observed, withoutIpv6Default(observed, bundle));
-  return { ...fitted, bundle: final, notes: [...fitted.notes, ...notes], versions: versions.outcomes };
+  const ports = planLocalPorts(observed, bundle, options, isApplied);
+  const final = withSyncWritesTurnedOff(observed, withoutIpv6Default(observed, ports.bundle));
+  return { ...fitted, bundle: final, ports, notes: [...fitted.notes, ...notes], versions: versions.outcomes };
 }
 
 function compare(

@@ -14,7 +14,6 @@ import { type ConversionOptions, type ConvertedProject, projectToObjects } from 
 import type { Project } from "../../compose/project.ts";
 import { withSchedules } from "../../compose/schedules.ts";
 import { inactiveGuests } from "../../compose/selection.ts";
-import { externalPortsOf } from "../record/exposure.ts";
 import { hostsOf } from "../settings/domains.ts";
 import { withFailoverMark } from "../settings/failover_mark.ts";
 import { withLimits } from "../settings/resource_limits.ts";
@@ -146,13 +145,7 @@ function domainNotes(
           : [],
       ),
     ];
-  const ports = objects.flatMap(externalPortsOf).filter((port) => !port.startsWith("127."));
-  return ports.length > 0 && (isSet(settings.passwords) || isSet(settings.allowFrom))
-    ? [
-        ...notes,
-        noteOf`UnprotectedPorts: a password or an allow-list protects only domains, not the published ports ${ports.join(", ")}`,
-      ]
-    : notes;
+  return notes;
 }
 
 function addressDomainNotes(host: string, { tls }: ConversionSettings): Note[] {

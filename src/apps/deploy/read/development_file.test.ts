@@ -9,7 +9,9 @@ test.each<[string, Partial<DeployInput>, boolean]>([
   [db("5432:5432"), {}, true],
   [db("9000:9000"), {}, true],
   [db(""), { host: "a.test" }, true],
-  [`web: {build: .}, ${db("{published: 5433, target: 5432}")}`, {}, true],
+  [`web: {build: .}, ${db("{published: 5433, target: 5432}")}`, {}, false],
+  [`web: {build: .}, ${db("{host_ip: 0.0.0.0, published: 5433, target: 5432}")}`, {}, true],
+  [`web: {build: .}, ${db("5672:5672")}`, {}, true],
   [`web: {build: ., ports: [80:80]}, ${db("127.0.0.1:5432:5432")}`, { host: "a.test" }, false],
   [db("5432:5432"), { paths: ["compose.yaml"] }, false],
   [db("5432:5432"), { paths: ["Dockerfile"] }, false],
@@ -21,9 +23,11 @@ test.each<[string, Partial<DeployInput>, boolean]>([
 });
 
 test.each([
-  ["5432:5432", true],
-  ["$PORT:$PORT", true],
-  ["$MAPPING", true],
+  ["5432:5432", false],
+  ["$PORT:$PORT", false],
+  ["$MAPPING", false],
+  ["0.0.0.0:5432:5432", true],
+  ["[::]:$PORT:$PORT", true],
   ["127.0.0.1:$PORT:$PORT", false],
 ])("a database with the port %s needs a choice: %p", (port, needsChoice) => {
   const services = { web: { build: ".", ports: ["$PORT:$PORT"] }, db: { image: "postgres:$VERSION", ports: [port] } };

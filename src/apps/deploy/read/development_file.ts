@@ -2,9 +2,11 @@
 
 import { parseDocument } from "yaml";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
-import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
+import { isDataPort } from "../../../wherry_api/deploy/data_servers.ts";
 
-const databasePort = /:(1433|3306|5432|5672|6379|9200|11211|27017)(\/tcp)?$/;
+/** RabbitMQ's port. Wherry does not close a broker's. */
+const brokerPort = /:5672(\/tcp)?$/;
+const hostAddress = /^(\d+\.\d+\.\d+\.\d+|\[?[\da-f]*:[\da-f]*:[\da-f:]*\]|::):/;
 
 /** Returns why the owner has to choose between the two, or undefined. `texts` are the Compose files. */
 export function developmentSignOf(
@@ -14,26 +16,31 @@ export function developmentSignOf(
 ): string | undefined {
   const files = texts.map(parse);
   const services: unknown[] = files.flatMap((file) => Object.values(fieldOf(file, "services") ?? {}));
-  const ports = services.flatMap(publishedPortsOf);
-  // The variables are not known yet, so the image decides if one of them holds the port.
-  const [database] = services.flatMap((service) =>
-    publishedPortsOf(service).filter((port) => databasePort.test(port) || (port.includes("$") && isDatabase(service))),
+  const [exposed] = services.flatMap((service) =>
+    openPortsOf(service).filter((port) => isOfDatabase(service, port) || brokerPort.test(port)),
   );
-  if (database !== undefined) return `it would publish a database's port (${database}) on the server`;
-  if (files.some((file) => fieldOf(file, "include")) || services.some((one) => fieldOf(one, "extends", "file")))
-    return "it takes services from other files, which may publish a database's port";
+  if (exposed !== undefined) return `it would open the port of a database or a broker (${exposed}) to every host`;
   if (services.some((one) => fieldOf(one, "environment", "LARAVEL_SAIL"))) return "it belongs to Laravel Sail";
-  const mayBuild = services.some((service) => fieldOf(service, "build") ?? fieldOf(service, "extends"));
+  if (services.some((service) => fieldOf(service, "build"))) return undefined;
+  if (files.some((file) => fieldOf(file, "include")) || services.some((one) => fieldOf(one, "extends", "file")))
+    return `it takes services from other files, which may not build ${app}`;
   // The files of Symfony and Spring leave the server's port to Docker.
   const hasRandomPort = services.some((one) => listAt(one, "ports").some((port) => /^\d+$/.test(`${port}`)));
-  const wouldPublish = services.length > 0 && (hasDomain || ports.length > 0 || hasRandomPort);
+  const hasPort = services.some((service) => publishedPortsOf(service).length > 0);
+  const wouldPublish = services.length > 0 && (hasDomain || hasPort || hasRandomPort);
+  const mayBuild = services.some((service) => fieldOf(service, "extends"));
   return wouldPublish && !mayBuild ? `none of its services builds ${app}` : undefined;
 }
 
-const isDatabase = (service: unknown) =>
-  lookUpImage(String(fieldOf(service, "image")).replace(/:\$.*/, "")).likelyPorts.some((port) =>
-    databasePort.test(`:${port}`),
-  );
+/** The variables are not known yet, so the image decides if one of them holds the port. */
+function isOfDatabase(service: unknown, port: string): boolean {
+  const image = String(fieldOf(service, "image")).replace(/:\$.*/, "");
+  return isDataPort({ image }, Number(/(\d+)\}?(\/\w+)?$/.exec(port)?.[1]));
+}
+
+/** Leaves out the ports that Wherry closes. */
+const openPortsOf = (service: unknown): string[] =>
+  publishedPortsOf(service).filter((port) => hostAddress.test(port) || !isOfDatabase(service, port));
 
 const publishedPortsOf = (service: unknown): string[] =>
   listAt(service, "ports")

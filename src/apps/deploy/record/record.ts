@@ -146,6 +146,8 @@ export const DeploymentRecord = z.object({
   overlapsOnVolumes: z.optional(z.boolean()),
   /** Whether new ports may answer over IPv6 (plan/ipv6_default.ts). False or absent for apps of earlier releases. */
   allowsIpv6: z.optional(z.boolean()),
+  /** The ports that were last served only at 127.0.0.1, such as "5432/TCP", for when their Service is gone. */
+  localPorts: z.optional(z.array(z.string())),
   restrictedRoutes: z.optional(z.array(RestrictedRoute)),
   /** The ports of a project's routes, for when their Ingress is gone. */
   routePorts: z.optional(z.array(RoutePort)),

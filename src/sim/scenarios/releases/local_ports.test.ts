@@ -1,0 +1,125 @@
+/** Tests who reaches a published port, across entry points, rollbacks and what an earlier release has left. */
+import { expect } from "bun:test";
+import type { Finding } from "../../../health/diagnosis/finding.ts";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+
+// A hash, because bcryptjs reads the real clock, which the simulator forbids.
+const login = `ann:$2b$10$${"a".repeat(53)}`;
+const site = composeFile(service("web", { ports: ["3000:80"] }));
+const database = (port = "5432:5432", level = "1") => {
+  const environment = { PROJECT: "shop", SERVICE: "db", LEVEL: level, OTHER: "$OTHER" };
+  return composeFile(service("db", { ports: [port], command: "sim listen 0.0.0.0:5432 200", environment }));
+};
+
+/** Says whether the proxy serves the port to every host, or only at 127.0.0.1. */
+async function reachOf({ cluster }: Shop, port: number): Promise<string> {
+  await cluster.sleep(2000);
+  const addresses = (cluster.node.proxy.state?.listeners ?? [])
+    .filter(({ key, frontend }) => frontend.port === port && /\/(at\/.*|local|node)$/.test(key))
+    .map(({ frontend }) => (frontend.type === "clusterIP" ? frontend.address : "all"));
+  if (addresses.length === 0) return "nobody";
+  return addresses.every((address) => address === "127.0.0.1") ? "server" : "everyone";
+}
+
+async function openPortFindings(shop: Shop): Promise<Finding[]> {
+  const { appProblems }: { appProblems: Finding[] } = JSON.parse((await shop.run("status -o json")).stdout);
+  return appProblems.filter(({ id }) => id === "PortOpen");
+}
+
+/** Leaves the Service as an earlier release has. */
+const removeMarks = (shop: Shop, name: string) =>
+  shop.mustRun(`annotate service ${name}-published -n shop wherry.io/local-ports- wherry.io/bypassed-protections-`);
+
+scenario("a password closes the port with no restart, and no rollback reopens it", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, site);
+  await shop.mustRun("deploy --host a.test --tls internal");
+  expect(await reachOf(shop, 3000)).toBe("everyone");
+  const containers = await shop.containerIds();
+  const output = await shop.mustRun(`deploy --name shop --saved-files --password ${login}`);
+  expect(output).toContain("leads around the password");
+  expect(output).toContain("127.0.0.1:3000");
+  expect(await reachOf(shop, 3000)).toBe("server");
+  expect(await shop.mustRun("status shop")).toContain("127.0.0.1:3000/tcp");
+  expect(await shop.mustRun("compose port web 80")).toContain("127.0.0.1:3000");
+  expect(await shop.mustRun("deploy")).toContain("is up to date");
+  await shop.mustRun("rollback shop 1 --allow restriction:ingress:web-routes");
+  expect(await reachOf(shop, 3000)).toBe("server");
+  expect(await cluster.respondingService({ host: "a.test" })).toBe("shop/web");
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports: ["0.0.0.0:3000:80"] })));
+  await shop.mustRun("apply -f compose.yaml --allow restriction:ingress:web-routes");
+  expect(await reachOf(shop, 3000)).toBe("everyone");
+  expect(await shop.containerIds()).toEqual(containers);
+});
+
+scenario(
+  "a protection that is added by hand closes the port, also of an earlier release's app",
+  async (shop, cluster) => {
+    await cluster.writeProjectFiles(projectDir, site);
+    await shop.mustRun("deploy --host a.test --tls internal");
+    await removeMarks(shop, "web");
+    expect(await reachOf(shop, 3000)).toBe("everyone");
+    await shop.mustRun(
+      "annotate ingress web-routes -n shop nginx.ingress.kubernetes.io/allowlist-source-range=10.0.0.0/8",
+    );
+    expect(await reachOf(shop, 3000)).toBe("server");
+    await shop.mustRun("deploy");
+    expect(await reachOf(shop, 3000)).toBe("server");
+
+    // The leader does not close what was open, and already protected, when it first looked.
+    await removeMarks(shop, "web");
+    expect(await reachOf(shop, 3000)).toBe("everyone");
+    const [finding] = await openPortFindings(shop);
+    expect(finding).toMatchObject({ severity: "high", finding: expect.stringContaining("3000") });
+    await shop.mustRun(finding?.command.replace(/^wherry /, "") ?? "");
+    expect(await reachOf(shop, 3000)).toBe("server");
+    expect(await openPortFindings(shop)).toEqual([]);
+    await shop.mustRun("deploy");
+  },
+);
+
+scenario("an inherited port stays open through env, and the owner's deploy asks once", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, database());
+  await shop.mustRun("deploy -e OTHER=1");
+  expect(await reachOf(shop, 5432)).toBe("server");
+  await removeMarks(shop, "db");
+  await shop.mustRun("env shop OTHER=2");
+  await shop.mustRun("rollback shop");
+  expect(await reachOf(shop, 5432)).toBe("everyone");
+  const { code, stderr } = await shop.run("deploy");
+  expect(code).toBe(1);
+  expect(stderr).toContain("--allow in-use:ports");
+  await shop.mustRun(/run "wherry (annotate [^"]*)"/.exec(stderr.replaceAll(/\s+/g, " "))?.[1] ?? "");
+  await shop.mustRun("deploy");
+  expect(await reachOf(shop, 5432)).toBe("everyone");
+  expect(await openPortFindings(shop)).toEqual([]);
+  await shop.mustRun("annotate service db-published -n shop wherry.io/public-ports-");
+  await shop.mustRun("deploy --allow in-use:ports");
+  expect(await reachOf(shop, 5432)).toBe("server");
+});
+
+scenario("no port is closed while a node would keep serving it", async (shop, cluster) => {
+  const status = { nodeInfo: { kubeletVersion: "v1.37.0+wherry.0.6.0" } };
+  await cluster.post("/api/v1/nodes", { apiVersion: "v1", kind: "Node", metadata: { name: "old" }, status });
+  await shop.mustRun("create namespace shop");
+  await cluster.writeProjectFiles(projectDir, database());
+  expect(await shop.run("deploy -e OTHER=1")).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('node "old" runs 0.6.0'),
+  });
+  expect(await reachOf(shop, 5432)).toBe("nobody");
+});
+
+scenario("a push keeps an inherited port open, and a closed one closed", async (shop, cluster) => {
+  await shop.mustRun(`source add ${await cluster.push("app", database())} -e OTHER=1`);
+  expect(await reachOf(shop, 5432)).toBe("server");
+  await removeMarks(shop, "db");
+  await cluster.push("app", database("5432:5432", "2"));
+  await shop.mustRun("source sync app");
+  expect(await shop.levelEnvByService()).toEqual({ db: "2" });
+  expect(await reachOf(shop, 5432)).toBe("everyone");
+  const [finding] = await openPortFindings(shop);
+  await shop.mustRun(finding?.command.replace(/^wherry /, "") ?? "");
+  await cluster.push("app", database("5432:5432", "3"));
+  await shop.mustRun("source sync app");
+  expect(await reachOf(shop, 5432)).toBe("server");
+});
