@@ -23,6 +23,7 @@ import { checkScalable, withReleaseTimeout, withScale } from "../settings/servic
 import { withSyncWritesMark } from "../settings/sync_writes_mark.ts";
 import { settingTable } from "../settings/table.ts";
 import { withUpdateOrder } from "../settings/update_order.ts";
+import { needsHttps } from "./app_project.ts";
 import { withDomainSettings } from "./domain_ingresses.ts";
 import type { ReadResult } from "./input.ts";
 import { convertOnLabelDomain, type PreviewOf } from "./preview_domain.ts";
@@ -92,7 +93,9 @@ export async function convertApp(
     notes: [
       ...converted.notes,
       ...domainNotes(settings, converted, idleHosts),
-      ...hostsOf(settings).flatMap((host) => addressDomainNotes(host, settings)),
+      ...hostsOf(settings).flatMap((host) =>
+        addressDomainNotes(host, settings, needsHttps(settings, project.mainDomain !== undefined, host)),
+      ),
       ...keptHttpNotes(converted.objects, objects),
     ],
     readsDotEnv: dotEnvReaders.length > 0,
@@ -148,12 +151,12 @@ function domainNotes(
   return notes;
 }
 
-function addressDomainNotes(host: string, { tls }: ConversionSettings): Note[] {
+function addressDomainNotes(host: string, { tls }: ConversionSettings, hasLogin: boolean): Note[] {
   const address = addressInHost(host);
   if (address === undefined) return [];
   const limit =
     tls === undefined
-      ? ", and has no HTTPS, so a browser may ask before it opens the site"
+      ? `, and has ${hasLogin ? "a certificate from Wherry's own CA" : "no HTTPS"}, so a browser may ask before it opens the site`
       : tls === "auto"
         ? ", and may never get a certificate"
         : "";
