@@ -111,7 +111,7 @@ def secure(settings):
         settings["LOGGING"] = {"version": 1, "disable_existing_loggers": False, "handlers": handlers, "root": root}
     elif had_debug:
         after_import("django.utils.log", keep_logging)
-# The owner or the project may choose other settings than wherry_settings.
+# The owner or the project may choose other settings. If Django is loaded already, it is loading wherry_settings.
 def secure_any_settings(module):
     load = module.Settings.__init__
     def load_and_secure(self, name):
@@ -119,7 +119,7 @@ def secure_any_settings(module):
         if name != "wherry_settings":
             secure(vars(self))
     module.Settings.__init__ = load_and_secure
-after_import("django.conf", secure_any_settings)`;
+actions["django.conf"] = secure_any_settings`;
 
 /** `variables` are those with which the owner can turn debugging on. Python runs a .pth file at each start. */
 export function debugModuleLines(variables: readonly string[], isDjango: boolean): Lines {
