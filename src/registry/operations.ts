@@ -33,7 +33,6 @@ export const operations: readonly NodeOperation[] = [
     health: "Reports the state of the node's storage",
     "check-node": "Checks the node's pod network, backup directory, btrfs and watchdog",
     "check-wireguard": "Checks the node for WireGuard, and tries a handshake with other nodes",
-    "check-wireguard": "Checks the node for WireGuard, and tries a handshake with other nodes",
     "volume-use": "Lists the containers that use a volume",
     "volume-sizes": "Measures volumes",
     "volume-room": "Reports how much more a volume can take",
