@@ -363,3 +363,16 @@ ui.test("a template's app shows its login, keeps its name, and opens for a user 
   }
   expect(await guest.getByRole("link", { name: "Shell" }).count()).toBe(0);
 });
+
+ui.test("a .env that the Dockerfile would copy can be left out in the preview", async () => {
+  const { page } = ui;
+  await ui.open("deploy/file");
+  await page.getByLabel("Compose file").fill("FROM busybox:1.36\nCOPY . /www\nEXPOSE 80\n");
+  await page.getByLabel("Name", { exact: true }).fill("wiki");
+  await page.getByLabel("Upload files").setInputFiles([upload(".env", "TOKEN=secret\n")]);
+  await ui.button("Preview").click();
+  await shows(page.locator(".hazard"), "may copy .env into the image");
+  await page.locator(".hazard button").click();
+  await shows(page.locator(".notice"), "the build leaves out .env");
+  expect(await page.locator(".hazard").count()).toBe(0);
+});

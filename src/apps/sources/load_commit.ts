@@ -12,6 +12,7 @@ import { type Bundle, readInThisProcess } from "../deploy/bundle.ts";
 import { fieldManagerForUser } from "../deploy/change_author.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
 import { loadApp } from "../deploy/load/load_app.ts";
+import type { Hazard } from "../deploy/plan/hazard.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/event_loop.ts";
 import {
@@ -21,6 +22,8 @@ import {
   withoutBuildValues,
 } from "../deploy/settings/definition.ts";
 import { mergeSettings, type Settings, settingsOf } from "../deploy/settings/schema.ts";
+import { ContextFiles } from "./builds/context_files.ts";
+import { lostEnvFileHazards } from "./builds/lost_env_files.ts";
 import type { Images } from "./builds/stored_builds.ts";
 import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext, User } from "./context.ts";
@@ -125,7 +128,8 @@ export function withCommit<T>(
     try {
       const tree = await CommitTree.read(fetched);
       files = new CommitFiles(fetched, tree, draft.spec.path, fileLimits);
-      return await use({ fetched, tree, ...(await readCommit(context, attempt, request, commit, files)) });
+      const buildFiles = new ContextFiles(fetched, tree, context.clock);
+      return await use({ fetched, tree, ...(await readCommit(context, attempt, request, commit, files, buildFiles)) });
     } catch (error) {
       if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };
       if (!(error instanceof DeployError)) throw error;
@@ -136,11 +140,13 @@ export function withCommit<T>(
 
 async function readCommit(
   context: SourceContext,
-  { api }: AttemptContext,
+  attempt: AttemptContext,
   { name, draft, defaultNamespace = "default" }: CommitRequest,
   commit: Commit,
   files: CommitFiles,
+  buildFiles: ContextFiles,
 ): Promise<Pick<OpenCommit, "readResult" | "usedFiles" | "convert">> {
+  const { api } = attempt;
   const { spec, variables, namespace, type, isDockerfileApp, previewOf } = draft;
   // Earlier versions accepted profiles for a Dockerfile app. The merge drops them.
   const stored = settingsOf({ ...spec, variables });
@@ -164,11 +170,14 @@ async function readCommit(
     owner: { type: "source", name },
   });
   files.unloadUnused(app.read);
+  let buildHazards: Hazard[] | undefined;
   const convert = async (images?: Images): Promise<LoadedCommit> => {
     const { read, bundle } = await app.bundleWith(images);
+    const builds = app.read.builds ?? [];
+    buildHazards ??= await lostEnvFileHazards(attempt, { bundle, builds, files: buildFiles, path: spec.path });
     return {
       commit,
-      bundle,
+      bundle: buildHazards.length === 0 ? bundle : { ...bundle, buildHazards },
       notes: [...files.notes, ...otherNamespaceNotes(bundle)],
       images: images ?? {},
       hasUnbuiltImages: images === undefined && (read.builds ?? []).length > 0,

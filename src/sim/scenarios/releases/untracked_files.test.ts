@@ -193,3 +193,15 @@ scenario("an upload's .env is a hazard with two answers, and its saved files nev
   const withoutEnv = { name: "shop", files: request(3).files.filter(({ path }) => path !== ".env") };
   expect(await hazardsOf(withoutEnv)).toContainEqual(expect.objectContaining({ id: "build-without:.env" }));
 });
+
+scenario("a source asks before it takes over an app that was built with an env file", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, { ...code(1), ".env": "A=1" });
+  await shop.mustRun("deploy --allow build-with:.env");
+  const add = `source add ${await cluster.push("shop", code(2))} --allow owner:project:shop`;
+  expect(await mustFail(shop, add)).toContain("--allow build-without:.env");
+  await shop.mustRun(`${add} --allow build-without:.env`);
+  await shop.mustRun("source sync shop");
+  await cluster.push("shop", code(3));
+  await shop.mustRun("source sync shop");
+  expect(await shop.levelEnvByService()).toEqual({ web: "3" });
+});

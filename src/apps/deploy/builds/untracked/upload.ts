@@ -46,8 +46,13 @@ export async function selectUploadedFiles(context: DeployContext, upload: Upload
   return { selection, hazards, mustSave: hazards.length + selection.usedAllow.length > 0 };
 }
 
-/** Also accepts absolute paths, with the upload's root as "/". */
-function withRoot(files: BuildFiles): BuildFiles {
+/** Also accepts absolute paths, with the root of the files as "/". */
+export function withRoot(files: BuildFiles): BuildFiles {
   const inTree = (path: string) => (path.startsWith("/") ? posix.relative("/", path) : path);
-  return { ...files, kindOf: (path) => files.kindOf(inTree(path)), readFile: (path) => files.readFile(inTree(path)) };
+  return {
+    repository: files.repository,
+    kindOf: (path) => files.kindOf(inTree(path)),
+    readFile: (path) => files.readFile(inTree(path)),
+    walk: (directory, shouldEnter) => files.walk(inTree(directory), shouldEnter),
+  };
 }

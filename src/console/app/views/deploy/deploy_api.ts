@@ -54,12 +54,13 @@ const hazardIdsOf = (preview: Preview | undefined) => preview?.hazards.map(({ id
  */
 async function previewWithHazardsConfirmed<T>(
   action: string,
-  request: object,
+  request: object & Pick<DeployRequest, "allow">,
   previewOf: (response: T) => Preview | undefined,
 ) {
   const response = await queryDeployApi<T>(action, request);
   const allow = hazardIdsOf(previewOf(response));
-  return allow.length === 0 ? response : queryDeployApi<T>(action, { ...request, allow });
+  if (allow.length === 0) return response;
+  return queryDeployApi<T>(action, { ...request, allow: [...(request.allow ?? []), ...allow] });
 }
 
 export const previewFiles = (request: DeployRequest) =>

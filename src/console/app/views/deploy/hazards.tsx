@@ -4,21 +4,32 @@ import { strings } from "./strings.ts";
 
 type Hazards = readonly Omit<Hazard, "kind">[];
 
+interface HazardsProps {
+  readonly hazards: Hazards;
+  /** Gets the ID of the other answer to a question about a build's file. */
+  readonly onAlternative?: (id: string) => void;
+}
+
 /**
  * Shows a checkbox for each hazard, which is a risk such as data loss that the user must confirm. The browser does not
  * submit the enclosing form until all are checked.
  */
-export function HazardCheckboxes({ hazards }: { readonly hazards: Hazards }) {
+export function HazardCheckboxes({ hazards, onAlternative }: HazardsProps) {
   if (hazards.length === 0) return null;
   return (
     <Notice tone="bad">
       <strong>{strings.review.hazardsWarning}</strong>
-      {hazards.map(({ id, message, remedy, dropped }) => (
+      {hazards.map(({ id, message, remedy, dropped, alternativeId }) => (
         <label key={id} class="choice hazard">
           <input type="checkbox" required />
           <span>
             {dropped ? strings.review.dropped(dropped) : message}
-            <small>{dropped ? strings.review.undoHint : remedy}</small>
+            <small>{dropped ? strings.review.undoHint : alternativeId ? strings.review.admitHint : remedy}</small>
+            {alternativeId !== undefined && onAlternative !== undefined && (
+              <button type="button" onClick={() => onAlternative(alternativeId)}>
+                {strings.review.leaveOut}
+              </button>
+            )}
           </span>
         </label>
       ))}

@@ -50,11 +50,21 @@ const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 
 /** Shows a preview, and applies it if the user agrees. */
 export function Review(props: ReviewProps) {
-  const { request, preview, servicesToBuild = [], revertsClusterChanges, nowMs, onBack, onDeployed } = props;
+  const { revertsClusterChanges, nowMs, onBack, onDeployed } = props;
+  // Leaving a file out of a build changes the plan.
+  const [changedPlan, setChangedPlan] = useState<Plan>();
+  const { request, preview, servicesToBuild = [] } = changedPlan ?? props;
   const [events, setEvents] = useState<readonly ApplyEvent[]>();
   const [remainingChanges, setRemainingChanges] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
   const topElement = useFocusAtTop(events === undefined);
+  const leaveOut = (id: string) =>
+    run(async () => {
+      const changed = { ...request, allow: [...(request.allow ?? []), id] };
+      const response = await previewFiles(changed);
+      if (response.preview === undefined) throw new Error(response.problem);
+      setChangedPlan({ request: changed, preview: response.preview, servicesToBuild: response.servicesToBuild });
+    });
   const deploy = async (event: SubmitEvent) => {
     event.preventDefault();
     const isConfirmed = (name: string) =>
@@ -74,7 +84,8 @@ export function Review(props: ReviewProps) {
     if (removed.length > 0 && !(await confirmAction(confirmation))) return;
     setEvents([]);
     const hasStarted = await run(async () => {
-      const confirmedRequest = { ...request, ...confirmationFieldsOf(preview) };
+      const { digest, allow: confirmed } = confirmationFieldsOf(preview);
+      const confirmedRequest = { ...request, digest, allow: [...(request.allow ?? []), ...confirmed] };
       let allEvents = await applyFiles(confirmedRequest, setEvents);
       // Some hazards are found only by a build, a pull or a rehearsal, so the preview did not list them.
       const hazards = servicesToBuild.length > 0 || request.pull || request.rehearse ? hazardsOf(allEvents) : [];
@@ -94,7 +105,7 @@ export function Review(props: ReviewProps) {
     <div class="review" ref={topElement} tabIndex={-1}>
       {events === undefined ? (
         <form onSubmit={deploy}>
-          <HazardCheckboxes hazards={preview.hazards} />
+          <HazardCheckboxes hazards={preview.hazards} onAlternative={leaveOut} />
           {revertsClusterChanges && <Notice tone="warning">{texts.revertWarning}</Notice>}
           {request.pull && <Notice tone="info">{texts.pullNotice}</Notice>}
           {request.recreate && <Notice tone="info">{texts.recreateNotice}</Notice>}

@@ -112,6 +112,8 @@ export const strings = {
     recreateNotice: "The services restart even if nothing has changed. Files outside volumes are lost.",
     revertWarning:
       "The saved files or variables differ from what runs. If the app was changed in another way, for example with wherry compose up, this deploy reverts that change.",
+    leaveOut: "Leave it out of the image",
+    admitHint: "Tick the box to build with it. Otherwise leave it out, and give the app what it needs as variables.",
     hazardsTitle: "Deploy anyway?",
     hazardsWarning: "This would lose or expose something. Confirm each item to continue.",
     dropped: ({ service, path }: { readonly service: string; readonly path?: string }) =>
