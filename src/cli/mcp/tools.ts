@@ -104,7 +104,7 @@ export const tools: Readonly<Record<string, Tool>> = {
   ),
   deploy: tool(
     "change",
-    "Build and deploy a directory, and wait until it serves. The app keeps its settings and variables: a local .env does not replace them. A release that fails is rolled back, unless it may have changed the data in a volume: then ask the person before you roll back. Can take minutes.",
+    "Build and deploy a directory, and wait until it serves. The app keeps its settings and variables: a local .env does not replace them. The build leaves out that .env and the files that Git ignores, unless the person has chosen otherwise. A release that fails is rolled back, unless it may have changed the data in a volume: then ask the person before you roll back. Can take minutes.",
     {
       app,
       directory: z
