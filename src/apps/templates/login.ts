@@ -1,14 +1,10 @@
 /** Finds the login of an app that is from a template. The web console imports this file. */
 
 import { urlOfHost } from "../../wherry_api/networking/apps_domain.ts";
-import { headerOf } from "../compose/template/header.ts";
+import { domainPasswordVariable, domainUser, headerOf } from "../compose/template/header.ts";
 import { generatedLogin } from "../deploy/settings/password_hash.ts";
 
 type Row = readonly [label: string, value: string];
-
-export const domainUser = "owner";
-/** The generated value with the password that Wherry has put on the app's domains (domain_password.ts). */
-export const domainPasswordVariable = "WHERRY_DOMAIN_PASSWORD";
 
 /** `passwords` is the app's setting. The result is empty if the owner has removed or replaced that password. */
 export function domainLoginOf(

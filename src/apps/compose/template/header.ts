@@ -28,3 +28,8 @@ export function headerOf(text: string): ReadonlyMap<string, string> {
   }
   return header;
 }
+
+/** If the header of another author's template declares no login, the app's domains get a password for this user. */
+export const domainUser = "owner";
+/** The generated value that has that password. */
+export const domainPasswordVariable = "WHERRY_DOMAIN_PASSWORD";

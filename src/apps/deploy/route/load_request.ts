@@ -5,7 +5,6 @@ import { findObject } from "../../../client/rest/object.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { withService } from "../../compose/domain_text.ts";
-import { domainPasswordFor } from "../../templates/domain_password.ts";
 import { selectUploadedFiles } from "../builds/untracked/upload.ts";
 import type { Bundle } from "../bundle.ts";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
@@ -23,6 +22,7 @@ import { AppSettings, type Settings, withOptIns } from "../settings/schema.ts";
 import { readDefinition, readLegacyObjects, readLegacyRequest } from "../settings/stored_definition.ts";
 import { type AppRequest, type DeployRequest, noPullForManifests } from "./protocol.ts";
 import { seededRandom } from "./seed.ts";
+import { domainPasswordFor } from "./template_password.ts";
 import { type BuildPlan, planBuilds } from "./uploaded_builds.ts";
 
 export interface LoadOptions {

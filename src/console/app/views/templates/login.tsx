@@ -1,16 +1,10 @@
 import { useState } from "preact/hooks";
 import { parseDomainText } from "../../../../apps/compose/domain_text.ts";
 import { objectName } from "../../../../apps/compose/names.ts";
-import { templateFileOf } from "../../../../apps/compose/template/header.ts";
+import { domainPasswordVariable, domainUser, templateFileOf } from "../../../../apps/compose/template/header.ts";
 import { type DeployRequest, generatedValuesLabel } from "../../../../apps/deploy/route/protocol.ts";
 import { generatedLogin } from "../../../../apps/deploy/settings/password_hash.ts";
-import {
-  domainLoginOf,
-  domainPasswordVariable,
-  domainUser,
-  loginOf,
-  loginUrlOf,
-} from "../../../../apps/templates/login.ts";
+import { domainLoginOf, loginOf, loginUrlOf } from "../../../../apps/templates/login.ts";
 import { Card, Failure } from "../../components.tsx";
 import { useLiveObjects } from "../../hooks.ts";
 import type { LiveObject } from "../../live_objects.ts";

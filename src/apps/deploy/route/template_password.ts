@@ -1,17 +1,16 @@
 /** Gives a password to a new app from another author's template, whose first page may be an open installer. */
-import type { RestClient } from "../../client/rest/api_connection.ts";
-import { nameSuffix, type Random } from "../../env/random.ts";
-import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
-import { accessRestrictionTypes } from "../../wherry_api/networking/access_restrictions.ts";
-import { everyDomain } from "../compose/domain_text.ts";
-import { headerOf, templateFileOf } from "../compose/template/header.ts";
-import { readStoredValues } from "../deploy/generated_values.ts";
-import type { ReadResult } from "../deploy/read/input.ts";
-import type { AppDefinition } from "../deploy/settings/definition.ts";
-import { generatedLogin } from "../deploy/settings/password_hash.ts";
-import type { ProjectRef } from "../deploy/settings/saved.ts";
-import type { Settings } from "../deploy/settings/schema.ts";
-import { domainPasswordVariable, domainUser } from "./login.ts";
+import type { RestClient } from "../../../client/rest/api_connection.ts";
+import { nameSuffix, type Random } from "../../../env/random.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
+import { everyDomain } from "../../compose/domain_text.ts";
+import { domainPasswordVariable, domainUser, headerOf, templateFileOf } from "../../compose/template/header.ts";
+import { readStoredValues } from "../generated_values.ts";
+import type { ReadResult } from "../read/input.ts";
+import type { AppDefinition } from "../settings/definition.ts";
+import { generatedLogin } from "../settings/password_hash.ts";
+import type { ProjectRef } from "../settings/saved.ts";
+import type { Settings } from "../settings/schema.ts";
 
 export interface DomainPassword {
   /** The entry to add to the app's setting. */
