@@ -7,6 +7,7 @@ import type { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
+import { withHiddenQuotes } from "../../api/rbac/hidden_messages.ts";
 import { hidesValuesFrom } from "../../api/rbac/hidden_values.ts";
 import { hazardText } from "../../apps/deploy/plan/hazard.ts";
 import { logPage } from "../../apps/sources/builds/build_log.ts";
@@ -68,7 +69,7 @@ export async function serveSources(options: SourceRouteOptions, request: Request
   const shownOf = (stored: StoredSource, pollTimes: PollTimes) => {
     const source = toApiSource(stored, pollTimes[stored.uid]);
     const isViewer = hidesValuesFrom(options.api.core.authorizer, { identity, namespace: source.namespace });
-    if (isViewer) return { ...source, spec: withHiddenSettings(source.spec) };
+    if (isViewer) return { ...source, spec: withHiddenSettings(source.spec), status: withHiddenQuotes(source.status) };
     const readSecrets = { verb: "get", group: "", resource: "secrets", namespace: source.namespace };
     const seesSecrets = options.context.isAllowed({ ...identity, groups: [...identity.groups] }, readSecrets);
     return seesSecrets ? withPreviewLogin(options.context.signingKey, stored, source) : source;
