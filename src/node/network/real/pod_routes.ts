@@ -269,8 +269,11 @@ export class PodRoutes {
     return this.#nodePaths.filter(({ kind }) => kind === "direct").map(({ via }) => via);
   }
 
-  async restore(): Promise<void> {
-    if (this.#localEndpoint !== undefined) await this.set(this.#nodePaths, this.#localEndpoint);
+  restore(): Promise<void> {
+    // The paths are read in turn, because a change that is still running may replace them.
+    return this.#serialize(async () => {
+      if (this.#localEndpoint !== undefined) await this.#set(this.#nodePaths, this.#localEndpoint);
+    });
   }
 
   /** Opens the host's firewalls for tunnels, and returns the rules that were added. */
