@@ -83,7 +83,7 @@ export async function setPreviews(
 ): Promise<Source> {
   const { clock } = cli.env;
   let source = await callSourceApi(cli, change ? "PATCH" : "DELETE", [name, "previews"], change ?? undefined);
-  for (const deadlineMs = clock.monotonicMs() + timeout; timeout > 0 && source.previews?.isCurrent === false; ) {
+  for (const deadlineMs = clock.monotonicMs() + timeout; timeout > 0 && source.previews?.isCurrent === false;) {
     if (clock.monotonicMs() > deadlineMs)
       throw new Error(`timed out, but the settings are saved. To check them, run: wherry source show ${name}`);
     await sleep(clock, 250);

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { mutableCopy } from "../../kinds/kind.ts";
 import { nodeAt } from "../../wherry_api/node/node.test_support.ts";
 import { hasWireguardDefault, isPublicAndAutomatic } from "../../wherry_api/node/wireguard.ts";
 import { TestNode } from "../kubelet.test_support.ts";
@@ -103,7 +104,7 @@ test("a pair uses WireGuard if both are public and automatic, and either has joi
 test("the earlier routes are applied again if a change fails and is then undone", async () => {
   const own = new TestNode();
   const { clock, client, network } = own;
-  const { metadata, spec, status } = nodeAt(1, "192.0.2.8");
+  const { metadata, spec, status } = mutableCopy(nodeAt(1, "192.0.2.8"));
   await clock.complete(client.create(nodeKind, { metadata: { name: metadata.name }, spec, status }), 1000);
   own.start();
   await clock.advance(20_000);

@@ -52,7 +52,7 @@ export class LinkLocalGuard {
     const { clock, log, namespaces } = this.#options;
     signal.addEventListener("abort", () => this.#changed.resolve(), { once: true });
     await Promise.race([namespaces.synced, untilAborted(signal)]);
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       try {
         await this.#apply();
         failures = 0;

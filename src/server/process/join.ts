@@ -112,7 +112,7 @@ async function isRunning({ unit, command }: ServiceKind): Promise<boolean> {
 
 /** Throws if this node still waits for its first WireGuard handshake. Its service keeps trying. */
 async function requireHandshake({ unit, environmentFile }: ServiceKind, dataDir: string): Promise<void> {
-  for (const endMs = realClock.monotonicMs() + handshakeWaitMs; realClock.monotonicMs() < endMs; ) {
+  for (const endMs = realClock.monotonicMs() + handshakeWaitMs; realClock.monotonicMs() < endMs;) {
     if ((await readInstallationRecord(realDisk, dataDir))?.publicJoin !== "pending") return;
     await sleep(realClock, 500);
   }

@@ -62,7 +62,7 @@ export class PreviewKeeper {
 
   async #run(signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#context;
-    for (let lastError = ""; !signal.aborted; ) {
+    for (let lastError = ""; !signal.aborted;) {
       const seenCount = this.#trigger.count;
       const iteration = childAbortController(signal);
       const error = await this.#reconcile(iteration.signal).then(() => "", describeError);
