@@ -85,6 +85,15 @@ describe("a laptop", () => {
     expect(await first.run("wherry exec shell -- ps")).not.toContain("sleep 555");
     await laptop.until("wherry get nodes 2>&1 || true", "To log in again, run: wherry connect");
     await laptop.run("wherry connect skipper@192.0.2.11");
+
+    await laptop.run("wherry exec shell -- sh -c 'sleep 556 >/dev/null 2>&1 &'");
+    await laptop.run("wherry connect skipper@192.0.2.11");
+    expect(await first.run("wherry exec shell -- ps")).not.toContain("sleep 556");
+
+    await laptop.run("cp .kube/config copy && wherry logout");
+    expect(await laptop.run("cat .kube/config")).not.toContain("wherry-owner_");
+    await laptop.until("wherry --kubeconfig copy get nodes 2>&1 || true", "login was revoked");
+    await laptop.run("wherry connect skipper@192.0.2.11");
     await laptop.run("wherry delete pod shell");
   });
 

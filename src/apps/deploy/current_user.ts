@@ -1,6 +1,7 @@
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
-import { accountsGroup } from "../../wherry_api/access/names.ts";
+import { accountsGroup, ownerUserName } from "../../wherry_api/access/names.ts";
+import { accountsPath } from "../../wherry_api/access/routes.ts";
 import { ignoreForbiddenOrNotFound } from "./record/store.ts";
 
 async function userInfo(api: RestClient): Promise<unknown> {
@@ -13,6 +14,15 @@ async function userInfo(api: RestClient): Promise<unknown> {
 
 export const currentUser = async (api: RestClient): Promise<string> =>
   String(fieldOf(await userInfo(api), "username") ?? "unknown");
+
+/** The names that stand for the caller in releases. The owner has one on the servers, and one for each computer. */
+export async function ownUserNames(api: RestClient): Promise<string[]> {
+  const user = await currentUser(api);
+  const accounts = await api.json({ method: "GET", path: accountsPath }).catch(ignoreForbiddenOrNotFound);
+  const computers = listAt(accounts, "items").filter((account) => fieldOf(account, "isOwner") === true);
+  const owners = [ownerUserName, ...computers.map((account) => String(fieldOf(account, "name")))];
+  return owners.includes(user) ? owners : [user];
+}
 
 /** As admission decides it, so it also holds for the rights that a revoked user's trial has kept. */
 export async function isInvitedUser(api: RestClient): Promise<boolean> {

@@ -175,7 +175,7 @@ function accessEndedError(token: string): StatusError | undefined {
     );
   if (!token.startsWith(accountTokenPrefix)) return undefined;
   const isLogin = token.split(".").length === 2;
-  const hint = isLogin ? ', or forget this login: wherry config delete-context "$(wherry config current-context)"' : "";
+  const hint = isLogin ? ", or forget this login: wherry logout" : "";
   return new StatusError(401, "AccessEnded", `your access has expired or was revoked. Ask for a new invitation${hint}`);
 }
 

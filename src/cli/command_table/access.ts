@@ -12,6 +12,11 @@ export const accessCommands: readonly CommandEntry[] = [
     load: () => import("../commands/access/login.ts"),
   },
   {
+    name: "logout",
+    summary: "End this computer's login",
+    load: () => import("../commands/access/logout.ts"),
+  },
+  {
     name: "mcp",
     summary: "Serve a coding agent by the Model Context Protocol",
     load: () => import("../commands/access/mcp.ts"),

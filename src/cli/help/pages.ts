@@ -20,7 +20,7 @@ const sectionCommandNames = {
   Apps: "deploy apps logs env exec run db files restart stop start releases rollback remove compose template source console",
   Data: "backup restore volume fork undelete",
   Health: "status why doctor alerts",
-  "People and jobs": "invite login access mcp",
+  "People and jobs": "invite login logout access mcp",
   Servers: "up join witness token member upgrade encryption uninstall",
   Images: "build push images",
   "This client": "connect kubeconfig completion version manual licenses",

@@ -29,7 +29,7 @@ const LoginAnswer = z.discriminatedUnion("outcome", [
 ]);
 export type LoginAnswer = z.infer<typeof LoginAnswer>;
 
-const requestTimeoutMs = 20_000;
+const requestTimeoutMs = 30_000;
 
 export const fingerprintOfCluster = ({ cluster }: Kubeconfig["clusters"][number]): string =>
   caFingerprintOf(String(cluster[caDataKey] ?? ""));

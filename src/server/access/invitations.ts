@@ -8,7 +8,7 @@ import { badRequest, ignoreNotFound, StatusError } from "../../kinds/meta/status
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { isPrivateIpv4 } from "../../lib/ipv4.ts";
 import { isConnectionAccess, type Limits, limitsOf, limitsPolicy } from "../../wherry_api/access/limits.ts";
-import { limitsPolicyName } from "../../wherry_api/access/names.ts";
+import { limitsPolicyName, ownerUserName } from "../../wherry_api/access/names.ts";
 import {
   allowCommandReason,
   changesRoleReason,
@@ -167,7 +167,7 @@ export async function linkForDevice(context: AccessContext, { id }: Account, req
 const isSameScope = (a: Grant, b: Grant) => a.app === b.app && a.namespace === b.namespace;
 
 function checkInvitation({ name, role, apps = [], ci = false }: InviteRequest, existing: Account | undefined): void {
-  if (name.toLowerCase() === "wherry-admin") throw badRequest(`${name} is the owner's user. Choose another name`);
+  if (name.toLowerCase() === ownerUserName) throw badRequest(`${name} is the owner's user. Choose another name`);
   if (existing?.isOwner)
     throw badRequest(`${existing.name} is a computer that "wherry connect" has logged in. Choose another name`);
   if (role === "admin" && apps.length > 0)

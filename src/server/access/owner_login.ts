@@ -1,11 +1,13 @@
 /** Creates the login of one of the owner's computers, for `wherry connect`. */
 import { type Account, type Grant, keyOfName } from "../../cluster/access/account.ts";
 import type { Accounts } from "../../cluster/access/accounts.ts";
+import { loginIdOf } from "../../cluster/access/logins.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { OwnerLogin, OwnerLoginRequest } from "../../wherry_api/access/owner_login.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { AccessContext } from "./api_location.ts";
 import { createBinding } from "./bindings.ts";
+import { endCommands } from "./end_commands.ts";
 
 /** A computer that has an account keeps it, because its Git sources deploy with the account's grant. */
 export async function createOwnerLogin(
@@ -25,6 +27,9 @@ export async function createOwnerLogin(
     const base = current ?? account;
     return { ...base, tokens: [...base.tokens.filter(({ kind }) => kind !== "login"), stored] };
   });
+  // The earlier secret may have leaked.
+  for (const replaced of existing?.tokens.filter(({ kind }) => kind === "login") ?? [])
+    await endCommands(context, { accountId: id, loginId: loginIdOf(replaced) });
   log.info("a computer was connected", { user: name, by: caller.identity.name });
   return { accountId: id, name, token, isNew: existing === undefined };
 }

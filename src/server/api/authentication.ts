@@ -6,6 +6,7 @@ import { parseTokenFile } from "../../api/authentication/token_file.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
+import { ownerUserName } from "../../wherry_api/access/names.ts";
 import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 
@@ -16,7 +17,7 @@ export async function authenticationOptions(
   env: Env,
 ): Promise<AuthenticationOptions> {
   const tokens = [
-    staticToken(adminToken, { name: "wherry-admin", groups: ["system:masters"] }),
+    staticToken(adminToken, { name: ownerUserName, groups: ["system:masters"] }),
     ...(await staticTokens(config.tokenAuthFile, env.disk)),
   ];
   return {

@@ -4,6 +4,9 @@ import { fieldOf } from "../../lib/record.ts";
 /** Every account's user is in this group. It grants nothing. */
 export const accountsGroup = "system:wherry:accounts";
 
+/** The user of the kubeconfig that a server writes for itself. */
+export const ownerUserName = "wherry-admin";
+
 export const accountTokenPrefix = "wherry_";
 
 /** Starts the token that `wherry connect` saves. The command line treats its user as the owner, not as a colleague. */

@@ -3,7 +3,7 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { resolveBundle } from "../bundle.ts";
-import { currentUser } from "../current_user.ts";
+import { ownUserNames } from "../current_user.ts";
 import type { Comparison } from "../plan/comparison.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -48,7 +48,7 @@ function changedNames(before: Map<string, Variables>, after: Map<string, Variabl
 
 /** Finds the variables that a rollback to `target` would change, and that another user was the last to change. */
 export async function variablesChangedByOthers(api: RestClient, id: DeploymentId, target: number): Promise<string[]> {
-  const user = await currentUser(api);
+  const ownNames = await ownUserNames(api);
   const releases = appliedReleases(await readReleases(api, id)).filter(({ number }) => number >= target);
   const history: { readonly release: Release; readonly variables: Map<string, Variables> }[] = [];
   for (const release of releases.toReversed()) {
@@ -64,7 +64,9 @@ export async function variablesChangedByOthers(api: RestClient, id: DeploymentId
     for (const name of changedNames(present, variables)) authors.set(name, release.user);
     present = variables;
   }
-  return [...new Set(changedNames(present, first.variables))].filter((name) => authors.get(name) !== user).sort();
+  return [...new Set(changedNames(present, first.variables))]
+    .filter((name) => !ownNames.includes(authors.get(name) ?? ""))
+    .sort();
 }
 
 export function restoredVariableNotes({ observed, bundle, manifestsToApply, liveOf }: Comparison): Note[] {

@@ -6,7 +6,7 @@ import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
-import { currentUser } from "../current_user.ts";
+import { ownUserNames } from "../current_user.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { readPendingSettings, writePendingSettings } from "../releases/content.ts";
@@ -33,7 +33,7 @@ export async function findPendingSettings(api: RestClient, project: ProjectRef):
     const stored = SavedSettings.safeParse(await readPendingSettings(api, idOf(project), marked.number)).data;
     // A rehearsal is no release, so its user is not known.
     if (stored && !marked.isFailedBuild) return { settings: stored, fate: "whose rehearsal failed", isOwn: true };
-    const isOwn = marked.user === (await currentUser(api));
+    const isOwn = (await ownUserNames(api)).includes(marked.user);
     if (stored) return { settings: stored, fate: "whose build failed", isOwn };
     const settings = await settingsOfRelease(api, project, marked.number);
     if (settings === undefined) return undefined;

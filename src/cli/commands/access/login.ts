@@ -72,6 +72,6 @@ export function define(cli: Cli) {
         },
       );
       await cli.print(`You are signed in as ${account.name}, and may ${abilityText(account)}. Try: wherry apps`);
-      await cli.warn(`To sign out, run: wherry config delete-context ${name}`);
+      await cli.warn("To sign out, run: wherry logout");
     });
 }

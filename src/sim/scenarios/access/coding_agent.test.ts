@@ -1,5 +1,6 @@
 /** Tests what the tools of `wherry mcp` leave to the person, even with an admin's kubeconfig. */
 import { expect } from "bun:test";
+import { ownerLoginPath } from "../../../wherry_api/access/routes.ts";
 import { composeFile, type Shop, scenario, service } from "../shop.test_support.ts";
 import { Job } from "./people.test_support.ts";
 
@@ -64,7 +65,12 @@ scenario("a tool's rollback does not bring back a variable that another user has
   await asPerson(shop, "deploy -e KEY=leaked -e LEVEL=1");
   const other = await Job.invite(shop, "grace --role admin");
   await other.mustRun("env shop KEY=new");
-  await asPerson(shop, "env shop LEVEL=2");
+  const body = { name: "ada@laptop", device: "laptop", accountIds: [] };
+  const { token } = JSON.parse((await other.send({ method: "POST", path: ownerLoginPath, body })).text);
+  // The owner's laptop is no other user than the owner on the server.
+  const asLaptop = await run(shop, `env shop LEVEL=2 --token ${token}`);
+  expect(asLaptop.code, asLaptop.stderr).toBe(0);
+  expect(await shop.mustRun("releases shop")).toContain("ada@laptop");
   for (const line of ["rollback shop 1 --dry-run", "rollback shop 1"])
     await expectLeftToPerson(shop, line, "another user's change of the variables KEY");
   expect(await asTool(shop, "rollback shop 2")).toMatchObject({ outcome: "rolled-back" });
