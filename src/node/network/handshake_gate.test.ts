@@ -50,7 +50,7 @@ function startGate(isPending: boolean) {
     });
     await clock.runUntil(() => isOver, ms + 1000, "the time to pass");
   };
-  return { gate, keys, calls, pass };
+  return { gate, keys, nodes, calls, pass };
 }
 
 test("a new node waits for a handshake with every Ready public node, and says what WireGuard needs", async () => {
@@ -64,6 +64,17 @@ test("a new node waits for a handshake with every Ready public node, and says wh
   await pass(2000);
   expect(gate.problem).toBeUndefined();
   expect(calls).toEqual(["overdue", "established"]);
+});
+
+test("a new node still needs one handshake while no public node is Ready", async () => {
+  const { gate, keys, nodes, calls, pass } = startGate(true);
+  nodes.splice(0, 2, nodeAt(1, "11.0.0.1", {}, { isReady: false }), nodeAt(2, "11.0.0.2", {}, { isReady: false }));
+  await pass(5000);
+  expect(gate.problem).toContain("no WireGuard handshake");
+  expect(calls).toEqual([]);
+  keys.add("key2");
+  await pass(2000);
+  expect(calls).toEqual(["established"]);
 });
 
 test("a node that has had its handshake does not wait again after a restart", async () => {

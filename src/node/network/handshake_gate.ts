@@ -71,16 +71,21 @@ export class HandshakeGate {
     overdue.cancel();
   }
 
-  /** A node that is down is not waited for, because the new one may be its replacement. */
+  /**
+   * A node that is down is not waited for, because the new one may be its replacement. If all are down, one handshake
+   * is still needed, because a restart of their Docker would otherwise pass for a success.
+   */
   async #findProblem(nodes: readonly Observed<Node>[], routes: readonly NodeRoute[]): Promise<string | undefined> {
     const { podNetwork } = this.#options;
     const expected = nodes.filter(expectsPodTraffic).map(({ metadata }) => metadata.name);
-    const awaited = routes.filter(({ nodeName, isPublicPair }) => isPublicPair && expected.includes(nodeName));
-    if (awaited.length === 0) return undefined;
+    const publicPairs = routes.filter(({ isPublicPair }) => isPublicPair);
+    if (publicPairs.length === 0) return undefined;
     // WireGuard starts a handshake only when it has a packet to send.
     const paths = await podNetwork.checkPaths();
     const keys = await podNetwork.handshakenPeers();
-    const silent = awaited.filter(({ publicKey }) => publicKey === undefined || !keys.has(publicKey));
+    const pending = publicPairs.filter(({ publicKey }) => publicKey === undefined || !keys.has(publicKey));
+    const hasAnyHandshake = pending.length < publicPairs.length;
+    const silent = hasAnyHandshake ? pending.filter(({ nodeName }) => expected.includes(nodeName)) : pending;
     if (silent.length === 0) return undefined;
     const names = silent.map(({ nodeName, via }) => `${nodeName} (${via})`).join(", ");
     const error = paths.find((path) => silent.some(({ nodeName }) => nodeName === path.node))?.error ?? "";

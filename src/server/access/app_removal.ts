@@ -3,12 +3,17 @@ import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
+import { objectName } from "../../apps/compose/names.ts";
 import { removalLock } from "../../apps/deploy/end_access.ts";
 import { waitUntilUnlocked } from "../../apps/deploy/execute/lock.ts";
 import { listRecords } from "../../apps/deploy/record/store.ts";
+import type { Client } from "../../client/client.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import type { Grant } from "../../cluster/access/account.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { describeEndedRun } from "../../wherry_api/access/routes.ts";
+import { linkLocalDecision } from "../../wherry_api/networking/link_local.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { AccessContext } from "./api_location.ts";
 import { bindingNameOf, deleteBinding, findGoneGrants, markAsEnding } from "./bindings.ts";
@@ -34,7 +39,20 @@ export async function serveEndAccess(context: Context, request: Request, caller:
   );
   for (const { id, grant } of ending)
     await (id === identity.uid ? markAsEnding(api.admin, grant) : endGrant(context, id, grant));
+  for (const app of apps) await closeLinkLocal(api.admin, namespace, app);
   return jsonResponse(200, { ended: ending.length, notes: await endRunsIn(context, namespace, ends) });
+}
+
+/** The app's exception would otherwise apply to the next app of that name. */
+function closeLinkLocal(client: Client, name: string, app: string): Promise<void> {
+  return retryOnConflict(async () => {
+    const stored = await client.get(namespaceKind, { name });
+    const annotations = linkLocalDecision(stored, objectName(app), false);
+    if (Object.entries(annotations).every(([key, list]) => (stored.metadata.annotations?.[key] ?? null) === list))
+      return;
+    const patch = { metadata: { resourceVersion: stored.metadata.resourceVersion, annotations } };
+    await client.patch(namespaceKind, { name }, "application/merge-patch+json", patch);
+  });
 }
 
 /** Ends the invitation of a marked binding, as soon as its user's removal has finished or was interrupted. */

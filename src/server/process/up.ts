@@ -57,6 +57,7 @@ import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { DockerConnection } from "../../node/docker/real/connection.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
+import { wireguard } from "../../node/network/node_paths.ts";
 import { hostIpv6Reader } from "../../node/network/real/host_ipv6.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { findWireguardProblem } from "../../node/network/real/wireguard_support.ts";
@@ -388,7 +389,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       readHostInfo: () => readHostInfo(config.dataDir),
       kernelFiles: realKernelFiles,
       diskStats: realDiskStats,
-      listeningPorts: readListeningPorts,
+      listeningPorts: () => readListeningPorts(wireguard),
       readFlows: readKernelFlows,
       hostRoutes: readHostRoutes,
       localNetworks: hostNetworks,

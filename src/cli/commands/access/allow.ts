@@ -17,6 +17,7 @@ import {
   publishedPortAccess,
 } from "../../../wherry_api/access/limits.ts";
 import { limitsPolicyName } from "../../../wherry_api/access/names.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { linkLocalDecision } from "../../../wherry_api/networking/link_local.ts";
 import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
@@ -77,8 +78,20 @@ export function define(cli: Cli) {
       if (linkLocal === false || added.includes(linkLocalAccess)) await decideLinkLocal(api, id, linkLocal !== false);
       if (added.length > 0)
         await cli.print(printable(`${app}, and everyone who may deploy it, can now have ${added.join(", ")}.`));
-      if (linkLocal === false) await cli.print(printable(`${app} can no longer connect to link-local addresses.`));
+      if (linkLocal === false) await reportClosedLinkLocal(cli, api, id);
     });
+}
+
+async function reportClosedLinkLocal(cli: Cli, api: RestClient, { name, namespace }: DeploymentId): Promise<void> {
+  const pods = await readList(api, podKind, namespace, { labelSelector: `${composeProjectLabel}=${objectName(name)}` });
+  const onHost = pods.flatMap(({ spec }) => (spec.hostNetwork ? spec.containers.map((one) => one.name) : []));
+  if (onHost.length > 0)
+    throw new Error(
+      printable(
+        `link-local addresses stay open to ${[...new Set(onHost)].join(", ")}, because of network_mode: host. They are closed to the other services of ${name}. To close them, remove that line and deploy`,
+      ),
+    );
+  await cli.print(printable(`${name} can no longer connect to link-local addresses.`));
 }
 
 /** The decision is stored in the Namespace, which only an admin can change, so no deploy or rollback undoes it. */

@@ -25,6 +25,12 @@ test("listening sockets are parsed, and established connections and UDP clients 
   ]);
 });
 
+test("a tunnel's port in the ephemeral range is listed only while its device exists", async () => {
+  const socket = { protocol: "UDP", address: "0.0.0.0", port: 51_820 } as const;
+  expect(await readListeningPorts({ device: "lo", port: 51_820 })).toContainEqual(socket);
+  expect(await readListeningPorts({ device: "absent0", port: 51_820 })).not.toContainEqual(socket);
+});
+
 test("a local server's port is listed", async () => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));

@@ -16,12 +16,26 @@ interface ListeningPort {
 const firstEphemeralPort = 32_768;
 const [tcpListenState, udpUnconnectedState] = ["0A", "07"];
 
-export async function readListeningPorts(): Promise<readonly ListeningPort[]> {
+/** A network device that listens on a UDP port in the ephemeral range, where the socket table cannot show a server. */
+export interface Tunnel {
+  readonly device: string;
+  readonly port: number;
+}
+
+/** The IPv6 tables are missing if the kernel has no IPv6. */
+const readTable = (name: string) => readFile(`/proc/self/net/${name}`, "latin1").catch(() => "");
+
+/** Includes the port of `tunnel` while its device exists. */
+export async function readListeningPorts(tunnel?: Tunnel): Promise<readonly ListeningPort[]> {
   const read = async (name: string, protocol: ListeningPort["protocol"]) =>
-    // The IPv6 tables are missing if the kernel has no IPv6.
-    parseSockets(await readFile(`/proc/self/net/${name}`, "latin1").catch(() => ""), protocol);
+    parseSockets(await readTable(name), protocol);
   const found = await Promise.all([read("tcp", "TCP"), read("tcp6", "TCP"), read("udp", "UDP"), read("udp6", "UDP")]);
-  return found.flat();
+  return [...found.flat(), ...(tunnel === undefined ? [] : await portsOfTunnel(tunnel))];
+}
+
+async function portsOfTunnel({ device, port }: Tunnel): Promise<ListeningPort[]> {
+  const exists = (await readTable("dev")).split("\n").some((line) => line.trim().startsWith(`${device}:`));
+  return exists ? [{ protocol: "UDP", address: "0.0.0.0", port }] : [];
 }
 
 /** Parses /proc/net/tcp, tcp6, udp or udp6. Returns only sockets that are reachable over IPv4. */

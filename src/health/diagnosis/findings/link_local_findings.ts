@@ -13,8 +13,9 @@ export function linkLocalFindings(
 ): Finding[] {
   return namespaces.flatMap((object) => {
     const namespace = object.metadata.name;
-    const isRunning = (app: string) =>
-      pods.some(({ metadata }) => metadata.namespace === namespace && metadata.labels?.[composeProjectLabel] === app);
+    // No command can close them to a pod on the host's network.
+    const closable = pods.filter(({ metadata, spec }) => metadata.namespace === namespace && !spec.hostNetwork);
+    const isRunning = (app: string) => closable.some(({ metadata }) => metadata.labels?.[composeProjectLabel] === app);
     return appsThatKeepLinkLocal(object)
       .filter(isRunning)
       .map((name): Finding => {

@@ -36,6 +36,18 @@ scenario("a new app is closed until an admin allows it, and a plain workload is 
   expect(await closed(cluster)).toEqual([]);
 });
 
+scenario("an exception ends with its app, and closing names a service on the host's network", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web"), service("vpn", { network_mode: "host" })));
+  await shop.mustRun("deploy");
+  await shop.mustRun("access allow shop --link-local");
+  await shop.mustRun("remove shop --volumes --yes");
+  await shop.mustRun("deploy");
+  expect(await closed(cluster)).toEqual(["shop"]);
+  const { code, stderr } = await shop.run("access allow shop --no-link-local");
+  expect(code).toBe(1);
+  expect(stderr).toContain("stay open to vpn");
+});
+
 scenario("an upgrade keeps an existing app open, with a finding, and closes a later one", async (shop, cluster) => {
   await shop.mustRun("annotate namespace kube-system wherry.io/link-local-default-");
   await cluster.writeProjectFiles(projectDir, composeFile(service("web")));
