@@ -146,9 +146,13 @@ describe("the node", () => {
     await node.until(() => node.isReady("web"), "a ready pod");
     expect(await read({})).toBe("hello\n");
     expect(await read({ limitBytes: 3 })).toBe("hel");
-    expect(read({ previous: true })).rejects.toThrow('previous terminated container "main" in pod "web" not found');
-    expect(read({ container: "none" })).rejects.toThrow("container none is not valid for pod web");
-    expect(read({ pod: { namespace: "default", name: "gone", uid: "gone" } })).rejects.toMatchObject({ code: 404 });
+    await expect(read({ previous: true })).rejects.toThrow(
+      'previous terminated container "main" in pod "web" not found',
+    );
+    await expect(read({ container: "none" })).rejects.toThrow("container none is not valid for pod web");
+    await expect(read({ pod: { namespace: "default", name: "gone", uid: "gone" } })).rejects.toMatchObject({
+      code: 404,
+    });
     await node.until(() => node.containers().includes("main/1 running"), "a second instance");
     await node.clock.advance(100);
     expect(await read({ previous: true })).toBe("hello\n");

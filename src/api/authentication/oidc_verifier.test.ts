@@ -46,8 +46,8 @@ test("the username is prefixed with the issuer, and the issuer's keys are fetche
 test("an email username has no prefix, and is rejected if email_verified is false", async () => {
   const { identityOf } = createVerifier({ usernameClaim: "email" });
   expect((await identityOf({ email: "jane@example.com", email_verified: true }))?.name).toBe("jane@example.com");
-  expect(identityOf({ email: "jane@example.com", email_verified: false })).rejects.toThrow("email not verified");
-  expect(identityOf({})).rejects.toThrow('no claim "email"');
+  await expect(identityOf({ email: "jane@example.com", email_verified: false })).rejects.toThrow("email not verified");
+  await expect(identityOf({})).rejects.toThrow('no claim "email"');
 });
 
 test("an issuer cannot grant system groups", async () => {
@@ -57,16 +57,16 @@ test("an issuer cannot grant system groups", async () => {
 
 test("rejects a token with an invalid audience, issuer, signature or expiry", async () => {
   const { identityOf, verifier, fetchedUrls } = createVerifier();
-  expect(identityOf({ aud: "shop" })).rejects.toThrow("expected audience");
-  expect(identityOf({ exp: undefined })).rejects.toThrow("no expiry");
-  expect(identityOf({ exp: nowSeconds() - 60 })).rejects.toThrow("expired");
+  await expect(identityOf({ aud: "shop" })).rejects.toThrow("expected audience");
+  await expect(identityOf({ exp: undefined })).rejects.toThrow("no expiry");
+  await expect(identityOf({ exp: nowSeconds() - 60 })).rejects.toThrow("expired");
   expect(await verifier.verify(idToken({ iss: "https://else.example.com" }))).toBeUndefined();
   const otherKey = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey;
-  expect(identityOf({}, "k1", otherKey)).rejects.toThrow("signature");
+  await expect(identityOf({}, "k1", otherKey)).rejects.toThrow("signature");
   // An unknown key ID makes the verifier fetch the keys again, but at most once every 10 seconds.
   await identityOf({}, "k1");
   const fetchCountBefore = fetchedUrls.length;
-  for (let attempt = 0; attempt < 5; attempt++) expect(identityOf({}, "made-up")).rejects.toThrow("signature");
+  for (let attempt = 0; attempt < 5; attempt++) await expect(identityOf({}, "made-up")).rejects.toThrow("signature");
   expect(fetchedUrls).toHaveLength(fetchCountBefore);
   clock.advance(11_000);
   await identityOf({}, "made-up").catch(() => undefined);

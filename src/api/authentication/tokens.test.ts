@@ -192,7 +192,7 @@ test("a bootstrap token authenticates as a bootstrapper only if it is enabled fo
   });
   for (const wrong of ["abcdef.0123456789abcdee", "joiner.0123456789abcdef", "nobody.0123456789abcdef"])
     expect(await tokens.identityOf(wrong)).toBeUndefined();
-  expect(tokens.review("joiner.0123456789abcdef", [])).rejects.toThrow(InvalidToken);
+  await expect(tokens.review("joiner.0123456789abcdef", [])).rejects.toThrow(InvalidToken);
   cluster.clock.advance(hourMs);
   expect(await tokens.identityOf("abcdef.0123456789abcdef")).toBeUndefined();
 });

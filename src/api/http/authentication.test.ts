@@ -18,7 +18,7 @@ test("each request on a connection is authenticated by its own token", async () 
     groups: ["devs", "system:authenticated"],
   });
   expect(authenticate(request("token-of-bob-0123"), peer)).toMatchObject({ name: "bob" });
-  expect(Promise.resolve(authenticate(request("token-of-ann-012"), peer))).rejects.toThrow("Unauthorized");
+  await expect(Promise.resolve(authenticate(request("token-of-ann-012"), peer))).rejects.toThrow("Unauthorized");
   expect(authenticate(new Request("https://localhost/"), peer)).toBeUndefined();
 });
 
@@ -27,7 +27,7 @@ test("a removed token is rejected, even on a connection that used it before", as
   const authenticate = authenticator(() => tokens);
   expect(authenticate(request("token-of-ann-0123"), peer)).toMatchObject({ name: "ann" });
   tokens = [bob];
-  expect(Promise.resolve(authenticate(request("token-of-ann-0123"), peer))).rejects.toThrow("Unauthorized");
+  await expect(Promise.resolve(authenticate(request("token-of-ann-0123"), peer))).rejects.toThrow("Unauthorized");
 });
 
 test("a client certificate provides the user and a credential ID", () => {

@@ -41,15 +41,15 @@ test("reads certificates and tokens from referenced files", async () => {
 });
 
 test("reports an unknown context or cluster", async () => {
-  expect(resolveAccess("three")).rejects.toThrow(
+  await expect(resolveAccess("three")).rejects.toThrow(
     'has no context "three"; choose one with --context (available: "one", "two", "files")',
   );
-  expect(resolveAccess("two")).rejects.toThrow('refers to the cluster "gone", which that file does not define');
+  await expect(resolveAccess("two")).rejects.toThrow('refers to the cluster "gone", which that file does not define');
 });
 
 test("rejects an invalid kubeconfig with its path and the cause", async () => {
   const broken = resolveClusterAccess({ path: "/k", content: { clusters: [{ name: 1 }] }, overrides: {}, readText });
-  expect(broken).rejects.toThrow(/kubeconfig \/k cannot be read: .*expected string/s);
+  await expect(broken).rejects.toThrow(/kubeconfig \/k cannot be read: .*expected string/s);
 });
 
 test("flags override the cluster, user, server and token", async () => {
@@ -59,8 +59,8 @@ test("flags override the cluster, user, server and token", async () => {
   });
   const { server, tls, token } = await resolveAccess("files", { server: "https://other:1/", token: "mine" });
   expect([server, tls.certificatePem, token]).toEqual(["https://other:1", undefined, "mine"]);
-  expect(resolveAccess("one", { cluster: "x" })).rejects.toThrow('has no cluster "x" (available: "c", "f")');
-  expect(resolveAccess("one", { user: "x" })).rejects.toThrow('has no user "x" (available: "u", "f")');
+  await expect(resolveAccess("one", { cluster: "x" })).rejects.toThrow('has no cluster "x" (available: "c", "f")');
+  await expect(resolveAccess("one", { user: "x" })).rejects.toThrow('has no user "x" (available: "u", "f")');
 });
 
 test("never sends a token over plain HTTP", async () => {

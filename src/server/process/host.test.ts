@@ -39,7 +39,7 @@ describe("lockDataDirectory", () => {
     const startTime = stat.slice(stat.lastIndexOf(")") + 2).split(" ")[19];
     // A lock contains the pid and the start time of its holder.
     await writeFile(join(directory, "lock"), `${parent} ${startTime}\n`);
-    expect(lockDataDirectory(directory)).rejects.toThrow(DataDirectoryInUse);
+    await expect(lockDataDirectory(directory)).rejects.toThrow(DataDirectoryInUse);
   });
 
   test("a lock is taken over if its process has exited or its pid was reused", async () => {
@@ -65,7 +65,7 @@ describe("lockDataDirectory", () => {
       const startTime = (await readStatFields())[19];
       while ((await Bun.file(`/proc/${parent.pid}/comm`).text()) !== "sleep\n") await Bun.sleep(5);
       await symlink(`${pid} ${startTime}`, join(directory, "lock"));
-      expect(lockDataDirectory(directory)).rejects.toThrow(DataDirectoryInUse);
+      await expect(lockDataDirectory(directory)).rejects.toThrow(DataDirectoryInUse);
       process.kill(pid, "SIGKILL");
       while ((await readStatFields())[0] !== "Z") await Bun.sleep(5);
       await (await lockDataDirectory(directory))();
@@ -109,8 +109,8 @@ test("only one node can lock a network namespace, and the error names the holder
   const name = `\0wherry-test-${crypto.randomUUID()}`;
   const release = await lockNetwork("/srv/first", name);
   const second = lockNetwork("/srv/second", name);
-  expect(second).rejects.toThrow(NetworkInUse);
-  expect(second).rejects.toThrow(`process ${process.pid} with the data directory /srv/first`);
+  await expect(second).rejects.toThrow(NetworkInUse);
+  await expect(second).rejects.toThrow(`process ${process.pid} with the data directory /srv/first`);
   await second.catch(() => undefined);
   await release();
   await (await lockNetwork("/srv/second", name))();

@@ -14,7 +14,7 @@ function request(body: string, contentLength: string): Request {
 }
 
 test("a truncated body is rejected, even if the received part is valid YAML", async () => {
-  expect(readBody(request("data:\n  a: b\n", "100"))).rejects.toMatchObject({
+  await expect(readBody(request("data:\n  a: b\n", "100"))).rejects.toMatchObject({
     code: 400,
     message: "the request body is truncated: received 13 bytes, but Content-Length is 100; send it again",
   });

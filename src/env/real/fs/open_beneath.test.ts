@@ -41,10 +41,10 @@ test("a link that leaves the volume is rejected at any position in the path", as
   await symlink("../host", join(volume, "up"));
   await symlink("loop", join(volume, "loop"));
   for (const path of ["etc", "etc/passwd", "up", "up/secret", "..", "data/../../host", "loop"])
-    expect(openBeneath(volume, path, directoryOptions)).rejects.toThrow("leaves the volume");
+    await expect(openBeneath(volume, path, directoryOptions)).rejects.toThrow("leaves the volume");
   // No directory is created outside the volume either.
-  expect(openBeneath(volume, "up/new", directoryOptions)).rejects.toThrow("leaves the volume");
-  expect(stat(join(root, "host", "new"))).rejects.toThrow();
+  await expect(openBeneath(volume, "up/new", directoryOptions)).rejects.toThrow("leaves the volume");
+  await expect(stat(join(root, "host", "new"))).rejects.toThrow();
 });
 
 test("missing directories are created with the given mode", async () => {
@@ -58,7 +58,7 @@ test("an open handle still refers to the original directory after a symbolic lin
   const handle = await openBeneath(volume, "swapped", directoryOptions);
   await rm(join(volume, "swapped"), { recursive: true });
   await symlink("../host", join(volume, "swapped"));
-  expect(readFile(`/proc/self/fd/${handle.fd}/secret`, "utf8")).rejects.toThrow();
+  await expect(readFile(`/proc/self/fd/${handle.fd}/secret`, "utf8")).rejects.toThrow();
   await handle.close();
 });
 

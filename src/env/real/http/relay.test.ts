@@ -71,5 +71,7 @@ test("an upgrade returns the connection, including the bytes that followed the r
 test("a connection failure has Go's error message", async () => {
   const url = await serve(createServer());
   await new Promise((resolve) => server?.close(resolve));
-  expect(realHttpRelay.send(requestTo(url))).rejects.toThrow(/^dial tcp 127.0.0.1:\d+: connect: connection refused$/);
+  await expect(realHttpRelay.send(requestTo(url))).rejects.toThrow(
+    /^dial tcp 127.0.0.1:\d+: connect: connection refused$/,
+  );
 });

@@ -98,10 +98,10 @@ test("a certificate is issued for a valid CSR, but a tampered CSR is rejected", 
   // Tamper with the last letter of the common name.
   const at = Buffer.from(bytes).indexOf("jane") + 3;
   bytes[at] = "y".charCodeAt(0);
-  expect(pki.readRequest(x509.PemConverter.encode(bytes, "CERTIFICATE REQUEST"))).rejects.toThrow(
+  await expect(pki.readRequest(x509.PemConverter.encode(bytes, "CERTIFICATE REQUEST"))).rejects.toThrow(
     "not signed by its own key",
   );
-  expect(pki.readRequest("nonsense")).rejects.toThrow();
+  await expect(pki.readRequest("nonsense")).rejects.toThrow();
 });
 
 test.each([
@@ -118,8 +118,8 @@ test.each([
   const name = [{ O: [organization] }, { CN: ["eve"] }];
   const request = await x509.Pkcs10CertificateRequestGenerator.create({ name, keys, signingAlgorithm: algorithm });
   const pem = request.toString("pem");
-  expect(pki.readRequest(pem)).rejects.toThrow("not plain text");
+  await expect(pki.readRequest(pem)).rejects.toThrow("not plain text");
   const ca = await pki.createCa("wherry-ca", 10);
   const options = { usages: ["client" as const], keyEncipherment: false, validSeconds: 600 };
-  expect(pki.signRequest(ca, pem, options)).rejects.toThrow("not plain text");
+  await expect(pki.signRequest(ca, pem, options)).rejects.toThrow("not plain text");
 });

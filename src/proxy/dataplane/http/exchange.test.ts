@@ -233,7 +233,7 @@ describe("endpoint failures and removal", () => {
       socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf")),
     );
     await fixture.apply({ a: [{ to: [dyingBackend] }] });
-    expect(fixture.fetchText("a", "/")).rejects.toThrow();
+    await expect(fixture.fetchText("a", "/")).rejects.toThrow();
   });
 
   test("responds with 500, 502, 503 or 504, depending on the cause of the failure", async () => {

@@ -49,7 +49,7 @@ describe("certificates", () => {
     expect(await handshake("a.example.com")).toBe("wild TLSv1.3");
     for (const other of ["a.b.example.com", "example.com", "broken.example", ""])
       expect(await handshake(other)).toBe("wherry.invalid TLSv1.3");
-    expect(handshake("shop.example.com", { minVersion: "TLSv1.1", maxVersion: "TLSv1.1" })).rejects.toThrow();
+    await expect(handshake("shop.example.com", { minVersion: "TLSv1.1", maxVersion: "TLSv1.1" })).rejects.toThrow();
   });
 
   test("are replaced without closing connections", async () => {
