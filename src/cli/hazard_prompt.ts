@@ -1,4 +1,5 @@
 /** Asks on a terminal whether to accept hazards, in place of the --allow flags. */
+import { closingHazardId } from "../apps/deploy/plan/hazard.ts";
 import type { Terminal } from "../env/terminal.ts";
 import type { GlobalFlags } from "./cli.ts";
 import { printableLines } from "./sources/source_details.ts";
@@ -29,9 +30,14 @@ export async function acceptsHazards({ env, flags }: Asker, hazards: readonly Qu
   const unanswered = hazards.filter(({ id }) => !answers.has(id));
   if (unanswered.length === 0) return true;
   const warnings = printableLines(unanswered.map(({ text }) => `warning: ${text}`).join("\n"));
-  const isAccepted = /^y(es)?$/i.test(await ask(env.terminal, `${warnings}\nGo ahead anyway? [y/N] `));
+  const isAccepted = /^y(es)?$/i.test(await ask(env.terminal, `${warnings}\n${promptFor(unanswered)} [y/N] `));
   for (const { id } of unanswered) answers.set(id, isAccepted);
   return isAccepted;
+}
+
+function promptFor(questions: readonly Question[]): string {
+  if (!questions.some(({ id }) => id === closingHazardId)) return "Go ahead anyway?";
+  return questions.length === 1 ? "Close the ports?" : "Close the ports and accept the rest?";
 }
 
 /** Reads a line in raw mode, so that Ctrl-C means "no". As a signal, it would make `compose up` stop the services. */

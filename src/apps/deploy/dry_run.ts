@@ -289,6 +289,11 @@ class DryRun {
     const isDeletedByEarlierStep = earlierSteps.some(({ type }) => type === "delete");
     if (live !== undefined && (isDeletedByEarlierStep || this.#mustReplace(manifest, live, mustRecreate)))
       return this.#checkReplacement(manifest, live);
+    for (const closer of manifest.portClosers ?? []) {
+      const current = liveObject(observed, closer);
+      const options = { ...this.#dryRunOptions(closer), annotations: closer.addedAnnotations, live: current };
+      if (current !== undefined) await applyObject(this.#context, closer, options);
+    }
     const isPrerequisite = prerequisiteKinds.includes(manifest.kind.kind);
     try {
       const options = { ...this.#dryRunOptions(manifest), annotations: manifest.addedAnnotations, live };

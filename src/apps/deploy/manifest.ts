@@ -20,6 +20,8 @@ export interface Manifest extends Target {
   readonly originalObject: AnyObject;
   /** Annotations to write outside the last applied configuration, so that later applies keep them. */
   readonly addedAnnotations?: Readonly<Record<string, string>> | undefined;
+  /** For an Ingress: the objects to write just before it, which close the ports that would lead around it. */
+  readonly portClosers?: readonly Manifest[] | undefined;
   /** What the workload's tags stand for (images/DESIGN.md). If undefined, an apply keeps the live workload's. */
   readonly exactImages?: readonly ExactImage[] | undefined;
   /** True if this deploy has pulled the new ones already. */

@@ -5,7 +5,7 @@
 
 import { Option } from "@commander-js/extra-typings";
 import { DeployError, HazardError } from "../../apps/deploy/context.ts";
-import type { Hazard } from "../../apps/deploy/plan/hazard.ts";
+import { closingHazardId, type Hazard } from "../../apps/deploy/plan/hazard.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
 import { RehearsalError } from "../../apps/deploy/rehearsal/rehearse.ts";
 import { noUndoHazardId } from "../../apps/deploy/rehearsal/undo.ts";
@@ -31,8 +31,12 @@ export const allowFlags = (hazards: readonly HazardRef[]) => hazards.flatMap(({ 
 /**
  * Returns the hint to append to an error, with the --allow flags that accept `hazards`. Empty if there are no hazards.
  */
-export const allowHint = (hazards: readonly HazardRef[]) =>
-  hazards.length === 0 ? "" : `\nTo go ahead anyway, add: ${allowFlags(hazards).join(" ")}`;
+export function allowHint(hazards: readonly HazardRef[]): string {
+  if (hazards.length === 0) return "";
+  const flags = allowFlags(hazards).join(" ");
+  if (!hazards.some(({ id }) => id === closingHazardId)) return `\nTo go ahead anyway, add: ${flags}`;
+  return `\nTo close the ports${hazards.length > 1 ? " and accept the rest" : ""}, add: ${flags}`;
+}
 
 /** Throws if the preview has problems, with the same error that the apply would throw. */
 export function checkPreview({ problems, problemKinds, hazards }: Preview, allow: readonly string[] | undefined): void {
@@ -78,6 +82,8 @@ export async function reportAllowedHazards(
   // A rehearsal and a build find their own hazards, which no preview has.
   for (const id of allow.filter((one) => one !== noUndoHazardId && !isUsedByBuild(cli, one))) {
     const hazard = hazards.find((candidate) => candidate.id === id);
+    // Closing a port is no risk, and has its own note.
+    if (hazard?.id === closingHazardId) continue;
     await showNotices(
       cli,
       hazard

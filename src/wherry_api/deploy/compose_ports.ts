@@ -4,7 +4,7 @@
  */
 import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
 import { accessRestrictionTypes } from "../networking/access_restrictions.ts";
-import { localPortsOf, portIn, publicPortsOf } from "../networking/local_ports.ts";
+import { localPortsOf, loopbackAddress, portIn, publicPortsOf } from "../networking/local_ports.ts";
 import { parseRouters, routersAnnotation } from "../networking/routers.ts";
 import { composeProjectLabel } from "./compose_label.ts";
 import { isDataPort } from "./data_servers.ts";
@@ -24,6 +24,8 @@ export interface ComposePort {
   readonly port: string;
   /** The port of the container, such as "5432/TCP". */
   readonly target: string;
+  /** Set if it is bound to one address of the servers. */
+  readonly address?: string;
   /** True if it is served only at 127.0.0.1. */
   readonly isLocal: boolean;
   /** True if the owner has given it a host address, or has marked it as public. */
@@ -97,6 +99,7 @@ export function composePortsOf(kind: string, workload: unknown, around: Surround
       publisher: { kind, name: service },
       port,
       target,
+      ...(!["", "0.0.0.0", "::"].includes(address) && { address }),
       isLocal: address.startsWith("127."),
       isChosen: address !== "" || publicPortsOf(workload).includes(port),
       reasons: reasonsFor(target),
@@ -172,6 +175,25 @@ function protectedBackendsOf(ingress: unknown): Backend[] {
     .flatMap(({ services = [] }) => services)
     .map(({ name, port }): Backend => ({ service: name, port, types: allTypes }));
   return [...ofRules, ...ofRouters, backendOf(fieldOf(ingress, "spec", "defaultBackend"), false)];
+}
+
+/** Returns a copy of the workload that binds these host ports to 127.0.0.1. */
+export function withLoopbackHostPorts<Workload>(workload: Workload, ports: readonly ComposePort[]): Workload {
+  const copy = structuredClone(workload);
+  const containers = ["initContainers", "containers"].flatMap((key) => listAt(templateOf(copy), "spec", key));
+  for (const container of containers.filter(isRecord)) {
+    const entries = listAt(container, "ports").filter(isRecord);
+    for (const { port, address } of ports) {
+      const sameNumber = entries.filter((one) => portIn(one, "hostPort") === port);
+      const entry = sameNumber.find(({ hostIP }) => (address === undefined ? !hostIP : hostIP === address));
+      if (entry === undefined) continue;
+      // The API refuses a port that is listed twice.
+      if (sameNumber.some(({ hostIP }) => hostIP === loopbackAddress))
+        container.ports = listAt(container, "ports").filter((one) => one !== entry);
+      else entry.hostIP = loopbackAddress;
+    }
+  }
+  return copy;
 }
 
 /** The entries of `wherry.io/bypassed-protections` for a port. */

@@ -318,9 +318,19 @@ export class Execution {
     if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
   }
 
+  /** The object's own step leaves the ports open, so it must not run afterwards. */
+  async #closePorts(closer: Manifest): Promise<void> {
+    const key = keyOf(refOf(closer));
+    const ownStep = this.#checkedPlan.plan.steps.find((step) => step.type === "apply" && keyOfStep(step) === key);
+    if (ownStep !== undefined && !(await this.#runOnce(ownStep)))
+      throw new Error(`it was not applied, because the ${closer.kind.kind} ${closer.name} could not be applied`);
+    await this.#write(closer, { isNew: false });
+  }
+
   async #write(manifest: Manifest, { isNew }: { readonly isNew: boolean }): Promise<ApplyObjectResult> {
     const { api, manager } = this.#context;
     const { plan, observed } = this.#checkedPlan;
+    for (const closer of manifest.portClosers ?? []) await this.#closePorts(closer);
     const live = isNew ? undefined : liveObject(observed, manifest);
     const annotations = { ...manifest.addedAnnotations, ...appliedByAnnotationToAdd(plan.record?.id, manifest, live) };
     // Ignore the server's warnings, because the preview has already reported them.

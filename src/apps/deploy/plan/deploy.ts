@@ -149,6 +149,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...versions.flatMap(({ note }) => note ?? []),
       ...archiving.notes,
       ...lasting.notes,
+      ...ports.repeatedNotes.filter((note) => !lasting.notes.includes(note)),
       ...bindMountNotes(comparison),
       ...hiddenCodeNotes(comparison),
       ...reusedVolumeNotes(comparison),
@@ -168,6 +169,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...record,
       notes: lasting.digests,
       ...(ports.localPorts.length > 0 && { localPorts: ports.localPorts }),
+      ...(ports.inheritedPorts.length > 0 && { inheritedPorts: ports.inheritedPorts }),
       confirmedExposures: exposures.confirmed,
     },
   };

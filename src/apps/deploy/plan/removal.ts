@@ -29,6 +29,7 @@ import { parseSavedObjects } from "../settings/stored_definition.ts";
 import { hazard } from "./comparison.ts";
 import type { Hazard } from "./hazard.ts";
 import type { ClusterSnapshot, KeptObject, LiveObject, Plan, RemovalRequest } from "./plan.ts";
+import { inheritedPortsAfterRemoval } from "./ports/local_ports.ts";
 import { removalSteps } from "./removal_steps.ts";
 import { manualAnnotationsOf, restrictedRoutesAfterRemoval } from "./restricted_routes.ts";
 import { backendNames, belongsTo, podTemplateOf, referencesObject, scheduledFor, selects } from "./usage.ts";
@@ -378,7 +379,9 @@ function nextRecord(
   const isEmpty = services.length === 0 && recorded.every((one) => isSettingsSecret(scope, one));
   // Without its record, the app would come back as a new one, with its ports open for IPv6.
   const staysIpv4 = record.allowsIpv6 !== true && deleted.some(({ object }) => isPublishedService(object));
-  const keepsRestrictions = (record.restrictedRoutes !== undefined || staysIpv4) && !request.forgets;
+  const inheritedPorts = inheritedPortsAfterRemoval(record, objects, deleted);
+  const keepsRestrictions =
+    (record.restrictedRoutes !== undefined || staysIpv4 || inheritedPorts.length > 0) && !request.forgets;
   if (isEmpty && !keepsRestrictions && !request.keepsReleases) return undefined;
   // A later deploy must ask before it serves the remaining data without these restrictions.
   const keepsApp = request.keepsReleases || mountsIn(services).length > 0;
@@ -386,6 +389,7 @@ function nextRecord(
   return {
     ...record,
     ...(staysIpv4 && { allowsIpv6: false }),
+    ...(inheritedPorts.length > 0 && { inheritedPorts }),
     ...(restrictedRoutes.length > 0 && { restrictedRoutes }),
     objects: recorded,
     services,

@@ -46,6 +46,7 @@ import { findOtherReleases, type OtherRelease } from "./other_releases.ts";
 import { type DataRestoreOptions, willBeWritten } from "./plan.ts";
 import { type DataPlan, planDataRestore } from "./plan_data.ts";
 import { describeHostAndPortConflicts, describeOwnershipChange } from "./present_owners.ts";
+import { withPrivatePortsClosed } from "./private_ports.ts";
 import type { BackupDataReader } from "./restore_data.ts";
 import { getIfExists } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
@@ -146,10 +147,19 @@ export async function planNamespaceRestore(
   );
   const replacesData = options.inPlace && !isCopy && dataPlan?.groups.flat().some(willBeWritten);
   const otherReleases = replacesData ? await findOtherReleases(client, namespace, originals, dataPlan) : [];
+  const ports = await withPrivatePortsClosed(
+    client,
+    preparedObjects.flatMap(({ copy }) => copy ?? []),
+    originals,
+  );
   return {
-    ...{ namespace, origin, originals, dataPlan, otherReleases },
+    namespace,
+    origin,
+    originals,
+    dataPlan,
+    otherReleases,
     missingCopyMark: needsCopyMark ? copyMark : undefined,
-    restorable: preparedObjects.flatMap(({ copy }) => copy ?? []),
+    restorable: ports.objects,
     storage: {
       ...storage,
       claims: storage.claims.filter(({ metadata }) => !supersededClaimNames.includes(metadata.name)),
@@ -158,6 +168,7 @@ export async function planNamespaceRestore(
     warnings: [
       ...otherReleases.flatMap(({ warning }) => warning ?? []),
       ...removedWarnings(removed),
+      ...ports.warnings,
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
       ...imagesOfWorkloads(data?.contents, originals).missing.map(({ text }) => text),
       ...hostPathWarnings(skippedItems.filter(isRestorableItem).flatMap(({ path }) => path ?? [])),

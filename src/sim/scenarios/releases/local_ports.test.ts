@@ -123,3 +123,64 @@ scenario("a push keeps an inherited port open, and a closed one closed", async (
   await shop.mustRun("source sync app");
   expect(await reachOf(shop, 5432)).toBe("server");
 });
+
+scenario("a new domain's password closes the port only once the domain is served", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, site);
+  await shop.mustRun("deploy");
+  await cluster.writeProjectFiles(
+    projectDir,
+    composeFile(service("web", { ports: ["3000:80"], command: "sim exit 1" })),
+  );
+  const protect = `deploy --host a.test --tls internal --password ${login}`;
+  const failed = await shop.run(protect);
+  expect(failed.code).not.toBe(0);
+  expect(await reachOf(shop, 3000)).toBe("everyone");
+  expect(await shop.mustRun("get networkpolicy web-networks -n shop -o json")).toContain('"port": 80');
+
+  await cluster.writeProjectFiles(projectDir, site);
+  const output = await shop.mustRun(protect);
+  expect(output).toContain("leads around the password");
+  expect(await reachOf(shop, 3000)).toBe("server");
+  // The deploy has closed it, and has not left that to the leader.
+  expect(await shop.mustRun("get events -n shop")).not.toContain("PortClosed");
+  expect(await shop.mustRun("deploy")).toContain("is up to date");
+});
+
+scenario("a release that fails after its new domain was served says how to reach the app", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, site);
+  await shop.mustRun("deploy");
+  const job = service("job", { restart: "always", command: "sim exit 1" });
+  await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports: ["3000:80"] }), job));
+  const { code, stdout, stderr } = await shop.run(`deploy --host a.test --tls internal --password ${login}`);
+  expect(code).not.toBe(0);
+  expect(await reachOf(shop, 3000)).toBe("server");
+  expect(stdout + stderr).toContain("was closed before");
+});
+
+scenario("an inherited port is asked about after compose down, as two plain choices", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, database());
+  await shop.mustRun("deploy -e OTHER=1");
+  await removeMarks(shop, "db");
+  await shop.mustRun("env shop OTHER=2");
+  await shop.mustRun("compose down");
+  const { code, stderr } = await shop.run("compose up -d");
+  expect(code).toBe(1);
+  expect(stderr).toContain("To close the ports, add: --allow in-use:ports");
+  expect(stderr).not.toContain("annotate");
+  expect(await shop.mustRun("compose up -d --allow in-use:ports")).not.toContain("(allowed)");
+  expect(await reachOf(shop, 5432)).toBe("server");
+  await shop.mustRun("compose down");
+  await shop.mustRun("compose up -d");
+});
+
+scenario("a restore closes the private port of a Service that it creates", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, database());
+  await shop.mustRun("deploy -e OTHER=1");
+  await removeMarks(shop, "db");
+  await shop.mustRun("backup now --to /mnt/backups");
+  const restore = "restore /mnt/backups -n shop --no-volumes";
+  expect(await shop.mustRun(restore)).not.toContain("open in the backup");
+  await shop.mustRun("delete namespace shop");
+  expect(await shop.mustRun(restore)).toContain("port 5432 of db is open in the backup");
+  expect(await reachOf(shop, 5432)).toBe("server");
+});

@@ -155,6 +155,9 @@ describe("a closed port", () => {
   test.each<[string, AppVersion[]]>([
     ["had 0.0.0.0", [open, db()]],
     ["had 0.0.0.0, although its Service is gone", [open, db(), { services: service("db", "", "postgres:17") }]],
+    ["had 0.0.0.0, where the files now have 127.0.0.1", [open, db("127.0.0.1:5432:5432")]],
+    ["had 0.0.0.0, where the files now have one address", [open, db("10.0.0.5:5432:5432")]],
+    ["had 0.0.0.0, where the files now have no port", [open, { services: service("db", "", "postgres:17") }]],
     ["had no password", [web(router("a", 3000)), web(router("a", 3000, login))]],
   ])("stays closed in a rollback to a release that %s, and when its saved files are deployed", async (_, versions) => {
     const cluster = await clusterWith(...versions);
@@ -167,6 +170,24 @@ describe("a closed port", () => {
           .filter((port) => port !== "22/TCP"),
       ).toEqual([]);
     }
+  });
+
+  test.each(["10.0.0.5:5432:5432", "{target: 5432, published: 5432, mode: host, host_ip: 0.0.0.0}"])(
+    "stays closed in a rollback to the host port %s, and when its saved files are deployed",
+    async (port) => {
+      const cluster = await clusterWith(db(port), db("127.0.0.1:5432:5432"));
+      for (const fields of [{ copyOf: "release" }, { isSaved: true }] as const) {
+        await deployAs(cluster, db(port), fields);
+        const [container] = objectsOf(cluster, "Deployment").flatMap(containersOf);
+        expect(container?.ports).toMatchObject([{ hostPort: 5432, hostIP: "127.0.0.1" }]);
+      }
+    },
+  );
+
+  test.each(["0.0.0.0:5432:5432", "0.0.0.0:5433:5432"])("is not what a rollback makes of %s", async (port) => {
+    const cluster = await clusterWith(open, db(port, "postgres:17.1"));
+    await deployAs(cluster, open, { copyOf: "release" });
+    expect(localPorts(cluster)).toEqual([]);
   });
 
   test("opens only after its service has changed, and a coding agent's tools leave that to a person", async () => {
@@ -215,10 +236,13 @@ describe.each([
   test.each([
     ["public", []],
     ["local", [port]],
-  ])("is not asked about after the owner has marked it as %s", async (mark, expected) => {
+    ["public, local", [port]],
+  ])("is not asked about after the owner has marked it as %s", async (marks, expected) => {
     const cluster = await clusterOfEarlierRelease(version);
-    annotate(cluster, /-published$/, { [`wherry.io/${mark}-ports`]: port });
-    expect((await deployAs(cluster, version)).hazards).toEqual([]);
+    for (const mark of marks.split(", ")) annotate(cluster, /-published$/, { [`wherry.io/${mark}-ports`]: port });
+    const { hazards, plan } = await deployAs(cluster, version);
+    expect(hazards).toEqual([]);
+    expect(plan.notes.some(({ text }) => text.includes("wherry.io/public-ports"))).toBe(expected.length === 0);
     expect(localPorts(cluster)).toEqual(expected);
   });
 });

@@ -10,6 +10,7 @@ import {
   isExposed,
   publicEntryOf,
   reasonText,
+  withLoopbackHostPorts,
 } from "../../../../wherry_api/deploy/compose_ports.ts";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import {
@@ -17,38 +18,44 @@ import {
   formatEntries,
   localPortsAnnotation,
   localPortsOf,
-  loopbackAddress,
-  portIn,
   publicPortsAnnotation,
   publicPortsOf,
   withoutPublicTargets,
 } from "../../../../wherry_api/networking/local_ports.ts";
 import type { Bundle } from "../../bundle.ts";
 import type { Manifest } from "../../manifest.ts";
+import type { DeploymentRecord } from "../../record/record.ts";
 import { findByKindAndName, isKind, isServiceOf, projectOf } from "../../record/workloads.ts";
 import { isSet } from "../../settings/schema.ts";
 import { hazard, serviceChanges } from "../comparison.ts";
-import type { Hazard } from "../hazard.ts";
+import { closesPortOrRoute, opensPortOrRoute } from "../external_exposure.ts";
+import { closingHazardId, type Hazard } from "../hazard.ts";
 import type { ClusterSnapshot, LiveObject, PlanOptions } from "../plan.ts";
 import { manualAnnotationsOf } from "../restricted_routes.ts";
-
-/** The one question about all ports that an earlier release has opened. Confirming it closes them. */
-export const closingHazardId = "in-use:ports";
 
 /**
  * - "inherited": it should be private, but is open already, and stays so until the owner decides.
  * - "closing": the same in the owner's deploy of the files, which closes it if the owner confirms that.
  */
 type Outcome = "open" | "local" | "inherited" | "closing";
-type DecidedPort = ComposePort & { readonly outcome: Outcome };
+interface DecidedPort extends ComposePort {
+  readonly outcome: Outcome;
+  /** True if only the annotation that the owner has added keeps it open. */
+  readonly isMarkedByHand: boolean;
+  /** The Ingresses whose new, protected routes are the only reason to close it. It is open until one is served. */
+  readonly closedBy: readonly Manifest[];
+}
 
 export interface LocalPortsPlan {
   readonly bundle: Bundle;
   readonly hazards: readonly Hazard[];
   /** They describe a state, so each is shown once. */
   readonly lastingNotes: readonly Note[];
+  /** Those of `lastingNotes` to show even if an earlier deploy has shown them. */
+  readonly repeatedNotes: readonly Note[];
   /** For the next record. */
   readonly localPorts: string[];
+  readonly inheritedPorts: string[];
 }
 
 export function planLocalPorts(
@@ -57,36 +64,75 @@ export function planLocalPorts(
   options: PlanOptions,
   isApplied: (manifest: Manifest) => boolean,
 ): LocalPortsPlan {
-  const recorded = observed.record?.localPorts ?? [];
+  const { localPorts: recorded = [], inheritedPorts = [] } = observed.record ?? {};
   const ports = bundle.project === undefined ? [] : decidePorts(observed, bundle, options, isApplied);
-  if (ports.length === 0) return { bundle, hazards: [], lastingNotes: [], localPorts: recorded };
-  const manifests = bundle.manifests.map((manifest) => {
-    const { kind, namespace, name } = manifest;
-    const own = ports.filter(({ publisher }) => publisher.kind === kind.kind && publisher.name === name);
-    if (isKind(manifest, "NetworkPolicy")) return withClosedTargets(manifest, ports);
-    if (own.length === 0) return manifest;
-    return isKind(manifest, "Service")
-      ? withMarks(manifest, own, findByKindAndName(observed.objects, "Service", namespace, name)?.object)
-      : withLoopbackHostPorts(manifest, own);
-  });
+  if (ports.length === 0)
+    return { bundle, hazards: [], lastingNotes: [], repeatedNotes: [], localPorts: recorded, inheritedPorts: [] };
   const applied = ports.filter((port) => isPortApplied(bundle, port, isApplied));
   const closing = applied.filter(({ outcome }) => outcome === "closing");
   const localPorts = [
     ...recorded.filter((port) => !applied.some((one) => one.port === port)),
     ...applied.filter(isClosed).map(({ port }) => port),
   ];
+  // A failed deploy may have announced a closing that never came, and a rollback must say what it has not restored.
+  const isRepeated = (port: DecidedPort) =>
+    port.closedBy.length > 0 ||
+    (bundle.copyOf === "release" && isClosed(port) && (port.isChosen || port.reasons.length === 0));
+  const repeatedNotes = applied.filter(isRepeated).flatMap(notesOf);
+  const otherNotes = applied.filter((port) => !isRepeated(port)).flatMap(notesOf);
   return {
-    bundle: { ...bundle, manifests },
+    bundle: { ...bundle, manifests: manifestsWith(ports, observed, bundle) },
     hazards: closing.length === 0 ? [] : [closingHazard(closing, observed, bundle)],
-    lastingNotes: [...applied.flatMap(notesOf), ...unprotectedPortNotes(ports, bundle)],
+    lastingNotes: [...repeatedNotes, ...otherNotes, ...unprotectedPortNotes(ports, bundle)],
+    repeatedNotes,
     localPorts: [...new Set(localPorts)].sort(),
+    inheritedPorts: inheritedPorts.filter((port) => ports.some((one) => one.port === port && !applied.includes(one))),
   };
 }
 
+/** Returns the ports that an earlier release has opened and whose service is gone, so that the next deploy can ask. */
+export function inheritedPortsAfterRemoval(
+  { id, inheritedPorts = [] }: DeploymentRecord,
+  objects: readonly LiveObject[],
+  deleted: readonly LiveObject[],
+): string[] {
+  const live = objects.filter(({ namespace }) => namespace === id.namespace);
+  const removed = portsOf({ project: id.name }, deleted, live, []).filter(isExposed);
+  return [...new Set([...inheritedPorts, ...removed.map(({ port }) => port)])].sort();
+}
+
+function manifestsWith(ports: readonly DecidedPort[], { objects }: ClusterSnapshot, { manifests }: Bundle): Manifest[] {
+  const withPorts = (manifest: Manifest, decided: readonly DecidedPort[]): Manifest => {
+    const { kind, namespace, name, object } = manifest;
+    if (isKind(manifest, "NetworkPolicy")) return withClosedTargets(manifest, decided);
+    const own = decided.filter(({ publisher }) => publisher.kind === kind.kind && publisher.name === name);
+    if (own.length === 0) return manifest;
+    if (isKind(manifest, "Service"))
+      return withMarks(manifest, own, findByKindAndName(objects, "Service", namespace, name)?.object);
+    // A port with `mode: host` has no Service, so it gets the address in its container.
+    return own.some(isClosed) ? { ...manifest, object: withLoopbackHostPorts(object, own.filter(isClosed)) } : manifest;
+  };
+  const beforeRoutes = ports.map(
+    (port): DecidedPort => (port.closedBy.length > 0 ? { ...port, outcome: "open" } : port),
+  );
+  return manifests.map((manifest) => {
+    const closed = ports.filter(({ closedBy }) => closedBy.includes(manifest));
+    if (closed.length === 0) return withPorts(manifest, beforeRoutes);
+    const closers = manifests.filter((one) => closed.some((port) => isPublisherOf(port, one) || isPolicyOf(port, one)));
+    return { ...manifest, portClosers: closers.map((one) => withPorts(one, ports)) };
+  });
+}
+
+const isPublisherOf = ({ publisher }: ComposePort, one: LiveObject) =>
+  isKind(one, publisher.kind) && one.name === publisher.name;
+
+const isPolicyOf = ({ service }: ComposePort, one: LiveObject) =>
+  isKind(one, "NetworkPolicy") && one.name === `${service}-networks`;
+
 const isClosed = ({ outcome }: DecidedPort) => outcome === "local" || outcome === "closing";
 
-const isPortApplied = ({ manifests }: Bundle, { publisher }: ComposePort, isApplied: (one: Manifest) => boolean) =>
-  manifests.some((one) => isKind(one, publisher.kind) && one.name === publisher.name && isApplied(one));
+const isPortApplied = ({ manifests }: Bundle, port: ComposePort, isApplied: (one: Manifest) => boolean) =>
+  manifests.some((one) => isPublisherOf(port, one) && isApplied(one));
 
 function decidePorts(
   observed: ClusterSnapshot,
@@ -112,36 +158,81 @@ function decidePorts(
     bundle.isSaved !== true &&
     bundle.owner?.type !== "source";
 
+  // A port is known by its number, so it keeps its state if its service is renamed.
+  const beforeOf = (next: ComposePort) =>
+    livePorts.find(({ port, isLocal, isChosen }) => port === next.port && !(isLocal && isChosen));
+  const liveServiceOf = (next: ComposePort) =>
+    livePorts.find(({ port, publisher }) => port === next.port && publisher.kind === "Service");
+  const wasClosed = (next: ComposePort) =>
+    liveServiceOf(next)?.isLocal ?? (!beforeOf(next) && observed.record?.localPorts?.includes(next.port) === true);
+  // The owner has not closed a port by giving it another public number.
+  const isOpenNow = (next: ComposePort) =>
+    livePorts
+      .filter(({ isLocal, address }) => !isLocal && (address === undefined || address === next.address))
+      .some(
+        (one) => one.port === next.port || (one.isChosen && one.service === next.service && one.target === next.target),
+      );
+
   const outcomeOf = (next: ComposePort): Outcome => {
-    // A port is known by its number, so it keeps its state if its service is renamed.
-    const before = livePorts.find(({ port, isLocal, isChosen }) => port === next.port && !(isLocal && isChosen));
-    const liveService = livePorts.find(({ port, publisher }) => port === next.port && publisher.kind === "Service");
-    const wasClosed = liveService?.isLocal ?? (!before && observed.record?.localPorts?.includes(next.port) === true);
     if (next.isChosen) {
+      if (next.isLocal) return "open";
+      if (isRollback) return wasClosed(next) || (next.reasons.length > 0 && !isOpenNow(next)) ? "local" : "open";
       // After a rollback, the saved files may still have the address that the owner has since removed.
-      const mayReopen = !isRollback && !(bundle.isSaved && liveService?.isChosen);
-      const isServicePort = next.publisher.kind === "Service";
-      return wasClosed && !mayReopen && (isServicePort || !next.isLocal) ? "local" : "open";
+      return wasClosed(next) && bundle.isSaved && liveServiceOf(next)?.isChosen !== false ? "local" : "open";
     }
-    if (wasClosed) return "local";
+    if (wasClosed(next)) return "local";
     if (next.reasons.length === 0) return "open";
-    const isInherited = before && isExposed(before) && next.reasons.every((one) => before.reasons.includes(one));
-    if (!isInherited) return "local";
-    return isOwnersDeploy && isPortApplied(bundle, next, isApplied) ? "closing" : "inherited";
+    const before = beforeOf(next);
+    const asks = isOwnersDeploy && isPortApplied(bundle, next, isApplied);
+    if (before === undefined) return asks && observed.record?.inheritedPorts?.includes(next.port) ? "closing" : "local";
+    if (!isExposed(before) || !next.reasons.every((one) => before.reasons.includes(one))) return "local";
+    return asks ? "closing" : "inherited";
   };
-  return portsOf(bundle, bundle.manifests, nextObjects, nextEngines)
-    .map((port) => ({ ...port, isChosen: port.isChosen || isMarkedByHand(port, live) }))
-    .map((port) => ({ ...port, outcome: outcomeOf(port) }));
+
+  const closedByOf = (next: ComposePort): Manifest[] => {
+    const before = liveServiceOf(next);
+    const isPlainlyOpen = before?.publisher.name === next.publisher.name && !before.isLocal && !before.isChosen;
+    if (!isPlainlyOpen || before.reasons.length > 0 || next.isChosen) return [];
+    const hasReasonWith = (ingress: LiveObject | undefined) => {
+      const objects = nextObjects.filter((one) => !isKind(one, "Ingress") || one.name === ingress?.name);
+      const ports = portsOf(bundle, bundle.manifests, objects, nextEngines);
+      return ports.some(({ port, reasons }) => port === next.port && reasons.length > 0);
+    };
+    if (hasReasonWith(undefined)) return [];
+    const protecting = nextObjects.filter((one) => isKind(one, "Ingress") && hasReasonWith(one));
+    const withNewRoutes = bundle.manifests.filter(
+      (one) =>
+        isKind(one, "Ingress") &&
+        isApplied(one) &&
+        protecting.some(({ name }) => name === one.name) &&
+        onlyAddsRoutes(one, live),
+    );
+    return withNewRoutes.length === protecting.length && isPortApplied(bundle, next, isApplied) ? withNewRoutes : [];
+  };
+
+  return portsOf(bundle, bundle.manifests, nextObjects, nextEngines).map((declared) => {
+    // The mark keeps a port open, but opens no closed one.
+    const isMarkedByHand = !declared.isChosen && !wasClosed(declared) && hasPublicMark(declared, live);
+    const port = { ...declared, isChosen: declared.isChosen || isMarkedByHand };
+    const outcome = outcomeOf(port);
+    return { ...port, outcome, isMarkedByHand, closedBy: outcome === "local" ? closedByOf(port) : [] };
+  });
+}
+
+/** An Ingress that also loses a route is written at the start of the deploy, with its protection. */
+function onlyAddsRoutes({ object, namespace, name }: Manifest, live: readonly LiveObject[]): boolean {
+  const current = findByKindAndName(live, "Ingress", namespace, name)?.object;
+  return opensPortOrRoute(object, current) && !(current && closesPortOrRoute(object, current));
 }
 
 /** The mark outlives applies, because it is not in the last applied configuration. */
-function isMarkedByHand({ port, publisher }: ComposePort, live: readonly LiveObject[]): boolean {
-  const object = live.find((one) => isKind(one, publisher.kind) && one.name === publisher.name)?.object;
-  return publicPortsOf({ metadata: { annotations: manualAnnotationsOf(object) } }).includes(port);
+function hasPublicMark(port: ComposePort, live: readonly LiveObject[]): boolean {
+  const object = live.find((one) => isPublisherOf(port, one))?.object;
+  return publicPortsOf({ metadata: { annotations: manualAnnotationsOf(object) } }).includes(port.port);
 }
 
 function portsOf(
-  { project }: Bundle,
+  { project }: Pick<Bundle, "project">,
   workloads: readonly LiveObject[],
   objects: readonly LiveObject[],
   withEngine: readonly string[],
@@ -177,20 +268,9 @@ function withMarks(manifest: Manifest, ports: readonly DecidedPort[], live: AnyO
   return { ...manifest, addedAnnotations: { ...manifest.addedAnnotations, ...marks } };
 }
 
-/** A port with `mode: host` has no Service, so it gets the address in its container. */
-function withLoopbackHostPorts(manifest: Manifest, ports: readonly DecidedPort[]): Manifest {
-  const closed = ports.filter(isClosed).map(({ port }) => port);
-  if (closed.length === 0) return manifest;
-  const object = structuredClone(manifest.object);
-  const containers = ["initContainers", "containers"].flatMap((key) => listAt(object, "spec", "template", "spec", key));
-  for (const port of containers.flatMap((container) => listAt(container, "ports")).filter(isRecord))
-    if (closed.includes(portIn(port, "hostPort"))) port.hostIP ??= loopbackAddress;
-  return { ...manifest, object };
-}
-
 /** Closes the ports to other apps. That also keeps other hosts out at a node of an earlier release. */
 function withClosedTargets(policy: Manifest, ports: readonly DecidedPort[]): Manifest {
-  const own = ports.filter(({ service }) => policy.name === `${service}-networks`);
+  const own = ports.filter((port) => isPolicyOf(port, policy));
   const open = own.filter((port) => !isClosed(port) && !port.isLocal).map(({ target }) => target);
   const closed = own.filter((port) => isClosed(port) && !open.includes(port.target)).map(({ target }) => target);
   const spec = fieldOf(policy.object, "spec");
@@ -204,6 +284,10 @@ function notesOf(one: DecidedPort): Note[] {
   const port = composeText(one.port);
   const entry = publicEntryOf(one);
   if (isLocal || outcome === "inherited") return [];
+  if (outcome === "open" && one.isMarkedByHand && reasons.length > 0)
+    return [
+      noteOf`PublicPort: port ${port} of ${service} is open to other hosts and apps, although it ${reasonText(one)}, because the annotation ${publicPortsAnnotation} of ${one.publisher.name} lists it`,
+    ];
   if (outcome === "open")
     return reasons.length === 0
       ? []
@@ -243,7 +327,9 @@ function closingHazard(ports: readonly DecidedPort[], { objects }: ClusterSnapsh
   });
   const them = ports.length === 1 ? "it" : "them";
   const entries = ports.map((port) => `"${publicEntryOf(port)}"`).join(", ");
-  const message = `${descriptions.join(", and ")}. Any host can reach ${them} now. This deploy would serve ${them} only at the server's 127.0.0.1, which cuts off any client on another host or in another app`;
-  const remedy = `To keep ${them} open, write ${entries} in ports, or run "${commands.join(" && ")}"`;
+  const message = `${descriptions.join(", and ")}. An earlier version of Wherry opened ${them} to every host. Choose whether to close ${them}: a closed port is served only at the server's 127.0.0.1, so clients on other hosts and in other apps cannot connect`;
+  const canBeMarked = ports.every((port) => objects.some((one) => isPublisherOf(port, one)));
+  const alternative = canBeMarked ? `, or run "${commands.join(" && ")}"` : "";
+  const remedy = `To keep ${them} open, write ${entries} in ports${alternative}`;
   return { ...hazard("in-use", [], message, remedy), id: closingHazardId };
 }
