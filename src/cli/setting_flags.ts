@@ -13,6 +13,7 @@ import type { Cli } from "./cli.ts";
 import { type DomainFlags, domainChangeOf } from "./domain_flags.ts";
 import { UsageError } from "./errors.ts";
 import { collect } from "./flags.ts";
+import { absolutePath } from "./path.ts";
 import { readVariableFlags } from "./variable_flags.ts";
 
 /**
@@ -181,4 +182,10 @@ function parseProbe(text: string): string {
 function parsePort(text: string): number {
   if (/^[1-9]\d*$/.test(text) && Number(text) <= 65535) return Number(text);
   throw new InvalidArgumentError("It must be a number from 1 to 65535.");
+}
+
+/** Returns the absolute paths of --env-file. */
+export function envFilesOf({ env }: Cli, parsedFlags: object): string[] {
+  const { envFile = [] }: Pick<SettingFlags, "envFile"> = parsedFlags;
+  return envFile.map((file) => absolutePath(env.workingDirectory, file));
 }

@@ -22,6 +22,17 @@ export async function listTracked({ env }: Cli, directory: string, ...flags: str
   return (await readOutput(git, "list the tracked files")).split("\0");
 }
 
+/** The paths are relative to `top`, the repository's root. A directory that a rule names stands for its contents. */
+export async function listIgnored({ env }: Cli, top: string): Promise<string[]> {
+  const flags = ["--porcelain", "-z", "--ignored=matching", "--untracked-files=all", "--no-renames"];
+  const args = ["-C", top, "--no-optional-locks", "status", ...flags, "--ignore-submodules"];
+  const output = await readOutput(
+    env.commandRunner.start("git", args, undefined, gitTimeoutMs),
+    "list the ignored files",
+  );
+  return output.split("\0").flatMap((line) => (line.startsWith("!! ") ? line.slice(3).replace(/\/$/, "") : []));
+}
+
 /** A command walks a project several times. */
 const warned = new WeakSet<Cli>();
 

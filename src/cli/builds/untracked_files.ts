@@ -14,12 +14,15 @@ import { showNotices } from "../output/events.ts";
 import { printable } from "../output/table.ts";
 import { shellQuote } from "../ssh.ts";
 import { diskBuildFiles } from "./disk_files.ts";
+import { type AppVariables, adviseOnVariables, type VariableAdvice } from "./env_file_advice.ts";
 
 export interface BuildsOnDisk extends Pick<SelectionRequest, "app" | "builds"> {
   /** The project's directory. */
   readonly directory: string;
   /** The absolute paths of the project's env files. */
   readonly envFiles: readonly string[];
+  /** Absent if the command builds an image, and not an app. */
+  readonly variables?: AppVariables;
   readonly allow: readonly string[] | undefined;
 }
 
@@ -39,14 +42,14 @@ export async function selectBuildFiles(cli: Cli, request: BuildsOnDisk): Promise
     checkout: { directory, envFiles, git: new IgnoredFiles(cli, directory) },
     deployer: builds.length === 0 ? "owner" : await deployerOf(cli, app, directory),
   });
-  const answers = [...allow];
-  for (const hazard of canAskAboutHazards(cli) ? select(allow).hazards : []) {
-    const answer = await askAbout(cli, hazard);
-    if (answer === undefined) break;
-    answers.push(answer);
+  let selection = select(allow);
+  if (selection.hazards.length > 0) {
+    const { hazards, questions } = selection;
+    const advice = request.variables && (await adviseOnVariables(cli, directory, questions, request.variables));
+    const answers = canAskAboutHazards(cli) ? await askAbout(cli, hazards, advice) : [];
+    selection = select([...allow, ...answers]);
+    if (selection.hazards.length > 0) throw refusal(hazards, advice);
   }
-  const selection = select(answers);
-  if (selection.hazards.length > 0) throw refusal(selection.hazards);
   usedAllowByCommand.set(cli.flags, selection.usedAllow);
   await showNotices(cli, ...selection.notes.map((note) => ({ ...note, text: printable(note.text) })));
   return selection;
@@ -64,25 +67,41 @@ async function deployerOf(cli: Cli, app: ProjectRef, directory: string): Promise
   return isNew || (await readSettings(api, id))?.directories[0] === directory ? "owner" : "colleague";
 }
 
-/** Returns the value of --allow for the user's choice, or undefined if they have made none. */
-async function askAbout(cli: Cli, hazard: Hazard): Promise<string | undefined> {
-  const { id, alternativeId } = hazard;
-  const question = alternativeId ? "Build with it (y), or leave it out (n)? [y/n] " : "Build without it? [y/N] ";
-  const answer = await ask(cli.env.terminal, `warning: ${printable(hazardText(hazard))}\n${question}`);
-  if (/^y(es)?$/i.test(answer)) return id;
-  return /^no?$/i.test(answer) ? alternativeId : undefined;
+const idsWith = (hazards: readonly Hazard[]) => hazards.map(({ id }) => id);
+const idsWithout = (hazards: readonly Hazard[]) => hazards.map(({ id, alternativeId }) => alternativeId ?? id);
+const hasChoice = (hazards: readonly Hazard[]) => hazards.some(({ alternativeId }) => alternativeId !== undefined);
+
+const quoted = (word: string) => (/^[\w:./@+,-]+$/.test(word) ? word : shellQuote(word));
+const flagsOf = (ids: readonly string[], envFiles: readonly string[] = []) =>
+  [...ids.map((id) => `--allow ${quoted(id)}`), ...envFiles.map((file) => `--env-file ${quoted(file)}`)].join(" ");
+
+const textsOf = (hazards: readonly Hazard[], advice: VariableAdvice | undefined) =>
+  hazards.map((hazard) => hazardText(advice && hazard.alternativeId ? { ...hazard, remedy: advice.remedy } : hazard));
+
+/** Asks one question about all paths. Returns the values of --allow for the user's choice, if they have made one. */
+async function askAbout(cli: Cli, hazards: readonly Hazard[], advice: VariableAdvice | undefined): Promise<string[]> {
+  const lines = textsOf(hazards, advice).map((text) => `warning: ${text}`);
+  if (advice !== undefined && advice.envFiles.length > 0)
+    lines.push(
+      `To leave it out and keep the variables, press Enter and add: ${flagsOf(idsWithout(hazards), advice.envFiles)}`,
+    );
+  const leaveOut = advice?.losesVariables ? "leave it out and run without its variables" : "leave it out";
+  lines.push(hasChoice(hazards) ? `Build with it (y), or ${leaveOut} (n)? [y/n] ` : "Build without it? [y/N] ");
+  const answer = await ask(cli.env.terminal, lines.map(printable).join("\n"));
+  if (/^y(es)?$/i.test(answer)) return idsWith(hazards);
+  return hasChoice(hazards) && /^no?$/i.test(answer) ? idsWithout(hazards) : [];
 }
 
-const flagOf = (id: string) => `--allow ${/^[\w:./@+-]+$/.test(id) ? id : shellQuote(id)}`;
-
-function refusal(hazards: readonly Hazard[]): Error {
-  const lines = hazards.flatMap((hazard) => {
-    const { id, alternativeId } = hazard;
-    const choices = alternativeId
-      ? [`To leave it out, add: ${flagOf(alternativeId)}`, `To build with it, add: ${flagOf(id)}`]
-      : [`To build without it, add: ${flagOf(id)}`];
-    return [`  ${hazardText(hazard)}`, ...choices.map((choice) => `    ${choice}`)];
-  });
+function refusal(hazards: readonly Hazard[], advice: VariableAdvice | undefined): Error {
+  const choices = hasChoice(hazards)
+    ? [
+        `To leave it out, add: ${flagsOf(idsWithout(hazards), advice?.envFiles)}`,
+        `To build with it, add: ${flagsOf(idsWith(hazards))}`,
+      ]
+    : [`To build without it, add: ${flagsOf(idsWith(hazards))}`];
+  if (hazards.some(({ alternativeId }) => alternativeId?.includes(",")))
+    choices.push("To build with only some of the paths, divide them between the two flags.");
+  const lines = [...textsOf(hazards, advice).map((text) => `  ${text}`), ...choices.map((choice) => `    ${choice}`)];
   const cause = ["nothing was changed:", ...lines.map(printable), "Wherry remembers the answer."].join("\n");
   return withFailure(new Error(cause), { code: "Hazard", cause, flags: hazards.flatMap(({ id }) => ["--allow", id]) });
 }

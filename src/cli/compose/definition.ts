@@ -52,6 +52,8 @@ export interface ProjectDefinition {
   readonly readTexts: ReadonlyMap<string, string>;
   /** True if --env-file replaces .env. */
   readonly ignoresDotEnv?: boolean | undefined;
+  /** The absolute paths of a Compose command's --env-file. */
+  readonly givenEnvFiles?: readonly string[] | undefined;
   /** The directory that a Dockerfile app's paths are relative to. */
   readonly root?: string | undefined;
   /** The generated values of variables such as SERVICE_PASSWORD_DB. They are stored in the cluster on deploy. */
@@ -186,6 +188,7 @@ export async function readDefinition(
     return {
       ...{ name, givenName, overriddenName, paths, fullProject, enabledProject, generated, settings, saved, readTexts },
       ignoresDotEnv: (envFiles !== undefined && !dockerfileApp) || undefined,
+      givenEnvFiles: options.envFiles,
       root: dockerfileApp?.root,
       projectForImages: dockerfileApp && ((images, earlier) => read(name, { images, earlier })),
       withName: (other) => buildDefinition(other),

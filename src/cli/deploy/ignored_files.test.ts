@@ -47,6 +47,18 @@ test("a file is ignored if a .gitignore at or above it names it, and Git does no
   expect(await ignoredIn(`${root}/apps/shop`, paths)).toEqual({ found: untracked, problem: undefined });
 });
 
+test("Git's rules outside of .gitignore count too, unless they name the entire project", async () => {
+  const own = { "shop/notes/a.txt": "", "shop/new/my.ini": "", "shop/new/code": "", "shop/only/my.ini": "" };
+  const root = checkout({ ...own, global: "my.ini" }, "init -q", "config core.excludesFile global");
+  mkdirSync(`${root}/.git/info`, { recursive: true });
+  writeFileSync(`${root}/.git/info/exclude`, "notes/");
+  const ignored = ["notes/a.txt", "new/my.ini", "only/my.ini"];
+  const asked = [...ignored, "new/code", "only/absent"];
+  expect(await ignoredIn(`${root}/shop`, asked)).toEqual({ found: ignored, problem: undefined });
+  writeFileSync(`${root}/.git/info/exclude`, "shop/");
+  expect((await ignoredIn(`${root}/shop`, ["new/code"])).found).toEqual([]);
+});
+
 test("without a repository, or without Git, the rules alone decide", async () => {
   const found = [...untracked, "conf/förced.ini"];
   expect(await ignoredIn(`${checkout(files)}/apps/shop`, paths)).toEqual({ found, problem: undefined });

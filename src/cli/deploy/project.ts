@@ -61,7 +61,7 @@ export async function deployProject(
   await checkDataNotInUseOnHost(cli, preBuildPlan);
   const review = (preview: Preview) => checkDomainIsKept(cli, target, request, preview);
   const { builds } = preBuildPlan.converted;
-  const selection = await selectProjectFiles(cli, preBuildPlan, builds, request.allow);
+  const selection = await selectProjectFiles(cli, preBuildPlan, builds, request.allow, request.envFiles ?? []);
   for (const note of keptMounts?.notes() ?? []) await showNotices(cli, noteOf`IgnoredFiles: ${printable(note)}`);
   const { api } = await cli.session();
   if (request.isDryRun) {

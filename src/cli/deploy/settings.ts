@@ -25,6 +25,8 @@ export interface DeployRequest {
   readonly files?: string[] | undefined;
   readonly change: SettingsChange;
   readonly hasEnvFile: boolean;
+  /** The absolute paths of --env-file, which a build must not get unasked. */
+  readonly envFiles?: readonly string[] | undefined;
   /** True for `wherry env`. */
   readonly isVariableChange?: boolean | undefined;
   /** True to start from the running release's settings, even if a failed deploy has left others. */

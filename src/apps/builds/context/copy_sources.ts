@@ -11,13 +11,15 @@ export interface CopySource {
   readonly parts: readonly string[];
   /** The patterns of --exclude. */
   readonly excludes: readonly string[];
+  /** Set if the image's layers need not show what was read: for a bind mount, and in an earlier stage. */
+  readonly leavesNoLayer?: true;
 }
 
 type Variables = ReadonlyMap<string, string>;
 
 /** `args` are the build's arguments. All stages count, even those that the target does not need. */
 export function copySources(dockerfile: string, args: Readonly<Record<string, string | null>> = {}): CopySource[] {
-  const sources: CopySource[] = [];
+  let sources: CopySource[] = [];
   const variables = new Map<string, string>();
   // A variable with several values, as in different stages, may have any of them.
   const define = (name: string, value: string) =>
@@ -35,6 +37,7 @@ export function copySources(dockerfile: string, args: Readonly<Record<string, st
         if (!/^(<<|\w+:\/\/|git@)/.test(path))
           sources.push({ from, parts: partsOf(path), excludes: valuesOf("exclude") });
     } else if (/^RUN$/i.test(keyword)) sources.push(...valuesOf("mount").flatMap(bindSource));
+    else if (/^FROM$/i.test(keyword)) sources = sources.map((source) => ({ ...source, leavesNoLayer: true }));
     else if (/^ENV$/i.test(keyword) && !/^[^\s=]+=/.test(rest)) define(rest.split(/\s/)[0] ?? "", "$unknown");
     else if (/^(ARG|ENV)$/i.test(keyword))
       for (const word of wordsOf(rest)) {
@@ -103,7 +106,7 @@ function bindSource(mount: string): CopySource | [] {
   const options = new Map(mount.split(",").map((one) => splitAtEquals(one) as [string, string | undefined]));
   if ((options.get("type") ?? "bind") !== "bind") return [];
   const path = options.get("source") ?? options.get("src") ?? ".";
-  return { from: options.get("from"), parts: partsOf(path), excludes: [] };
+  return { from: options.get("from"), parts: partsOf(path), excludes: [], leavesNoLayer: true };
 }
 
 /** Whether one part of a path matches a pattern. A malformed pattern matches anything. */

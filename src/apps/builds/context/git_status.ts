@@ -1,4 +1,4 @@
-/** Tells a checkout's own files from its code: a `.gitignore` names them, and Git does not track them. */
+/** Tells a checkout's own files from its code: Git ignores them, and does not track them. */
 import { posix } from "node:path";
 import { describeError } from "../../../env/log.ts";
 import { GitIgnore } from "./gitignore.ts";
@@ -8,6 +8,8 @@ interface Files {
   readFile(path: string): Promise<Uint8Array>;
   /** Lists the files that the repository in `top` tracks. Absent if Git cannot be asked. */
   listTracked?(top: string): Promise<readonly string[]>;
+  /** Lists the existing paths that any of Git's rules names, also one in `.git/info/exclude` or a global file. */
+  listIgnored?(top: string): Promise<readonly string[]>;
 }
 
 interface Rules {
@@ -16,6 +18,13 @@ interface Rules {
   readonly rules: GitIgnore;
   /** The tracked files, and the directories that have any. Undefined if Git cannot tell. */
   readonly tracked: () => Promise<ReadonlySet<string> | undefined>;
+  /** The paths of `listIgnored`. Empty if Git cannot tell. */
+  readonly ignored: () => Promise<ReadonlySet<string>>;
+}
+
+function hasSelfOrAncestor(paths: ReadonlySet<string>, path: string): boolean {
+  for (let one = path; one !== "."; one = posix.dirname(one)) if (paths.has(one)) return true;
+  return false;
 }
 
 /** Paths are absolute, and need not exist. */
@@ -34,9 +43,10 @@ export class GitStatus {
 
   /** Whether the path is ignored. A directory is not if Git tracks a file in it. */
   async has(file: string, isDirectory = false): Promise<boolean> {
-    const { top, rules, tracked } = await this.#rulesIn(posix.dirname(file));
+    const { top, rules, tracked, ignored } = await this.#rulesIn(posix.dirname(file));
     const path = posix.relative(top, file);
-    return rules.excludes(path, isDirectory) && (await tracked())?.has(path) !== true;
+    const isNamed = rules.excludes(path, isDirectory) || hasSelfOrAncestor(await ignored(), path);
+    return isNamed && (await tracked())?.has(path) !== true;
   }
 
   /** Undefined outside of a repository, and if Git does not answer. */
@@ -78,7 +88,24 @@ export class GitStatus {
   #newRules(top: string, isRepository: boolean): Rules {
     let tracked: ReturnType<Rules["tracked"]> | undefined;
     const list = async () => (isRepository ? this.#listTracked(top) : undefined);
-    return { top, rules: new GitIgnore("", { hasDefaults: false }), tracked: () => (tracked ??= list()) };
+    let ignored: ReturnType<Rules["ignored"]> | undefined;
+    return {
+      top,
+      rules: new GitIgnore("", { hasDefaults: false }),
+      tracked: () => (tracked ??= list()),
+      ignored: () => (ignored ??= isRepository ? this.#listIgnored(top) : Promise.resolve(new Set())),
+    };
+  }
+
+  async #listIgnored(top: string): Promise<Set<string>> {
+    try {
+      const paths = (await this.#files.listIgnored?.(top)) ?? [];
+      // A rule that ignores the entire project says nothing about its files.
+      return new Set(paths.filter((path) => !`${this.#project}/`.startsWith(posix.join(top, path, "/"))));
+    } catch (error) {
+      this.gitProblem ??= describeError(error).split("\n")[0];
+      return new Set();
+    }
   }
 
   async #listTracked(top: string): Promise<Set<string> | undefined> {

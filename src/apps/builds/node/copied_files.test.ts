@@ -54,3 +54,16 @@ test.each([
     "public/css/a.css",
   ]);
 });
+
+test.each<[Step, string[]]>([
+  [["COPY /app /app # buildkit", "app/config.json"], ["config.json"]],
+  [["COPY /srv/web . # buildkit", "srv/web/config.json"], ["config.json"]],
+  [
+    ["COPY /src /opt/x # buildkit", "opt/x/Dockerfile", "opt/x/config.json"],
+    ["Dockerfile", "config.json"],
+  ],
+  [["COPY /srv/web/dist /www # buildkit", "www/index.html"], []],
+  [["COPY /venv /venv # buildkit", "venv/lib/a.py"], []],
+])("a copy from another stage counts if it is of the project's directory (%j)", async (step, expected) => {
+  expect(await copiedFilesIn(imageOf([["WORKDIR /srv/web"], step], (layer) => layer))).toEqual(expected);
+});

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { archivedImages, documentAt, scanArchive } from "../../../lib/images/archive.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { matchesPart } from "../context/copy_sources.ts";
-import { isEnvFileName } from "../context/file_kinds.ts";
+import { isEnvFileName, isPackageDirectory } from "../context/file_kinds.ts";
 import { maxContextEntries, maxCopiedFiles } from "../protocol.ts";
 
 const Config = z.object({
@@ -24,7 +24,7 @@ export async function copiedFilesIn(archive: AsyncIterable<Uint8Array>): Promise
   const { history = [] } = documentAt(contents, config, Config) ?? {};
   if (history.length === 0 && layers.length > 0) throw new Error("the image has no history");
   const remainingLayers = [...layers];
-  const found = new Set<string>();
+  const copies: Copy[] = [];
   let workingDirectory = "/";
   for (const { created_by: instruction, empty_layer: isEmpty } of history) {
     const layer = isEmpty ? "" : (remainingLayers.shift() ?? "");
@@ -37,19 +37,38 @@ export async function copiedFilesIn(archive: AsyncIterable<Uint8Array>): Promise
     if (keyword !== "COPY" && keyword !== "ADD") continue;
     const destination = posix.resolve(workingDirectory, operands.pop() ?? ".");
     const files = listings.get(contents.links.get(layer) ?? layer) ?? [];
-    for (const path of contextPathsOf(files, operands, destination)) found.add(path);
+    copies.push({ files, sources: operands, destination });
   }
+  const found = new Set(copies.flatMap((copy) => contextPathsOf(copy, workingDirectory)));
   const rank = (path: string) => (isEnvFileName(path) ? 0 : path.split("/").length);
   return [...found].sort((a, b) => rank(a) - rank(b)).slice(0, maxCopiedFiles);
 }
 
-/** `files` are the absolute paths in the layer that one instruction has made. */
-function contextPathsOf(files: readonly string[], sources: readonly string[], destination: string): string[] {
+interface Copy {
+  /** The absolute paths in the layer that one instruction has made. */
+  readonly files: readonly string[];
+  readonly sources: readonly string[];
+  readonly destination: string;
+}
+
+/** Whether a copy from another stage seems to be the project's whole directory, and not only a build's output. */
+function isOfProject({ sources, destination }: Copy, copied: readonly string[], appDirectory: string): boolean {
+  if (copied.includes("Dockerfile") || copied.includes(".gitignore")) return true;
+  const source = posix.resolve("/", sources[0] ?? "");
+  if (source === "/" || isPackageDirectory(source)) return false;
+  return source === appDirectory || (source === destination && posix.dirname(source) === "/");
+}
+
+/** `appDirectory` is the image's working directory. */
+function contextPathsOf(copy: Copy, appDirectory: string): string[] {
+  const { files, sources, destination } = copy;
   const copied = files.map((file) => posix.relative(destination, file)).filter((path) => !path.startsWith("../"));
   // The history does not show --from, but such a source is usually absolute. Docker's classic builder shows a digest.
   const isInContext = (source: string) => !/^(\/|\w+:|in$|<<)|\.(tar(\.\w+)?|tgz)$/.test(source);
-  if (!sources.every(isInContext))
-    return copied.map((path) => path || posix.basename(destination)).filter((path) => /^\.env[^/]*$/.test(path));
+  if (!sources.every(isInContext)) {
+    const paths = copied.map((path) => path || posix.basename(destination));
+    return isOfProject(copy, copied, appDirectory) ? paths : paths.filter((path) => /^\.env[^/]*$/.test(path));
+  }
   const isFileOf = (source: string, path: string) => !path.includes("/") && matchesPart(posix.basename(source), path);
   const directories = sources.filter((source) => !/[*?[]/.test(source) && !copied.some((one) => isFileOf(source, one)));
   return copied.flatMap((path) => {

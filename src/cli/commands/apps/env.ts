@@ -2,6 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { composeServicesOf, select, selectForChange, selectionHelp } from "../../apps/selection.ts";
 import { changeVariables, listVariables, overriddenNotes } from "../../apps/variables.ts";
+import { rememberEnvFiles } from "../../builds/remember_env_files.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { UsageError } from "../../errors.ts";
@@ -9,6 +10,7 @@ import { collect, parseDurationMs } from "../../flags.ts";
 import { eventsOption, showNotices } from "../../output/events.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 import { printable } from "../../output/table.ts";
+import { absolutePath } from "../../path.ts";
 import { printJson } from "../../sources/source_api.ts";
 import { readVariableFlags } from "../../variable_flags.ts";
 
@@ -50,6 +52,8 @@ export function define(cli: Cli) {
         if (service !== undefined)
           throw new UsageError(`variables belong to the whole app: leave out "/${service.name}"`);
         const variables = await readVariableFlags(cli, { envFile, env: changes });
+        const files = (envFile ?? []).map((file) => absolutePath(cli.env.workingDirectory, file));
+        await rememberEnvFiles(cli, id, files);
         await changeVariables(cli, selection, variables, { allow, waitsForVerdict: wait, timeoutMs: timeout });
         return showNotices(cli, ...(await overriddenNotes(cli, selection, variables)));
       }

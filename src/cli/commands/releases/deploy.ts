@@ -2,6 +2,7 @@ import { posix } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { requireRoleDeploy } from "../../access/own_role.ts";
+import { rememberEnvFiles } from "../../builds/remember_env_files.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption, withAllowFlagHints } from "../../compose/hazards.ts";
 import { detectFirst } from "../../deploy/detect.ts";
@@ -21,7 +22,7 @@ import { collect, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { eventsOption, showNotices } from "../../output/events.ts";
 import { absolutePath } from "../../path.ts";
-import { policyChangeOf, settingsChangeOf, withSettingFlags } from "../../setting_flags.ts";
+import { envFilesOf, policyChangeOf, settingsChangeOf, withSettingFlags } from "../../setting_flags.ts";
 
 export function define(cli: Cli) {
   return withSettingFlags(new Command())
@@ -83,6 +84,7 @@ export function define(cli: Cli) {
         files: flags.file?.map((file) => posix.relative(directory, absolutePath(directory, file)) || "."),
         change: await settingsChangeOf(cli, flags),
         hasEnvFile: "envFile" in flags,
+        envFiles: envFilesOf(cli, flags),
         dropsFailedFlags: flags.dropFailedFlags,
         pull: flags.pull,
         noCache: !flags.cache,
@@ -112,6 +114,7 @@ export function define(cli: Cli) {
       if (namesFiles && flags.savedFiles) throw new UsageError("--saved-files cannot be combined with DIR or --file");
       const savedApp = namesFiles ? undefined : await findAppToReconfigure(cli, request, flags.savedFiles === true);
       if (savedApp !== undefined) {
+        if (!flags.dryRun) await rememberEnvFiles(cli, savedApp, envFilesOf(cli, flags));
         const deployed = await withAllowFlagHints(deploySavedApp(cli, savedApp, request));
         return deployed && reportDeploy(cli, deployed);
       }

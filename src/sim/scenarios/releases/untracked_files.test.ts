@@ -15,14 +15,21 @@ const code = (version: number, steps = "COPY . /app") => ({
 });
 const repository = { ".git/HEAD": "", ".git/config": "token" };
 
-function useGit(cluster: SimCluster): void {
+interface GitBehavior {
+  /** What a rule outside of .gitignore names. */
+  readonly excluded?: string;
+  readonly failure?: string;
+}
+
+function useGit(cluster: SimCluster, { excluded, failure }: GitBehavior = {}): void {
   const tracked = [...Object.keys(code(0)), "compose.yaml", ".dockerignore"].join("\0");
   cluster.clientPrograms = {
     start: (_, args) => ({
       output: (async function* () {
         if (args.includes("ls-files")) yield Buffer.from(tracked);
+        if (args.includes("status") && excluded !== undefined) yield Buffer.from(`!! ${excluded}\0`);
       })(),
-      exited: Promise.resolve({ code: 0, stderr: "" }),
+      exited: Promise.resolve({ code: failure === undefined ? 0 : 128, stderr: failure ?? "" }),
     }),
   };
 }
@@ -32,6 +39,8 @@ async function mustFail(shop: Shop, command: string): Promise<string> {
   expect(exitCode, stderr).not.toBe(0);
   return stderr;
 }
+
+const offered = (text: string) => [...text.matchAll(/add: --allow (\S+)/g)].map(([, id]) => id).sort();
 
 /** The files of the last build other than `code`, with their texts. */
 function extraFiles(cluster: SimCluster): Record<string, string> {
@@ -50,10 +59,8 @@ scenario(
     await write({ ...code(1), ...own });
     for (const command of ["deploy", "deploy --dry-run", "build"]) {
       const refusal = await mustFail(shop, command);
-      expect(refusal).toMatch(
-        /--env-file \.env.*--build-arg.*--allow build-without:\.env\n.*--allow build-with:\.env\n/s,
-      );
-      expect(refusal).toContain("build-with:api/.env.local");
+      expect(refusal).toMatch(/--env-file.*--build-arg/);
+      expect(offered(refusal)).toEqual(["build-with:.env,api/.env.local", "build-without:.env,api/.env.local"]);
       expect(refusal).not.toMatch(/test\.env|node_modules/);
     }
     expect(await mustFail(shop, "deploy --allow build-with:.env --allow build-without:.env")).toContain(
@@ -136,15 +143,15 @@ scenario("a colleague and an agent build without ignored files, and a job with t
     expect(result.code, result.stderr).toBe(expectedCode);
     return result.stderr;
   };
-  const offered = (text: string) => [...text.matchAll(/add: --allow (\S+)/g)].map(([, id]) => id).sort();
 
-  expect(offered(await colleague(code(2), 1))).toEqual(["build-without:.env", "build-without:dist"]);
+  expect(offered(await colleague(code(2), 1))).toEqual(["build-without:.env,dist"]);
+  expect(await colleague({ ...code(2), "dist/app.js": "ada" }, 1)).toContain(
+    "To build with it, add: --allow replace:dist --allow build-without:.env\n",
+  );
   const development = { ...own("ada"), "local.ini": "ada" };
   expect(offered(await colleague({ ...code(2), ...development }, 1))).toEqual([
-    "build-without:.env",
-    "build-without:dist",
-    "replace:.env",
-    "replace:dist",
+    "build-without:.env,dist",
+    "replace:.env,dist",
   ]);
   const notes = await colleague({ ...code(2), ...development }, 0, "build-without:.env", "replace:dist");
   expect(notes).toContain("the build leaves out .env, local.ini,");
@@ -159,9 +166,9 @@ scenario("a colleague and an agent build without ignored files, and a job with t
   // The agent hands its question to the owner, whose command answers for it.
   await cluster.writeProjectFiles(projectDir, { ...repository, ...code(5), ...own("owner") });
   cluster.isCodingAgent = true;
-  expect(offered(await mustFail(shop, "deploy"))).toContain("replace:.env");
+  expect(offered(await mustFail(shop, "deploy"))).toContain("replace:.env,dist");
   cluster.isCodingAgent = false;
-  await shop.mustRun("deploy --allow replace:.env --allow replace:dist");
+  await shop.mustRun("deploy --allow replace:.env,dist");
   cluster.isCodingAgent = true;
   await shop.mustRun("deploy");
   expect(extraFiles(cluster)).toEqual({ ".env": "owner", "dist/app.js": "owner" });
@@ -204,4 +211,88 @@ scenario("a source asks before it takes over an app that was built with an env f
   await cluster.push("shop", code(3));
   await shop.mustRun("source sync shop");
   expect(await shop.levelEnvByService()).toEqual({ web: "3" });
+});
+
+const writeCheckout = (cluster: SimCluster, files: Files) =>
+  cluster.writeProjectFiles(projectDir, { ...repository, ...files });
+
+scenario("an agent asks about what an earlier stage of an unrecorded build may have read", async (shop, cluster) => {
+  useGit(cluster);
+  const stages = "COPY . /app\nFROM base\nCOPY --from=0 /app/out /www";
+  await writeCheckout(cluster, { ...code(1, stages), ".env": "A=1", "local.ini": "" });
+  await shop.mustRun("deploy --allow build-with:.env");
+  await shop.mustRun("delete configmap wherry-builds.shop -n shop");
+  cluster.isCodingAgent = true;
+  const refusal = await mustFail(shop, "deploy");
+  expect(refusal).toContain("may have been built with .env, local.ini");
+  expect(offered(refusal)).toEqual(["build-without:.env,local.ini", "replace:.env,local.ini"]);
+});
+
+scenario("after a rollback to a build with a file, an earlier answer does not drop it", async (shop, cluster) => {
+  useGit(cluster);
+  await writeCheckout(cluster, { ...code(1), ".env": "A=1" });
+  await shop.mustRun("deploy --allow build-with:.env");
+  await shop.mustRun("deploy --allow build-without:.env");
+  await shop.mustRun("rollback shop");
+  expect(await mustFail(shop, "deploy")).toContain("The running image was built with .env");
+  await writeCheckout(cluster, code(2));
+  expect(await mustFail(shop, "deploy")).toContain("last build had .env");
+});
+
+scenario("a file of --env-file stays an env file, and the owner can leave out any path", async (shop, cluster) => {
+  useGit(cluster);
+  const own = { "env.production": "A=1", "local.ini": "" };
+  await writeCheckout(cluster, { ...code(1, "COPY forced.ini /"), ...own });
+  await shop.mustRun("deploy --env-file env.production");
+  await writeCheckout(cluster, { ...code(2), ...own });
+  expect(offered(await mustFail(shop, "deploy"))).toContain("build-without:env.production");
+  await shop.mustRun("deploy --allow build-without:env.production,local.ini");
+  await writeCheckout(cluster, { ...code(3), ...own });
+  await shop.mustRun("deploy");
+  expect(extraFiles(cluster)).toEqual({});
+  await shop.mustRun("deploy --allow build-with:local.ini");
+  await shop.mustRun("deploy");
+  expect(extraFiles(cluster)).toEqual({ "local.ini": "" });
+
+  await writeCheckout(cluster, { ...code(3), ...own, secrets: "B=1" });
+  await shop.mustRun("env shop --env-file secrets");
+  expect(offered(await mustFail(shop, "deploy"))).toContain("build-without:secrets");
+});
+
+scenario("if Git fails, every file with an env file's name is asked about", async (shop, cluster) => {
+  useGit(cluster, { failure: "fatal: detected dubious ownership" });
+  await writeCheckout(cluster, { ...code(1), ".env": "", ".env.production": "" });
+  const refusal = await mustFail(shop, "deploy");
+  expect(offered(refusal)).toContain("build-with:.env,.env.production,test.env");
+  expect(refusal).toContain("dubious ownership");
+  expect(refusal).not.toContain("does not track");
+});
+
+scenario("the choice to leave out env files keeps the app's variables", async (shop, cluster) => {
+  useGit(cluster);
+  await writeCheckout(cluster, { ...code(1), ".env": "KEY=1", ".env.local": "KEY=2", ".env.test": "KEY=3" });
+  const choice = "--allow build-without:.env,.env.local,.env.test --env-file .env";
+  expect(await mustFail(shop, "deploy")).toContain(`To leave it out, add: ${choice}\n`);
+  const withVariables = await mustFail(shop, "deploy --env-file .env");
+  expect(withVariables).toContain("has the variables already");
+  expect(withVariables).not.toContain("--env-file .env");
+  // The file's values must not replace others.
+  expect(await mustFail(shop, "deploy -e KEY=production")).not.toContain("--env-file .env");
+  cluster.typedInput = "\n";
+  expect(await mustFail(shop, "deploy")).toMatch(/lacks KEY.*press Enter and add: .*run without its variables \(n\)/s);
+  cluster.typedInput = undefined;
+  await shop.mustRun(`deploy ${choice}`);
+  await shop.mustRun("deploy");
+  expect(extraFiles(cluster)).toEqual({});
+  expect(await shop.mustRun("env shop --values")).toMatch(/KEY +web +1/);
+});
+
+scenario("an agent asks about an ignored path that the Dockerfile names, and no other", async (shop, cluster) => {
+  useGit(cluster, { excluded: "notes/" });
+  await writeCheckout(cluster, { ...code(1, "COPY . /app\nCOPY dist /www"), "dist/a.js": "", "notes/a.txt": "" });
+  cluster.isCodingAgent = true;
+  expect(offered(await mustFail(shop, "deploy"))).toEqual(["build-without:dist", "replace:dist"]);
+  expect(cluster.buildCount()).toBe(0);
+  await shop.mustRun("deploy --allow replace:dist");
+  expect(extraFiles(cluster)).toEqual({ "dist/a.js": "" });
 });

@@ -20,21 +20,25 @@ export interface Situation {
   readonly present: readonly UntrackedPath[];
   /** What the last build had and this one would read, but the checkout lacks. */
   readonly missing: readonly UntrackedPath[];
-  /** Whether the last build had the path. True if that is unknown. */
-  wasInLastBuild(path: string): boolean;
+  /** Whether the last build had the path. Undefined if that is unknown. */
+  wasInLastBuild(path: string): boolean | undefined;
+  /** Whether the Dockerfile has the path as a source, so that the build fails without it. */
+  isNamed(path: string): boolean;
   /** Whether the path is among the files that the app has saved, and which are deployed again. */
   isSaved(path: string): boolean;
   /** Whether the last build was a colleague's. Undefined if it was not recorded, and so had every file. */
   readonly wasOfColleague: boolean | undefined;
   /** The answers of this command. */
   readonly given: Answers;
-  /** The answers that a colleague has given before, or else the app's for its env files. */
+  /** The answers that a colleague has given before, or else the app's. */
   readonly remembered: Answers;
 }
 
-/** `admit` is for an env file of the owner or a job, and `replace` for a colleague's version of a path. */
+/** `admit` is for a path of the owner or a job, and `replace` for a colleague's version of a path. */
 export interface Question extends UntrackedPath {
   readonly type: "admit" | "replace" | "missing";
+  /** Undefined if it is unknown. */
+  readonly wasInLastBuild: boolean | undefined;
 }
 
 export interface Decision {
@@ -64,24 +68,32 @@ export function decide(situation: Situation): Decision {
   const verdictOn = (unit: UntrackedPath): boolean | undefined => {
     const answer = answerFor(given, unit);
     if (answer !== undefined) return answer;
+    const wasInLastBuild = situation.wasInLastBuild(unit.path);
+    const earlier = answerFor(remembered, unit);
     // Saved files give the same build again, so that a change of a variable neither asks nor builds.
-    if (situation.isSaved(unit.path))
-      return (
-        wasOfColleague === undefined || (!wasOfColleague && !unit.isEnvFile) || situation.wasInLastBuild(unit.path)
-      );
-    if (!isColleague && !unit.isEnvFile) return true;
+    if (situation.isSaved(unit.path)) {
+      const isIncludedByDefault = !wasOfColleague && !unit.isEnvFile && earlier !== false;
+      return wasOfColleague === undefined || isIncludedByDefault || wasInLastBuild !== false;
+    }
+    if (!unit.isEnvFile && (deployer === "job" || (deployer === "owner" && earlier !== false))) return true;
     // No step reads it, or it is a cache.
     if (!presentPaths.has(unit.path)) return false;
-    return answerFor(remembered, unit) ?? (isColleague && !situation.wasInLastBuild(unit.path) ? false : undefined);
+    // The running build can have a path that was left out before, as after a rollback that repaired the app.
+    if (earlier !== undefined) return !earlier && wasInLastBuild ? undefined : earlier;
+    return isColleague && wasInLastBuild === false && !situation.isNamed(unit.path) ? false : undefined;
   };
-  const isMissed = (unit: UntrackedPath) =>
-    (isColleague || unit.isEnvFile) && (answerFor(given, unit) ?? answerFor(remembered, unit)) !== false;
-  const type = isColleague ? "replace" : "admit";
+  const isMissed = (unit: UntrackedPath) => (isColleague || unit.isEnvFile) && answerFor(given, unit) !== false;
+  const questionOf = (unit: UntrackedPath, type: Question["type"]): Question => ({
+    ...unit,
+    type,
+    wasInLastBuild: situation.wasInLastBuild(unit.path),
+  });
+  const undecided = present.filter((unit) => verdictOn(unit) === undefined);
   return {
     includes: (unit) => verdictOn(unit) !== false,
     questions: [
-      ...present.filter((unit) => verdictOn(unit) === undefined).map((unit): Question => ({ ...unit, type })),
-      ...missing.filter(isMissed).map((unit): Question => ({ ...unit, type: "missing" })),
+      ...undecided.map((unit) => questionOf(unit, isColleague ? "replace" : "admit")),
+      ...missing.filter(isMissed).map((unit) => questionOf(unit, "missing")),
     ],
   };
 }

@@ -10,7 +10,10 @@ import type { UntrackedPath } from "./decide.ts";
 import { imageKey, type StoredBuild, type UntrackedHistory } from "./stored.ts";
 import { type Checkout, isDisposableIn, unitOf } from "./survey.ts";
 
-export type LastBuild = Pick<StoredBuild, "included" | "leftOut"> & { readonly isOfColleague?: boolean };
+export type LastBuild = Pick<StoredBuild, "included" | "leftOut"> & {
+  /** Undefined if the build was not recorded, and its image was examined. */
+  readonly isOfColleague?: boolean;
+};
 
 export interface AppState {
   readonly namespace: string;

@@ -12,7 +12,7 @@ import { readRecord } from "../../record/store.ts";
 import type { ProjectRef } from "../../settings/saved.ts";
 import type { BuildFiles } from "../build_files.ts";
 import { type LocalContext, localContextsOf } from "../prepare.ts";
-import { answeredPath, type Deployer, decide, type UntrackedPath } from "./decide.ts";
+import { answeredPath, type Deployer, decide, type Question, type UntrackedPath } from "./decide.ts";
 import { type AppState, examineImage, type LastBuild, recordedBuild, runningImageOf } from "./last_build.ts";
 import { hazardsOf, includingId, namesOf, parseAnswer, parseAnswers, replacePrefix } from "./questions.ts";
 import { addToHistory, imageKey, readHistory, type StoredAnswer } from "./stored.ts";
@@ -31,6 +31,8 @@ export interface SelectionRequest {
 export interface Selection {
   /** The open questions. Nothing may be built until the user has accepted each, or has chosen its alternative. */
   readonly hazards: readonly Hazard[];
+  /** The paths that `hazards` are about. */
+  readonly questions: readonly Question[];
   /** The values of `--allow` that are about these builds. */
   readonly usedAllow: readonly string[];
   /** The project's files without those that are left out. */
@@ -59,10 +61,11 @@ const unique = (units: readonly UntrackedPath[]) => [...new Map(units.map((one) 
 /** Reads the checkout and the app, and changes nothing. The result selects the files for the values of `--allow`. */
 export async function surveyBuilds(
   context: DeployContext,
-  request: SelectionRequest,
+  given: SelectionRequest,
 ): Promise<(allow: readonly string[]) => Selection> {
   const { api } = context;
-  const { app } = request;
+  const { app } = given;
+  let request = given;
   const services: SurveyedService[] = [];
   let state: AppState | undefined;
   const surveys = new Map<string, Promise<UntrackedEntry[]>>();
@@ -70,15 +73,18 @@ export async function surveyBuilds(
     // The build reports its own problems.
     const contexts = await localContextsOf(request.files, build).catch(ignoreBuildFailure);
     if (contexts === undefined || contexts.length === 0) continue;
+    if (state === undefined) {
+      state = {
+        namespace: app.namespace,
+        record: await readRecord(api, { type: "compose", name: app.name, namespace: app.namespace }),
+        history: await readHistory(api, app),
+      };
+      request = { ...given, checkout: withEnvFiles(given.checkout, state.history.envFiles) };
+    }
     const key = JSON.stringify(build);
     surveys.set(key, surveys.get(key) ?? surveyContexts(request.checkout, contexts));
     const entries = await surveys.get(key)?.catch(ignoreBuildFailure);
     if (entries === undefined) continue;
-    state ??= {
-      namespace: app.namespace,
-      record: await readRecord(api, { type: "compose", name: app.name, namespace: app.namespace }),
-      history: await readHistory(api, app),
-    };
     const present = unique(entries.flatMap(({ unit, matters }) => (matters ? unit : [])));
     const last = await findLastBuild(context, request, state, service, contexts);
     const missing: UntrackedPath[] = [];
@@ -91,6 +97,11 @@ export async function surveyBuilds(
   const user = hasUntracked ? await currentUser(api) : "";
   return (allow) => select(context, request, { services, user, answers: state?.history.answers ?? [] }, allow);
 }
+
+const withEnvFiles = (checkout: Checkout, paths: readonly string[]): Checkout => ({
+  ...checkout,
+  envFiles: [...checkout.envFiles, ...paths.map((path) => posix.join(checkout.directory, path))],
+});
 
 function ignoreBuildFailure(error: unknown): undefined {
   if (error instanceof BuildFailed) return undefined;
@@ -126,8 +137,9 @@ async function isMissing(
   const file = posix.join(checkout.directory, path);
   if (savedFiles !== undefined && !savedFiles.some((one) => `${one}/`.startsWith(`${file}/`))) return false;
   const isRead = (evenIfExcluded: boolean) => contexts.some((one) => wouldRead(one, file, evenIfExcluded));
+  // Only the last deployer's Git may have ignored the path, as with a global ignore file.
+  if ((await files.kindOf(file)) === undefined) return isRead(isEnvFile);
   if (!isEnvFile) return isRead(false) && ((await checkout.git.has(file)) || checkout.git.coversAllOf(file));
-  if ((await files.kindOf(file)) === undefined) return isRead(true);
   // An owner who has the file and lists it in .dockerignore has answered.
   return deployer !== "owner" && isRead(true) && !isRead(false);
 }
@@ -149,8 +161,11 @@ function select(
   const present = unique(services.flatMap((one) => one.present));
   const missing = unique(services.flatMap((one) => one.missing));
   const ownAnswers = answers.filter((one) => one.user === (isColleague ? user : undefined));
-  const lastPaths = new Set(
-    services.flatMap(({ last, present }) => (last?.included ?? present).map(({ path }) => path)),
+  const { gitProblem } = checkout.git;
+  const lastPaths = new Set(services.flatMap(({ last }) => last?.included ?? []).map(({ path }) => path));
+  const unknownPaths = new Set(services.flatMap((one) => unknownInLastBuild(one, gitProblem)).map(({ path }) => path));
+  const namedPaths = new Set(
+    services.flatMap(({ entries }) => entries.flatMap((one) => (one.isNamed ? one.unit.path : []))),
   );
   const savedPaths = new Set(savedFiles.flatMap((file) => selfAndAncestors(posix.relative(checkout.directory, file))));
   const given = parseAnswers(allow);
@@ -162,12 +177,13 @@ function select(
     given,
     wasOfColleague,
     remembered: new Map(ownAnswers.map(({ path, isIncluded }) => [path, isIncluded])),
-    wasInLastBuild: (path) => lastPaths.has(path),
+    wasInLastBuild: (path) => lastPaths.has(path) || (unknownPaths.has(path) ? undefined : false),
+    isNamed: (path) => namedPaths.has(path),
     isSaved: (path) => savedPaths.has(path),
   });
-  const hazards = hazardsOf(questions);
+  const hazards = hazardsOf(questions, gitProblem);
   const usedPaths = new Set([...present, ...missing].map((unit) => answeredPath(given, unit)));
-  const usedAllow = allow.filter((id) => usedPaths.has(parseAnswer(id)?.path ?? ""));
+  const usedAllow = allow.filter((id) => parseAnswer(id).some(({ path }) => usedPaths.has(path)));
   const leftOutFiles = new Set(
     services.flatMap(({ entries }) => entries.flatMap((one) => (includes(one.unit) ? [] : one.file))),
   );
@@ -188,8 +204,10 @@ function select(
   if (dropped.length > 0 && hazards.length === 0)
     notes.push(noteOf`DroppedFromBuild: the build lacks ${namesOf(dropped)}, which the last one had`);
   const envPaths = new Set([...present, ...missing].flatMap(({ path, isEnvFile }) => (isEnvFile ? path : [])));
+  const presentPaths = new Set(present.map(({ path }) => path));
   return {
     hazards,
+    questions,
     usedAllow,
     files: leftOutFiles.size === 0 ? request.files : withoutFiles(request.files, isLeftOut),
     isLeftOut,
@@ -208,9 +226,10 @@ function select(
         return { service: one.service, image: imageKey(image), isOfColleague, included, leftOut: leftOutOf(one) };
       });
       const accepted = [...usedAllow, ...hazards.map(({ id }) => id)];
-      const added = accepted.flatMap((id) => answersToStore(id, user, isColleague, envPaths));
+      const added = accepted.flatMap((id) => answersToStore(id, { user, isColleague, envPaths, presentPaths }));
+      const envFiles = checkout.envFiles.map((file) => posix.relative(checkout.directory, file));
       if (builds.length + added.length === 0) return;
-      await addToHistory(context.api, app, { builds, answers: added }).catch((error: unknown) =>
+      await addToHistory(context.api, app, { builds, answers: added, envFiles }).catch((error: unknown) =>
         // A build that has failed early has not created the namespace.
         added.length === 0 || isNotFound(error)
           ? undefined
@@ -222,13 +241,32 @@ function select(
   };
 }
 
+/** Returns the present paths of which nobody knows whether the service's last build had them. */
+function unknownInLastBuild({ last, present, entries }: SurveyedService, gitProblem: string | undefined) {
+  if (last === undefined) return present;
+  const isExamined = last.isOfColleague === undefined;
+  // If Git does not answer, an env file may be a tracked one, which no record lists.
+  return entries.flatMap(({ unit, leavesNoLayer }) =>
+    (isExamined && leavesNoLayer) || (gitProblem !== undefined && unit.isEnvFile) ? unit : [],
+  );
+}
+
+interface Answerer {
+  readonly user: string;
+  readonly isColleague: boolean;
+  readonly envPaths: ReadonlySet<string>;
+  readonly presentPaths: ReadonlySet<string>;
+}
+
 /** The owner's command can answer for their agent too, because an agent hands its questions to the person. */
-function answersToStore(id: string, user: string, isColleague: boolean, envPaths: ReadonlySet<string>): StoredAnswer[] {
-  const answer = parseAnswer(id);
-  if (answer === undefined) return [];
-  const isForApp = !isColleague && envPaths.has(answer.path);
-  const isForUser = isColleague || id.startsWith(replacePrefix) || (!isForApp && !answer.isIncluded);
-  return [...(isForApp ? [answer] : []), ...(isForUser ? [{ user, ...answer }] : [])];
+function answersToStore(id: string, { user, isColleague, envPaths, presentPaths }: Answerer): StoredAnswer[] {
+  return parseAnswer(id).flatMap((answer) => {
+    const isEnvFile = envPaths.has(answer.path);
+    const hasPath = [...presentPaths].some((path) => answer.path === "." || `${path}/`.startsWith(`${answer.path}/`));
+    const isForApp = !isColleague && (isEnvFile || hasPath);
+    const isForUser = isColleague || id.startsWith(replacePrefix) || (!isEnvFile && !answer.isIncluded);
+    return [...(isForApp ? [answer] : []), ...(isForUser ? [{ user, ...answer }] : [])];
+  });
 }
 
 const selfAndAncestors = (path: string): string[] => [

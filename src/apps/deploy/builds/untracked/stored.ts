@@ -31,8 +31,13 @@ const StoredAnswer = z.object({
 });
 export type StoredAnswer = z.infer<typeof StoredAnswer>;
 
-/** Both lists have the newest entry first. */
-const UntrackedHistory = z.object({ builds: z.array(StoredBuild), answers: z.array(StoredAnswer) });
+/** All lists have the newest entry first. */
+const UntrackedHistory = z.object({
+  builds: z.array(StoredBuild),
+  answers: z.array(StoredAnswer),
+  /** The paths that were used as env files, such as with --env-file, although they have other names. */
+  envFiles: z.array(z.string()).default([]),
+});
 export type UntrackedHistory = z.infer<typeof UntrackedHistory>;
 
 const dataKey = "untracked.json";
@@ -48,7 +53,11 @@ const pathOf = (app: ProjectRef) => resourcePath(configMapKind, app.namespace, n
 
 /** A damaged history counts as none, so the image is examined and the questions are asked again. */
 const historyIn = (configMap: AnyObject | undefined): UntrackedHistory =>
-  tryParseJsonAs(UntrackedHistory, String(fieldOf(configMap, "data", dataKey))) ?? { builds: [], answers: [] };
+  tryParseJsonAs(UntrackedHistory, String(fieldOf(configMap, "data", dataKey))) ?? {
+    builds: [],
+    answers: [],
+    envFiles: [],
+  };
 
 export const readHistory = async (api: RestClient, app: ProjectRef): Promise<UntrackedHistory> =>
   historyIn(await findObject(api, pathOf(app)).catch(ignoreForbiddenOrNotFound));
@@ -67,6 +76,12 @@ export function addToHistory(api: RestClient, app: ProjectRef, added: UntrackedH
   });
 }
 
+/** Does nothing for an app that has never been built. */
+export async function addEnvFiles(api: RestClient, app: ProjectRef, envFiles: string[]): Promise<void> {
+  if (envFiles.length > 0 && (await findObject(api, pathOf(app))) !== undefined)
+    await addToHistory(api, app, { builds: [], answers: [], envFiles });
+}
+
 const firstOfEach = <T>(items: readonly T[], keyOf: (item: T) => string, count = 1): T[] =>
   [...Map.groupBy(items, keyOf).values()].flatMap((group) => group.slice(0, count));
 
@@ -76,6 +91,7 @@ function merged(added: UntrackedHistory, earlier: UntrackedHistory): UntrackedHi
   return {
     builds: firstOfEach(builds, ({ service }) => service, maxBuildsPerService),
     answers: answers.slice(0, maxAnswers),
+    envFiles: [...new Set([...added.envFiles, ...earlier.envFiles])].slice(0, maxPathsPerBuild),
   };
 }
 

@@ -25,6 +25,10 @@ export interface UntrackedEntry {
   readonly unit: UntrackedPath;
   /** Whether the build may read it, and it is neither a directory nor disposable. Only those cause questions. */
   readonly matters: boolean;
+  /** Whether a step has the unit, or a path in it, as its source, and so fails without it. */
+  readonly isNamed: boolean;
+  /** Whether a step may read it without leaving it in a layer of the image. */
+  readonly leavesNoLayer: boolean;
 }
 
 export const absolutePathIn = ({ directory }: LocalContext, path: string): string =>
@@ -44,6 +48,7 @@ export async function surveyContext(checkout: Checkout, context: LocalContext): 
   const { sources } = context;
   const found: UntrackedEntry[] = [];
   const skipped = new Set<string>();
+  const sourcesWithoutLayer = sources.filter(({ leavesNoLayer }) => leavesNoLayer);
   for await (const { path, type } of entriesOutside(withoutGit(context.files, sources), skipped)) {
     const isDirectory = type === "directory";
     const isCovered = mayCover(sources, path, isDirectory);
@@ -51,8 +56,15 @@ export async function surveyContext(checkout: Checkout, context: LocalContext): 
     const isNeeded = unit !== undefined && isCovered && !isDisposableIn(checkout, context, path, unit);
     // A directory that no step reads may be unreadable, as a database's is.
     if (isDirectory && (!isCovered || (unit !== undefined && !isNeeded && isPackageDirectory(path)))) skipped.add(path);
-    if (unit !== undefined)
-      found.push({ file: absolutePathIn(context, path), unit, matters: isNeeded && !isDirectory });
+    if (unit === undefined) continue;
+    const unitInContext = posix.relative(absolutePathIn(context, ""), posix.join(checkout.directory, unit.path));
+    found.push({
+      file: absolutePathIn(context, path),
+      unit,
+      matters: isNeeded && !isDirectory,
+      isNamed: namesPath(sources, unitInContext),
+      leavesNoLayer: mayCover(sourcesWithoutLayer, path, isDirectory),
+    });
   }
   return found;
 }
@@ -79,7 +91,8 @@ export async function unitOf(
 async function isUntrackedEnvFile({ git, envFiles }: Checkout, file: string): Promise<boolean> {
   if (!isEnvFileName(file) && !envFiles.includes(file)) return false;
   const isTracked = await git.isTracked(file);
-  return isTracked === undefined ? posix.basename(file) === ".env" || git.has(file) : !isTracked;
+  if (isTracked !== undefined) return !isTracked;
+  return git.gitProblem !== undefined || envFiles.includes(file) || posix.basename(file) === ".env" || git.has(file);
 }
 
 /** A cache that the Dockerfile copies by its name is needed. */

@@ -1,0 +1,73 @@
+/** Finds out whether an app would lack variables if its build left out its env files, and says what to do. */
+import { posix } from "node:path";
+import { parseEnvFile } from "../../apps/compose/env_file.ts";
+import type { Question } from "../../apps/deploy/builds/untracked/decide.ts";
+import { namesOf } from "../../apps/deploy/builds/untracked/questions.ts";
+import type { Cli } from "../cli.ts";
+import { projectFiles } from "../compose/files.ts";
+
+export interface AppVariables {
+  /** The names of the variables that the app gets without any file in its image. */
+  readonly names: ReadonlySet<string>;
+  /** The absolute paths of the env files whose variables it gets. */
+  readonly files: readonly string[];
+  /** Whether the command's --env-file sets a container's variables. For a Compose file, it only fills in `${NAME}`. */
+  readonly takesEnvFile: boolean;
+}
+
+export interface VariableAdvice {
+  readonly remedy: string;
+  readonly losesVariables: boolean;
+  /** The values of --env-file that give the app what it would lack. */
+  readonly envFiles: readonly string[];
+}
+
+const forBuild = "If a build step needs a variable, give it with --build-arg NAME=VALUE";
+
+/** Returns undefined if the owner is asked about no env file, or if one cannot be read. */
+export async function adviseOnVariables(
+  cli: Cli,
+  directory: string,
+  questions: readonly Question[],
+  app: AppVariables,
+): Promise<VariableAdvice | undefined> {
+  const asked = questions.filter(({ type, isEnvFile }) => type === "admit" && isEnvFile).map(({ path }) => path);
+  const files = forProduction(asked.sort()).map((path) => posix.join(directory, path));
+  if (files.length === 0) return undefined;
+  const names = await variablesIn(
+    cli,
+    files.filter((file) => !app.files.includes(file)),
+  ).catch(() => undefined);
+  if (names === undefined) return undefined;
+  const lacking = names.filter((name) => !app.names.has(name));
+  if (lacking.length === 0) {
+    const remedy = `The app has the variables already, from --env-file or its settings, so it is safer to leave an env file out. ${forBuild}`;
+    return { remedy, losesVariables: false, envFiles: [] };
+  }
+  const way = app.takesEnvFile
+    ? "with --env-file"
+    : "with env_file in its Compose file, because --env-file only fills in that file";
+  // The file may have development values, which must not replace those that the app has.
+  const isOffered = app.takesEnvFile && app.files.length === 0 && lacking.length === names.length;
+  return {
+    remedy: `It is safer to leave an env file out, but the app then lacks ${namesOf(lacking)}, unless you give it the variables ${way}. ${forBuild}`,
+    losesVariables: true,
+    envFiles: isOffered ? files.map((file) => posix.relative(cli.env.workingDirectory, file)) : [],
+  };
+}
+
+/** A file for one machine, such as .env.local, counts only if the project has no other. */
+function forProduction(paths: readonly string[]): string[] {
+  const candidates = paths.filter((path) => !/test|dev|staging|^\.envrc$/.test(posix.basename(path)));
+  const shared = candidates.filter((path) => !path.endsWith(".local"));
+  return shared.length > 0 ? shared : candidates;
+}
+
+async function variablesIn(cli: Cli, files: readonly string[]): Promise<string[]> {
+  const variables: Record<string, string> = {};
+  for (const file of files) {
+    const text = (await projectFiles(cli).readText(file)) ?? "";
+    Object.assign(variables, parseEnvFile(text, file, {}, { earlierValues: variables }));
+  }
+  return Object.keys(variables);
+}
