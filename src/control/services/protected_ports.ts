@@ -1,6 +1,6 @@
 /**
  * Closes a Compose service's published port when a password or an allow-list is added to its domain outside a deploy,
- * as with `annotate` or an Ingress of the owner's. See "Local ports" in apps/deploy/plan/DESIGN.md.
+ * as with `annotate`, a route of the owner's or a Traefik Middleware. See "Local ports" in apps/deploy/plan/DESIGN.md.
  */
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
@@ -9,6 +9,7 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { ingressRouteKind, middlewareKind } from "../../kinds/traefik/objects.ts";
 import {
   bypassEntriesOf,
   type ComposePort,
@@ -19,6 +20,7 @@ import {
   publicEntryOf,
   reasonText,
 } from "../../wherry_api/deploy/compose_ports.ts";
+import { ingressOfRoute } from "../../wherry_api/networking/ingress_route.ts";
 import {
   bypassedProtectionsAnnotation,
   entriesOf,
@@ -32,6 +34,8 @@ export function runProtectedPortsController(context: ControlContext, signal: Abo
   const { client, informers, clock } = context;
   const services = informers.of(serviceKind);
   const ingresses = informers.of(ingressKind);
+  const ingressRoutes = informers.of(ingressRouteKind).makeOptional();
+  const middlewares = informers.of(middlewareKind).makeOptional();
   const deployments = informers.of(deploymentKind);
   const daemonSets = informers.of(daemonSetKind);
   const events = eventRecorder(context, "protected-ports");
@@ -42,6 +46,8 @@ export function runProtectedPortsController(context: ControlContext, signal: Abo
   };
   services.on({ add: enqueue, update: enqueue });
   ingresses.on({ add: enqueue, update: enqueue });
+  ingressRoutes.on({ add: enqueue, update: enqueue });
+  middlewares.on({ add: enqueue, update: enqueue });
   deployments.on({ add: enqueue, update: enqueue });
   daemonSets.on({ add: enqueue, update: enqueue });
 
@@ -67,7 +73,11 @@ export function runProtectedPortsController(context: ControlContext, signal: Abo
   };
 
   const reconcile: ControllerOptions["reconcile"] = async (namespace) => {
-    const around = { services: services.list(namespace), ingresses: ingresses.list(namespace) };
+    const around = {
+      services: services.list(namespace),
+      ingresses: [...ingresses.list(namespace), ...ingressRoutes.list(namespace).map((route) => ingressOfRoute(route))],
+      middlewares: middlewares.list(namespace),
+    };
     const ports = [
       ...deployments.list(namespace).flatMap((one) => composePortsOf(deploymentKind.kind, one, around)),
       ...daemonSets.list(namespace).flatMap((one) => composePortsOf(daemonSetKind.kind, one, around)),
@@ -79,6 +89,6 @@ export function runProtectedPortsController(context: ControlContext, signal: Abo
       if (own.length > 0) await review(service, own);
     }
   };
-  const synced = [services.synced, ingresses.synced, deployments.synced, daemonSets.synced];
+  const synced = [services, ingresses, ingressRoutes, middlewares, deployments, daemonSets].map((one) => one.synced);
   return runController({ ...context, name: "protected-ports", queue, synced, reconcile }, signal);
 }

@@ -5,7 +5,8 @@
 import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
 import { accessRestrictionTypes } from "../networking/access_restrictions.ts";
 import { localPortsOf, loopbackAddress, portIn, publicPortsOf } from "../networking/local_ports.ts";
-import { parseRouters, routersAnnotation } from "../networking/routers.ts";
+import { middlewareProtections } from "../networking/middleware_protections.ts";
+import { middlewaresAnnotation, parseRouters, routersAnnotation } from "../networking/routers.ts";
 import { composeProjectLabel } from "./compose_label.ts";
 import { isDataPort } from "./data_servers.ts";
 import { templateOf } from "./exact_images.ts";
@@ -37,6 +38,8 @@ export interface ComposePort {
 export interface Surroundings {
   readonly services: readonly unknown[];
   readonly ingresses: readonly unknown[];
+  /** Traefik's Middleware objects. */
+  readonly middlewares?: readonly unknown[];
   readonly pods?: readonly unknown[];
   /** The containers that are known to have a database engine, although their objects may not show it. */
   readonly withEngine?: readonly string[];
@@ -65,7 +68,10 @@ export function composePortsOf(kind: string, workload: unknown, around: Surround
   const hostPorts = containerPorts.filter((port) => fieldOf(port, "hostPort"));
   if (loadBalancers.length === 0 && hostPorts.length === 0) return [];
 
-  const routes = around.ingresses.flatMap(protectedBackendsOf);
+  const routes = around.ingresses.flatMap((ingress) => [
+    ...protectedBackendsOf(ingress),
+    ...backendsBehindMiddlewares(ingress, around.middlewares ?? []),
+  ]);
   const reasonsFor = (target: string): PrivacyReason[] => {
     const declares = (one: unknown) => listAt(one, "ports").some((port) => portIn(port, "containerPort") === target);
     const container = containers.find(declares);
@@ -146,6 +152,27 @@ function targetOf(backend: Backend, services: readonly unknown[], containerPorts
   return `${fieldOf(named, "containerPort") ?? target}/TCP`;
 }
 
+const backendWith = (types: readonly string[], backend: unknown): Backend => ({
+  service: fieldOf(backend, "service", "name"),
+  port: fieldOf(backend, "service", "port", "number") ?? fieldOf(backend, "service", "port", "name"),
+  types,
+});
+
+/** The annotation's Middleware objects apply to all routes. Those of an IngressRoute apply to one router each. */
+function backendsBehindMiddlewares(ingress: unknown, middlewares: readonly unknown[]): Backend[] {
+  if (middlewares.length === 0) return [];
+  const annotationOf = (key: string) => String(fieldOf(ingress, "metadata", "annotations", key) ?? "");
+  const ofEveryRoute = middlewareProtections(annotationOf(middlewaresAnnotation).split(/[\s,]+/), middlewares);
+  const paths = listAt(ingress, "spec", "rules").flatMap((rule) => listAt(rule, "http", "paths"));
+  const backends = [...paths.map((path) => fieldOf(path, "backend")), fieldOf(ingress, "spec", "defaultBackend")];
+  const ofRouters = (parseRouters(annotationOf(routersAnnotation))?.routers ?? []).flatMap((router) => {
+    const names = router.middlewares.map(({ name }) => name);
+    const types = middlewareProtections(names, middlewares);
+    return (router.services ?? []).map(({ name, port }): Backend => ({ service: name, port, types }));
+  });
+  return [...backends.map((backend) => backendWith(ofEveryRoute, backend)), ...ofRouters];
+}
+
 function protectedBackendsOf(ingress: unknown): Backend[] {
   // Safe cast: annotations are strings.
   const annotations = (fieldOf(ingress, "metadata", "annotations") ?? {}) as Readonly<Record<string, string>>;
@@ -157,11 +184,8 @@ function protectedBackendsOf(ingress: unknown): Backend[] {
   const protectedRouters = routers.filter((router) =>
     router.middlewares.some(({ name }) => /Auth$|^ip|^chain$/.test(Object.keys(middlewares[name] ?? {}).join())),
   );
-  const backendOf = (backend: unknown, isOfProtectedRouter: boolean): Backend => ({
-    service: fieldOf(backend, "service", "name"),
-    port: fieldOf(backend, "service", "port", "number") ?? fieldOf(backend, "service", "port", "name"),
-    types: isOfProtectedRouter ? allTypes : accessRestrictionTypes(ofEveryRoute),
-  });
+  const backendOf = (backend: unknown, isOfProtectedRouter: boolean) =>
+    backendWith(isOfProtectedRouter ? allTypes : accessRestrictionTypes(ofEveryRoute), backend);
   const ofRules = listAt(ingress, "spec", "rules").flatMap((rule) =>
     listAt(rule, "http", "paths").map((path) => {
       const host = String(fieldOf(rule, "host"));

@@ -184,3 +184,31 @@ scenario("a restore closes the private port of a Service that it creates", async
   expect(await shop.mustRun(restore)).toContain("port 5432 of db is open in the backup");
   expect(await reachOf(shop, 5432)).toBe("server");
 });
+
+scenario(
+  "a protection in a Middleware closes the port, on an Ingress and on an IngressRoute",
+  async (shop, cluster) => {
+    const create = (kind: string, name: string, spec: object) =>
+      cluster.post(`/apis/traefik.io/v1alpha1/namespaces/shop/${kind.toLowerCase()}s`, {
+        apiVersion: "traefik.io/v1alpha1",
+        kind,
+        metadata: { name },
+        spec,
+      });
+    await cluster.writeProjectFiles(projectDir, composeFile(service("web", { ports: ["3000:80", "4000:81"] })));
+    await shop.mustRun("deploy --host web:80=a.test --tls internal");
+    await create("Middleware", "guard", { chain: { middlewares: [{ name: "guard" }, { name: "office" }] } });
+    await shop.mustRun(
+      "annotate ingress web-routes -n shop traefik.ingress.kubernetes.io/router.middlewares=shop-guard@kubernetescrd",
+    );
+    expect(await reachOf(shop, 3000)).toBe("everyone");
+    await create("Middleware", "office", { ipAllowList: { sourceRange: ["192.0.2.0/24"] } });
+    expect(await reachOf(shop, 3000)).toBe("server");
+    expect(await reachOf(shop, 4000)).toBe("everyone");
+
+    await create("Middleware", "login", { basicAuth: { secret: "users" } });
+    const route = { match: "Host(`b.test`)", middlewares: [{ name: "login" }], services: [{ name: "web", port: 81 }] };
+    await create("IngressRoute", "admin", { routes: [route] });
+    expect(await reachOf(shop, 4000)).toBe("server");
+  },
+);
