@@ -1,6 +1,7 @@
 /** Finds the login of an app that is from a template. The web console imports this file. */
 
 import { urlOfHost } from "../../wherry_api/networking/apps_domain.ts";
+import { everyDomain } from "../compose/domain_text.ts";
 import { domainPasswordVariable, domainUser, headerOf } from "../compose/template/header.ts";
 import { generatedLogin } from "../deploy/settings/password_hash.ts";
 
@@ -39,7 +40,15 @@ export function loginOf(text: string, values: Readonly<Record<string, string>>):
 }
 
 /** Returns the address of the login page, or undefined if the app has no domain. */
-export function loginUrlOf(text: string, hostname: string | undefined, httpsRedirect?: string): string | undefined {
+export function loginUrlOf(
+  text: string,
+  hostname: string | undefined,
+  httpsRedirect?: string,
+  passwords: Readonly<Record<string, string>> = {},
+): string | undefined {
+  // A domain with a password has HTTPS even with --no-https-redirect (../deploy/load/login_over_https.ts).
+  const hasHttps =
+    httpsRedirect !== "off" || [everyDomain, hostname ?? ""].some((key) => Object.hasOwn(passwords, key));
   const path = /^\/[\w./-]*$/.exec(headerOf(text).get("login-path") ?? "")?.[0] ?? "";
-  return hostname ? urlOfHost(hostname, httpsRedirect === "off" ? undefined : "internal") + path : undefined;
+  return hostname ? urlOfHost(hostname, hasHttps ? "internal" : undefined) + path : undefined;
 }

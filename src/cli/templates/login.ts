@@ -17,7 +17,7 @@ export async function showLogin(
     ...loginOf(text, { ...generated, ...settings.variables }),
   ];
   if (rows.length === 0) return false;
-  const url = loginUrlOf(text, parseDomainText(settings.host ?? "").host, settings.httpsRedirect);
+  const url = loginUrlOf(text, parseDomainText(settings.host ?? "").host, settings.httpsRedirect, settings.passwords);
   const lines = [...(url ? [["Log in at", url]] : []), ...rows].map(([label, value]) =>
     printable(`${label}: ${value}`),
   );

@@ -29,7 +29,7 @@ function useLogin({ request, namespace }: LoginProps, isEnabled: boolean, isNewA
   const password = isNewApp ? generated[domainPasswordVariable] : undefined;
   const passwords = password ? { "*": generatedLogin(domainUser, password) } : request.passwords;
   const rows = [...domainLoginOf(generated, passwords), ...loginOf(text, { ...generated, ...request.variables })];
-  const url = loginUrlOf(text, parseDomainText(request.host ?? "").host, request.httpsRedirect);
+  const url = loginUrlOf(text, parseDomainText(request.host ?? "").host, request.httpsRedirect, passwords);
   const link = url && (
     <a href={url} target="_blank" rel="noreferrer">
       {strings.loginPage}
