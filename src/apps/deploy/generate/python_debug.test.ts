@@ -79,6 +79,12 @@ test.each([
   ["True", 'urlpatterns = [path("a")] + static("media") + [path("rest")]', "a media rest"],
   ["True", 'urlpatterns = []\nif settings.DEBUG:\n    urlpatterns += [path("toolbar")] + static("media")', "media"],
   ["True", 'urlpatterns = [path("a")]', "a"],
+  [
+    "True",
+    'del settings.ROOT_URLCONF\nurlpatterns = []\nif settings.DEBUG:\n    urlpatterns += static("media")',
+    "media",
+  ],
+  ["True", 'urlpatterns = []\nif settings.DEBUG:\n    import no_toolbar\n    urlpatterns += static("media")', "media"],
   ["False", 'urlpatterns = [path("a")] + static("media")', "a"],
 ])("with DEBUG = %s, the routes %j become %j", (debug, urls, expected) => {
   const code = `${load()}import shop.urls\nprint(*[one.pattern.regex for one in shop.urls.urlpatterns], s.DEBUG)`;

@@ -42,8 +42,21 @@ if not is_on:
     after_import("flask.app", fix_debug_mode)`;
 
 const django = `
+# Some statements fail when they run again, such as admin.site.unregister(). The routes do not depend on those.
+def run_statements(statements, scope):
+    import ast, logging
+    for one in statements:
+        try:
+            if isinstance(one, ast.If):
+                is_true = eval(compile(ast.Expression(one.test), scope["__file__"], "eval"), scope)
+                run_statements(one.body if is_true else one.orelse, scope)
+            else:
+                exec(compile(ast.Module([one], []), scope["__file__"], "exec"), scope)
+        except Exception as error:
+            if "static" in ast.dump(one):
+                logging.warning("%s may lack routes for files, because it fails with DEBUG: %r", scope["__name__"], error)
 def urlpatterns_with_debug(module):
-    import logging, threading
+    import ast, threading
     from django.conf import settings
     class TrueInOneThread:
         thread = threading.get_ident()
@@ -54,9 +67,7 @@ def urlpatterns_with_debug(module):
     scope = {"__name__": module.__name__, "__package__": module.__package__, "__file__": module.__file__}
     settings.DEBUG = TrueInOneThread()
     try:
-        exec(module.__loader__.get_code(module.__name__), scope)
-    except Exception as error:
-        logging.warning("%s may lack routes for files, because it fails with DEBUG: %r", module.__name__, error)
+        run_statements(ast.parse(module.__loader__.get_source(module.__name__)).body, scope)
     finally:
         settings.DEBUG = False
         TrueInOneThread.thread = None
