@@ -14,6 +14,7 @@ import { objectName } from "../compose/names.ts";
 import { projectNamespace, projectNamespaceObject } from "../compose/namespace.ts";
 import { findProjectNamespace } from "./compose/project_namespace.ts";
 import { DeployError } from "./context.ts";
+import type { DebugRules } from "./debugging/rule.ts";
 import { apiGroupsDefinedBy } from "./definitions.ts";
 import { findFork } from "./fork/find.ts";
 import { k3sKindAdvice } from "./k3s_kinds.ts";
@@ -64,6 +65,8 @@ export interface Bundle {
   readonly replacedByDotEnv?: readonly string[] | undefined;
   /** The open questions about the files of an upload's builds. */
   readonly buildHazards?: readonly Hazard[] | undefined;
+  /** What the project's own code says about debugging. Undefined if the deploy does not have that code. */
+  readonly debugRules?: DebugRules | undefined;
   /** The hostname that the user gave with `wherry deploy --host`. */
   readonly domain?: string | undefined;
   /** The files and settings that the objects were made from. The release stores them. */

@@ -11,6 +11,8 @@ import type { BuiltImages } from "../compose/context.ts";
 import { type Bundle, readInThisProcess } from "../deploy/bundle.ts";
 import { fieldManagerForUser } from "../deploy/change_author.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
+import { examineDebugging } from "../deploy/debugging/examine.ts";
+import type { DebugRules } from "../deploy/debugging/rule.ts";
 import { loadApp } from "../deploy/load/load_app.ts";
 import type { Hazard } from "../deploy/plan/hazard.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
@@ -171,13 +173,15 @@ async function readCommit(
   });
   files.unloadUnused(app.read);
   let buildHazards: Hazard[] | undefined;
+  let debugRules: DebugRules | undefined;
   const convert = async (images?: Images): Promise<LoadedCommit> => {
     const { read, bundle } = await app.bundleWith(images);
     const builds = app.read.builds ?? [];
     buildHazards ??= await lostEnvFileHazards(attempt, { bundle, builds, files: buildFiles, path: spec.path });
+    debugRules ??= await examineDebugging(bundle, builds, { files: buildFiles });
     return {
       commit,
-      bundle: buildHazards.length === 0 ? bundle : { ...bundle, buildHazards },
+      bundle: { ...bundle, debugRules, ...(buildHazards.length > 0 && { buildHazards }) },
       notes: [...files.notes, ...otherNamespaceNotes(bundle)],
       images: images ?? {},
       hasUnbuiltImages: images === undefined && (read.builds ?? []).length > 0,

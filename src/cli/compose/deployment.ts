@@ -31,6 +31,7 @@ import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/history.ts";
 import { buildsOf } from "./builds/selection.ts";
+import { bundleWithDebugRules } from "./debug_rules.ts";
 import { localDirectories, projectFiles, withDeployedModes } from "./files.ts";
 import { noteFirewallGaps } from "./firewall_notes.ts";
 import { checkPreview, reportAllowedHazards, withAllowFlagHints } from "./hazards.ts";
@@ -198,7 +199,7 @@ export async function checkDeployment(
   await checkNamespaceIsFree(cli, deployment.target);
   const context = await deployContext(cli);
   const check = async () => {
-    const result = await previewWithImages(context, deployment.bundle, {
+    const result = await previewWithImages(context, await bundleWithDebugRules(cli, deployment, options.allow), {
       ...options,
       only: manifestFilter(deployment),
     });
@@ -289,18 +290,21 @@ export async function deployServices(
     await noteFirewallGaps(cli, deployment.bundle.manifests, result);
   };
   // A quiet deploy prints no notes, so it must not record them as shown.
-  const bundleOf = ({ bundle }: ComposeDeployment) => (isQuiet ? { ...bundle, fileNotes: undefined } : bundle);
+  const bundleOf = async (loaded: ComposeDeployment) => {
+    const bundle = await bundleWithDebugRules(cli, loaded, options.allow);
+    return isQuiet ? { ...bundle, fileNotes: undefined } : bundle;
+  };
   const buildImages = async () => {
     deployment = (await build?.()) ?? deployment;
     isSelected = manifestFilter(deployment);
-    return { bundle: bundleOf(deployment), buildLog: deployment.buildLog };
+    return { bundle: await bundleOf(deployment), buildLog: deployment.buildLog };
   };
   const release = { via: "cli", buildLog: planned.buildLog } as const;
   const result = await withAllowFlagHints(
     deployApp(
       { ...context, report, signal },
       {
-        ...{ bundle: bundleOf(planned), review, build: build && buildImages, attach, trial, policy, images },
+        ...{ bundle: await bundleOf(planned), review, build: build && buildImages, attach, trial, policy, images },
         options: {
           ...options,
           waitsForOldPodsToStop: trial === undefined,

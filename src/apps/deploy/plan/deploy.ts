@@ -171,6 +171,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...(ports.localPorts.length > 0 && { localPorts: ports.localPorts }),
       ...(ports.inheritedPorts.length > 0 && { inheritedPorts: ports.inheritedPorts }),
       confirmedExposures: exposures.confirmed,
+      debugRules: exposures.debugRules,
     },
   };
 }

@@ -7,6 +7,7 @@ import * as z from "zod/mini";
 import { describeService, ServiceDescription } from "../../../wherry_api/deploy/service_description.ts";
 import { RoutePort } from "../../compose/deployed_route.ts";
 import { Backing, DataIdentity, Mount, writesToVolume } from "../../compose/mounts.ts";
+import { DebugRules } from "../debugging/rule.ts";
 
 export { recordKey, recordLabel } from "./keys.ts";
 
@@ -157,6 +158,8 @@ export const DeploymentRecord = z.object({
   notes: z.optional(z.array(z.string())),
   /** The debugging and the dropped access rules that the owner has confirmed (plan/hazards/exposures.ts). */
   confirmedExposures: z.optional(z.array(z.string())),
+  /** What the app's code said about debugging in the last deploy that had that code. */
+  debugRules: z.optional(DebugRules),
   objects: z.array(RecordedObject),
   /** The services. A removed service stays in this list as long as its data exists. */
   services: z.array(RecordedService),

@@ -5,10 +5,12 @@ import { findObject } from "../../../client/rest/object.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { withService } from "../../compose/domain_text.ts";
+import { treeBuildFiles } from "../builds/build_files.ts";
 import { selectUploadedFiles } from "../builds/untracked/upload.ts";
 import type { Bundle } from "../bundle.ts";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
 import { type DeployContext, DeployError } from "../context.ts";
+import { examineDebugging, type ProjectCode } from "../debugging/examine.ts";
 import { loadApp } from "../load/load_app.ts";
 import { refOf } from "../manifest.ts";
 import type { PreviewOptions } from "../preview.ts";
@@ -196,7 +198,17 @@ export async function loadRequest(
     ...(request.saved && editorsScope(bundle)),
   };
   const { builds = [] } = app.read;
-  if (builds.length === 0) return { bundle, options, bundleWith };
+  // Files that were saved from a directory or a repository lack the app's code.
+  const hasCode = requested.origin === undefined && requested.keptImages === undefined;
+  const examine = async (code: ProjectCode) => (hasCode ? examineDebugging(bundle, builds, code) : undefined);
+  if (builds.length === 0) {
+    const debugRules = await examine({ files: treeBuildFiles(toFileTree(request.files)) });
+    return {
+      bundle: { ...bundle, debugRules },
+      options,
+      bundleWith: async (images) => ({ ...(await bundleWith(images)), debugRules }),
+    };
+  }
   const earlierBuilds = request.builds ?? (project && (await readLegacyRequest(api, project)))?.builds ?? [];
   const { selection, hazards, mustSave } = await selectUploadedFiles(context, {
     app: { name: name ?? "", namespace: bundle.namespace },
@@ -213,9 +225,10 @@ export async function loadRequest(
     recreate,
     noCache,
   );
+  const debugRules = await examine(selection);
   const withQuestions = async (images: BuiltImages): Promise<Bundle> => {
     const built = await bundleWith(images);
-    return { ...built, buildHazards: hazards, notes: [...built.notes, ...selection.notes] };
+    return { ...built, debugRules, buildHazards: hazards, notes: [...built.notes, ...selection.notes] };
   };
   return {
     bundle: await withQuestions(buildPlan.images),

@@ -2,6 +2,7 @@
 
 import { accessRestrictionTypes } from "../../../../wherry_api/networking/access_restrictions.ts";
 import { debuggingVariables } from "../../../compose/source_code/exposures.ts";
+import { causeOf, type DebugRules } from "../../debugging/rule.ts";
 import { domainsOf, isClosedByLabels } from "../../record/exposure.ts";
 import { variablesOf } from "../../record/variables.ts";
 import { containersOf, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
@@ -26,6 +27,8 @@ export interface ExposurePlan {
   readonly hazards: readonly Hazard[];
   /** What the record keeps, so that the owner is asked once. A cause that has gone is forgotten. */
   readonly confirmed: string[] | undefined;
+  /** What the record keeps for deploys that do not have the project's code. */
+  readonly debugRules: DebugRules | undefined;
 }
 
 const keyOf = ({ change, cause }: Exposure) => `${change.next.name}:${cause}`;
@@ -33,8 +36,10 @@ const keyOf = ({ change, cause }: Exposure) => `${change.next.name}:${cause}`;
 export function planExposures(comparison: Comparison): ExposurePlan {
   const { bundle, observed, changes, allChanges } = comparison;
   const earlier = observed.record?.confirmedExposures;
+  const debugRules = bundle.debugRules ?? observed.record?.debugRules;
   // A rollback is a repair, and a rehearsal's copy has no visitors.
-  if (bundle.project === undefined || bundle.copyOf !== undefined) return { hazards: [], confirmed: earlier };
+  if (bundle.project === undefined || bundle.copyOf !== undefined)
+    return { hazards: [], confirmed: earlier, debugRules };
   const all = allChanges.flatMap((change) => exposuresOf(comparison, change));
   // A push, an update or a new variable does not wait for an answer about what it leaves as it is.
   const isOwnersDeploy = bundle.owner?.type !== "source" && !bundle.isSaved;
@@ -46,6 +51,7 @@ export function planExposures(comparison: Comparison): ExposurePlan {
   return {
     hazards: [...groups.values()].flatMap(hazardOf),
     confirmed: confirmed.length > 0 ? confirmed.sort() : undefined,
+    debugRules,
   };
 }
 
@@ -70,7 +76,19 @@ function exposuresOf(comparison: Comparison, change: ServiceChange): Exposure[] 
   const image = bundle.services.find(({ name }) => name === next.name)?.exposures;
   const variablesIn = (workload: LiveObject | undefined, objects: readonly LiveObject[]) => {
     const container = containersOf(workload?.object ?? {}).find(({ name }) => name === next.name);
-    return container ? debuggingVariables(image, variablesOf(container, next.namespace, objects)) : [];
+    return container && variablesOf(container, next.namespace, objects);
+  };
+  const causesIn = (variables: ReturnType<typeof variablesIn>, rules: DebugRules | undefined) => {
+    if (variables === undefined) return [];
+    const ofVariables = debuggingVariables(image, variables).map(({ name, offValue }) => ({
+      cause: name,
+      remedy: `set ${name}=${offValue}`,
+    }));
+    const ofRules = (rules && Object.hasOwn(rules, next.name) ? (rules[next.name] ?? []) : []).flatMap((rule) => {
+      const cause = causeOf(rule, variables);
+      return cause === undefined ? [] : { cause, remedy: rule.remedy };
+    });
+    return [...new Map([...ofVariables, ...ofRules].map((one) => [one.cause, one])).values()];
   };
   const withManualAnnotations = (one: (typeof bundle.manifests)[number]): LiveObject => {
     const annotations = { ...manualAnnotationsOf(liveOf(one)?.object), ...one.object.metadata?.annotations };
@@ -81,15 +99,16 @@ function exposuresOf(comparison: Comparison, change: ServiceChange): Exposure[] 
     : openDomainsOf(manifest, bundle.manifests.map(withManualAnnotations));
   const liveObjects = observed.objects.filter((one) => projectOf(one) === bundle.project);
   const wasOpen = openDomainsOf(manifest, liveObjects).length > 0;
-  const liveVariables = wasOpen ? variablesIn(liveOf(manifest), observed.objects) : [];
+  const liveVariables = wasOpen ? variablesIn(liveOf(manifest), observed.objects) : undefined;
+  const liveCauses = causesIn(liveVariables, observed.record?.debugRules ?? bundle.debugRules);
 
-  const ofVariables = variablesIn(manifest, [...bundle.manifests, ...observed.objects]).map(({ name, offValue }) => ({
-    cause: name,
-    remedy: `set ${name}=${offValue}`,
-    isLive: liveVariables.some((one) => one.name === name),
+  const variables = variablesIn(manifest, [...bundle.manifests, ...observed.objects]);
+  const ofProject = causesIn(variables, bundle.debugRules ?? observed.record?.debugRules).map((one) => ({
+    ...one,
+    isLive: liveCauses.some(({ cause }) => cause === one.cause),
   }));
   const ofCode = (image?.debugSources ?? []).map((cause) => ({ cause, remedy: `remove ${cause}`, isLive: false }));
-  const debugging = domains.length === 0 ? [] : [...ofVariables, ...ofCode];
+  const debugging = domains.length === 0 ? [] : [...ofProject, ...ofCode];
   const exposures = debugging.map((one): Exposure => ({ ...one, change, type: "debug", domains }));
   if (image?.droppedRules === undefined) return exposures;
   const remedy = `Put those rules in .htaccess, and remove ${image.droppedRules} from the start command`;

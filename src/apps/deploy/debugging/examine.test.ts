@@ -1,0 +1,110 @@
+import { expect, test } from "bun:test";
+import { treeBuildFiles } from "../builds/build_files.ts";
+import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
+import { Cluster } from "../plan/cluster.test_support.ts";
+import { examineDebugging } from "./examine.ts";
+
+type Values = Record<string, string>;
+
+async function bundleOf(cluster: Cluster, texts: Values, variables: Values = {}): Promise<Bundle> {
+  const files = new Map(Object.entries(texts).map(([path, text]) => [path, { bytes: Buffer.from(text) }]));
+  const settings = { project: "shop", host: "shop.test", ignoresDotEnv: true, variables };
+  const read = await readInThisProcess({ files, ...settings });
+  const bundle = await resolveBundle(cluster.api, read, "shop");
+  return { ...bundle, debugRules: await examineDebugging(bundle, read.builds ?? [], { files: treeBuildFiles(files) }) };
+}
+
+const image = (steps: string) => ({ Dockerfile: `FROM a\nWORKDIR /app\nEXPOSE 80\n${steps}` });
+const compose = (keys: string) => ({ "compose.yaml": `services: {web: {expose: [80], ${keys}}}` });
+const dotEnv = "APP_KEY=a\r\nAPP_DEBUG=true\r\n";
+const laravel = (steps: string) => ({ ...image(steps), artisan: "", ".env": dotEnv });
+const django = (settings: string, others: Values = {}) => ({
+  ...image('COPY . .\nCMD ["gunicorn", "shop.wsgi:application"]'),
+  "shop/wsgi.py": "os.environ.setdefault('DJANGO_SETTINGS_MODULE', 'shop.settings')",
+  "shop/settings.py": settings,
+  ...others,
+});
+const split = (settings: string) =>
+  django(settings, { "shop/base.py": "DEBUG = True", "shop/live.py": "DEBUG = False" });
+const flask = (command: string, code = "") => ({ ...image(`COPY *.py ./\nCMD ${command}`), "app.py": code });
+const runsDebugger = 'if __name__ == "__main__":\n    app.run(host="0.0.0.0", debug=True)';
+const fromVariable = 'DEBUG = os.environ.get("DEBUG", "False") == "True"';
+
+test.each<[string, Values, Values, string | undefined]>([
+  ["a copied .env", laravel("COPY . /var/www"), {}, "APP_DEBUG in .env"],
+  ["a variable over .env", laravel("COPY . /var/www"), { APP_DEBUG: "false" }, undefined],
+  ["ENV over .env", laravel("COPY . .\nENV APP_DEBUG=false"), {}, undefined],
+  ["an ignored .env", { ...laravel("COPY . ."), ".dockerignore": ".env" }, {}, undefined],
+  ["an edited .env", laravel("COPY . .\nRUN sed -i s/true/false/ .env"), {}, undefined],
+  ["a replaced .env", { ...laravel("COPY . .\nCOPY live .env"), live: "APP_DEBUG=false" }, {}, undefined],
+  ["an environment's file", { ...laravel("COPY . ."), ".env.live": "" }, { APP_ENV: "live" }, undefined],
+  ["an example", { ...image("COPY . .\nRUN a && cp example .env"), example: dotEnv }, {}, "APP_DEBUG in .env"],
+  ["a stage's .env", laravel("COPY . .\nFROM b\nEXPOSE 80\nCOPY --from=0 /app /www"), {}, "APP_DEBUG in .env"],
+  ["a stage's assets", laravel("COPY . .\nFROM b\nEXPOSE 80\nCOPY --from=0 /app/public /www"), {}, undefined],
+  [
+    "a mounted .env",
+    { ...compose('image: a, volumes: ["./.env:/var/www/.env:ro"]'), ".env": dotEnv },
+    {},
+    "APP_DEBUG in .env",
+  ],
+  ["a Compose file's Dockerfile", { ...compose("build: ."), ...image("ENV FLASK_DEBUG=1") }, {}, "FLASK_DEBUG"],
+  ["Node's DEBUG", { ...image("COPY . .\nCMD node a.js"), "a.js": "" }, { DEBUG: "1" }, undefined],
+  ["startproject", django('"""\nDEBUG = False\n"""\r\nDEBUG = True\r\n'), {}, "DEBUG = True in shop/settings.py"],
+  ["imported settings", split("from .base import *"), {}, "DEBUG = True in shop/base.py"],
+  ["overridden settings", split("from .base import *\nDEBUG = False"), {}, undefined],
+  ["a later import", split("DEBUG = True\ntry:\n  from .live import *\nexcept: pass"), {}, undefined],
+  ["a conditional import", split("if DEV:\n  from .base import *"), {}, undefined],
+  ["a conditional setting", django("DEBUG = True\nif LIVE:\n  DEBUG = False"), {}, undefined],
+  ["other settings", split("DEBUG = True"), { DJANGO_SETTINGS_MODULE: "shop.live" }, undefined],
+  ["a variable that is read", django(fromVariable), { DEBUG: "True" }, "DEBUG"],
+  ["a value that does not match", django(fromVariable), { DEBUG: "1" }, undefined],
+  ["no variable", django(fromVariable), {}, undefined],
+  ["a number", django('DEBUG = bool(int(os.environ.get("DEBUG", default=0)))'), { DEBUG: "1" }, "DEBUG"],
+  ["a zero", django('DEBUG = bool(int(os.environ.get("DEBUG", default=0)))'), { DEBUG: "0" }, undefined],
+  ["a list", django('DEBUG = os.getenv("DEBUG", "").lower() in ("1", "true")'), { DEBUG: "True" }, "DEBUG"],
+  ["a library", django('DEBUG = env.bool(\n  "MY_DEBUG", default=False\n)'), { MY_DEBUG: "on" }, "MY_DEBUG"],
+  ["a default", django('DEBUG = os.getenv("DEBUG", "1") == "1"'), {}, "DEBUG in shop/settings.py"],
+  ["a variable that is ignored", django("DEBUG = False"), { DEBUG: "1" }, undefined],
+  [
+    "Django in Compose",
+    { ...django('DEBUG = os.getenv("DEBUG")'), ...compose("build: ., environment: [DEBUG=1]") },
+    {},
+    "DEBUG",
+  ],
+  ["Flask's flag", flask('["flask", "run", "--debug"]'), {}, "--debug in the start command"],
+  ["Compose's command", compose("image: a, command: flask --app a --debug run"), {}, "--debug in the start command"],
+  ["a replaced command", { ...flask("flask run --debug"), ...compose("build: ., command: gunicorn a") }, {}, undefined],
+  ["Flask's run()", flask("python app.py", runsDebugger), {}, "debug=True in app.py"],
+  ["Flask under Gunicorn", flask("gunicorn app:app", runsDebugger), {}, undefined],
+  ["a conditional run()", flask("python app.py", "if DEV:\n    app.run(debug=True)"), {}, undefined],
+])("%s", async (_, files, variables, cause) => {
+  const cluster = new Cluster();
+  const bundle = await bundleOf(cluster, files, variables);
+  const { hazards } = await cluster.deploy({}, bundle);
+  expect(hazards.map(({ message }) => /because of (.*), so anyone/.exec(message)?.[1])).toEqual(cause ? [cause] : []);
+  expect((await cluster.plan({}, bundle)).hazards).toEqual([]);
+});
+
+test("a deploy without the code keeps the answer, and asks about a variable that the code reads", async () => {
+  const cluster = new Cluster();
+  const deploySaved = async (variables: Values) => {
+    const bundle = await bundleOf(cluster, django(fromVariable), variables);
+    return (await cluster.deploy({}, { ...bundle, isSaved: true, debugRules: undefined })).hazards;
+  };
+  await cluster.deploy({}, await bundleOf(cluster, django(fromVariable)));
+  expect(await deploySaved({ DEBUG: "True" })).toHaveLength(1);
+  expect(await deploySaved({ DEBUG: "True", A: "1" })).toEqual([]);
+  const bundle = await bundleOf(cluster, django(fromVariable), { DEBUG: "True", A: "1" });
+  expect((await cluster.plan({}, bundle)).hazards).toEqual([]);
+});
+
+test.each([
+  ["an app whose record has no rules", undefined, 0],
+  ["an app that had debugging off", { web: [] }, 1],
+])("a push with DEBUG = True to %s", async (_, debugRules, count) => {
+  const cluster = new Cluster();
+  const owner = { type: "source", name: "shop" } as const;
+  const bundle = { ...(await bundleOf(cluster, django("DEBUG = True"))), owner };
+  await cluster.deploy({ source: "shop" }, { ...bundle, debugRules });
+  expect((await cluster.plan({}, bundle)).hazards).toHaveLength(count);
+});

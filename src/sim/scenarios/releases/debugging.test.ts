@@ -1,0 +1,35 @@
+/** Tests the question about debugging in the owner's own image, as the commands ask it. */
+import { expect } from "bun:test";
+import { projectDir, scenario } from "../shop.test_support.ts";
+
+const dockerfile = (command: string) =>
+  `FROM base\nWORKDIR /app\nCOPY . .\nENV PROJECT=shop SERVICE=web\nEXPOSE 80\nCMD ${command}`;
+const question = "--allow restriction:debug:web";
+
+scenario("APP_DEBUG in .env is asked about only if the file enters the image", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, {
+    Dockerfile: dockerfile("serve"),
+    artisan: "",
+    ".env": "APP_DEBUG=true",
+  });
+  for (const flags of ["", " --dry-run"])
+    expect((await shop.run(`deploy --host shop.test --allow build-with:.env${flags}`)).stderr).toContain(question);
+  expect(cluster.buildCount()).toBe(0);
+  await shop.mustRun("deploy --host shop.test --allow build-without:.env");
+  await shop.mustRun("deploy");
+  await shop.mustRun(`deploy --allow build-with:.env ${question}`);
+  await shop.mustRun("env shop KEY=1");
+  await shop.mustRun("deploy");
+});
+
+scenario("wherry env asks about a variable that Django's settings read", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, {
+    Dockerfile: dockerfile("gunicorn site.wsgi"),
+    "site/wsgi.py": 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "site.settings")',
+    "site/settings.py": 'DEBUG = os.getenv("DEBUG") == "1"',
+  });
+  await shop.mustRun("deploy --host shop.test");
+  expect((await shop.run("env shop DEBUG=1")).stderr).toContain(question);
+  await shop.mustRun(`env shop DEBUG=1 ${question}`);
+  await shop.mustRun("deploy");
+});
