@@ -12,7 +12,7 @@ import { noUndoHazardId } from "../../apps/deploy/rehearsal/undo.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { isUsedByBuild } from "../builds/untracked_files.ts";
 import type { Cli } from "../cli.ts";
-import { withFailure } from "../errors.ts";
+import { failureFactsOf, withFailure } from "../errors.ts";
 import { collect } from "../flags.ts";
 import { showNotices, warningOf } from "../output/events.ts";
 
@@ -68,6 +68,18 @@ export async function withAllowFlagHints<T>(work: Promise<T>, hazardExitCode: 1 
     const hinted = new (hazardExitCode === 2 ? DeployError : Error)(error.message + allowHint(error.hazards));
     throw withFailure(hinted, { ...facts, flags: allowFlags(error.hazards) });
   }
+}
+
+/** Adds the plan's hazards to a refusal about a build's files, so that one more run can answer both. */
+export async function withPlanHazards(refusal: unknown, checkPlan: () => Promise<unknown>): Promise<unknown> {
+  const first = failureFactsOf(refusal);
+  if (first.code !== "Hazard") return refusal;
+  // The next run reports any other problem of the plan.
+  const second = await checkPlan().catch((error: unknown) => error);
+  const { code, flags = [] } = failureFactsOf(second);
+  if (code !== "Hazard" || !(second instanceof Error)) return refusal;
+  const cause = `${first.cause}\n${second.message.replace("nothing was changed:", "This needs an answer too:")}`;
+  return withFailure(new Error(cause), { code, cause, flags: [...(first.flags ?? []), ...flags] });
 }
 
 /**

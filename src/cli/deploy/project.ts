@@ -26,6 +26,7 @@ import {
   deployServices,
   loadServices,
 } from "../compose/deployment.ts";
+import { withPlanHazards } from "../compose/hazards.ts";
 import { warnOfDockerProject } from "../compose/import/docker_project.ts";
 import { dockerHostsIfAllReachable } from "../compose/node_images.ts";
 import { projectExists, type TargetWithFiles } from "../compose/target.ts";
@@ -61,7 +62,11 @@ export async function deployProject(
   await checkDataNotInUseOnHost(cli, preBuildPlan);
   const review = (preview: Preview) => checkDomainIsKept(cli, target, request, preview);
   const { builds } = preBuildPlan.converted;
-  const selection = await selectProjectFiles(cli, preBuildPlan, builds, request.allow, request.envFiles ?? []);
+  const selection = await selectProjectFiles(cli, preBuildPlan, builds, request.allow, request.envFiles ?? []).catch(
+    async (error: unknown) => {
+      throw await withPlanHazards(error, () => checkDeployment(cli, preBuildPlan, options));
+    },
+  );
   for (const note of keptMounts?.notes() ?? []) await showNotices(cli, noteOf`IgnoredFiles: ${printable(note)}`);
   const { api } = await cli.session();
   if (request.isDryRun) {

@@ -12,6 +12,8 @@ scenario("APP_DEBUG in .env is asked about only if the file enters the image", a
     artisan: "",
     ".env": "APP_DEBUG=true",
   });
+  const both = await shop.run("deploy --host shop.test --env-file .env");
+  expect(both.stderr).toMatch(/--allow build-without:\.env.*--allow restriction:debug:web/s);
   for (const flags of ["", " --dry-run"])
     expect((await shop.run(`deploy --host shop.test --allow build-with:.env${flags}`)).stderr).toContain(question);
   expect(cluster.buildCount()).toBe(0);
