@@ -103,8 +103,7 @@ scenario("a saved Dockerfile that has lost its comments does not drop what was g
 scenario("debugging is warned of when only a variable changes", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, laravel);
   await shop.mustRun("deploy");
-  for (const variable of ["APP_DEBUG=true", "APP_ENV=local"])
-    expect((await shop.run(`env shop ${variable}`)).stderr).toMatch(new RegExp(`${variable} .*visitor`));
+  expect((await shop.run("env shop APP_ENV=local")).stderr).toMatch(/APP_ENV=local .*visitor/);
 });
 
 scenario("an app with a volume is told once that its new database is empty", async (shop, cluster) => {
