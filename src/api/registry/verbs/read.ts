@@ -129,7 +129,7 @@ async function listAt(
 
   if (selection.name !== undefined && (namespace !== undefined || !kind.namespaced)) {
     const key = objectKey(kind, namespace, selection.name);
-    const { entry, revision } = await registry.storage.getAt(key, cursor.revision);
+    const { entry, revision } = await registry.storage.getAt(key, cursor.revision, cursor.allowsStale);
     const found = await servedObjects(registry, kind, entry ? [entry] : []);
     return { list: listOf(found.filter(selection.matches), revision) };
   }
