@@ -616,7 +616,9 @@ test("a person is invited, registers a passkey, signs in with it, deploys, and i
   await ada.getByText("View and deploy blog").waitFor();
   await checkPage("invitation", ada);
   await button("Accept and sign in", ada).click();
-  await button("Sign out", ada).click();
+  await button("Sign out", ada).waitFor();
+  // The page shows the form as soon as its streams end, and then reloads.
+  await Promise.all([ada.waitForEvent("load"), button("Sign out", ada).click()]);
   await button("Sign in with a passkey", ada).waitFor();
   await checkPage("sign in at a domain", ada);
   await button("Sign in with a passkey", ada).press("Enter");

@@ -1,7 +1,7 @@
 /** Builds earlier releases from the git history. */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdir, mkdtemp, rename, rm, symlink } from "node:fs/promises";
+import { mkdir, mkdtemp, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { cacheDirectory } from "../../../scripts/cache_directory.ts";
 import { type EarlierRelease, earlierReleases } from "../../../scripts/earlier_releases.ts";
@@ -12,7 +12,7 @@ export const hasHistory = earlierReleases.every(
   (commit) => spawnSync("git", ["-C", root, "cat-file", "-e", commit]).status === 0,
 );
 
-/** Resolves to the path of the executable, which is built once on each host, with today's npm packages. */
+/** Resolves to the path of the executable. It is built once on each host, which needs the npm registry. */
 export async function earlierExecutable(commit: EarlierRelease): Promise<string> {
   const path = join(cacheDirectory, `wherry-${commit}`);
   if (existsSync(path)) return path;
@@ -22,8 +22,13 @@ export async function earlierExecutable(commit: EarlierRelease): Promise<string>
   try {
     await must("git", ["-C", root, "archive", "--output", join(sources, "sources.tar"), commit], options);
     await must("tar", ["-xf", "sources.tar"], options);
-    await symlink(join(root, "node_modules"), join(sources, "node_modules"));
-    await must(process.execPath, ["scripts/build.ts", "--outfile", join(sources, "built")], options);
+    // The release gets its own packages and its own Bun, as its users have them.
+    await must("env", ["CC=false", "CXX=false", "npm", "ci", "--no-audit", "--no-fund"], options);
+    await must(
+      join(sources, "node_modules/.bin/bun"),
+      ["scripts/build.ts", "--outfile", join(sources, "built")],
+      options,
+    );
     await rename(join(sources, "built"), path);
     return path;
   } finally {
