@@ -149,7 +149,7 @@ export const DeploymentRecord = z.object({
   allowsIpv6: z.optional(z.boolean()),
   /** The ports that were last served only at 127.0.0.1, such as "5432/TCP", for when their Service is gone. */
   localPorts: z.optional(z.array(z.string())),
-  /** The private ports that an earlier release had opened, from their service's removal until it is deployed again. */
+  /** The private ports that an earlier release had opened, while their service is removed or they have 0.0.0.0. */
   inheritedPorts: z.optional(z.array(z.string())),
   restrictedRoutes: z.optional(z.array(RestrictedRoute)),
   /** The ports of a project's routes, for when their Ingress is gone. */

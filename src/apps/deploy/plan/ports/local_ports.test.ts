@@ -247,6 +247,29 @@ describe.each([
   });
 });
 
+test("a rollback keeps an inherited port open after the owner has chosen that, but not once it was closed", async () => {
+  const rollBack = (cluster: Cluster) =>
+    deployAs(cluster, { ...db(), refreshesServices: false }, { copyOf: "release" });
+  const kept = await clusterOfEarlierRelease(db());
+  for (const _ of [1, 2]) await kept.deploy(db("0.0.0.0:5432:5432"));
+  await rollBack(kept);
+  expect(localPorts(kept)).toEqual([]);
+
+  const closed = await clusterOfEarlierRelease(db());
+  for (const port of ["0.0.0.0:5432:5432", "5432:5432", "0.0.0.0:5432:5432"]) await closed.deploy(db(port));
+  await rollBack(closed);
+  expect(localPorts(closed)).toEqual(["5432/TCP"]);
+});
+
+test("no rollback reopens an ordinary port that the owner has bound to 127.0.0.1, but their next files do", async () => {
+  const open = web([], ["8107:8080"]);
+  const bound = web([], ["127.0.0.1:8107:8080"]);
+  const rolledBack = await clusterWith(open, bound);
+  expect((await deployAs(rolledBack, open, { copyOf: "release" })).notes).toContain("LocalPort");
+  expect(localPorts(rolledBack)).toEqual(["8107/TCP"]);
+  expect(localPorts(await clusterWith(open, bound, open))).toEqual([]);
+});
+
 test("a push keeps an inherited port open if it renames the service, and closes one that gets a protection", async () => {
   const owner = { type: "source", name: "shop" } as const;
   const renamed = await clusterOfEarlierRelease(db());

@@ -42,6 +42,8 @@ interface DecidedPort extends ComposePort {
   readonly outcome: Outcome;
   /** True if only the annotation that the owner has added keeps it open. */
   readonly isMarkedByHand: boolean;
+  /** True if an earlier version of Wherry opened it, and it has been open since. */
+  readonly wasInherited: boolean;
   /** The Ingresses whose new, protected routes are the only reason to close it. It is open until one is served. */
   readonly closedBy: readonly Manifest[];
 }
@@ -78,6 +80,10 @@ export function planLocalPorts(
   const isRepeated = (port: DecidedPort) =>
     port.closedBy.length > 0 ||
     (bundle.copyOf === "release" && isClosed(port) && (port.isChosen || port.reasons.length === 0));
+  const staysInherited = (one: DecidedPort) =>
+    applied.includes(one)
+      ? one.wasInherited && one.isChosen && !one.isLocal && !isClosed(one)
+      : inheritedPorts.includes(one.port);
   const repeatedNotes = applied.filter(isRepeated).flatMap(notesOf);
   const otherNotes = applied.filter((port) => !isRepeated(port)).flatMap(notesOf);
   return {
@@ -86,7 +92,7 @@ export function planLocalPorts(
     lastingNotes: [...repeatedNotes, ...otherNotes, ...unprotectedPortNotes(ports, bundle)],
     repeatedNotes,
     localPorts: [...new Set(localPorts)].sort(),
-    inheritedPorts: inheritedPorts.filter((port) => ports.some((one) => one.port === port && !applied.includes(one))),
+    inheritedPorts: [...new Set(ports.filter(staysInherited).map(({ port }) => port))].sort(),
   };
 }
 
@@ -163,8 +169,15 @@ function decidePorts(
     livePorts.find(({ port, isLocal, isChosen }) => port === next.port && !(isLocal && isChosen));
   const liveServiceOf = (next: ComposePort) =>
     livePorts.find(({ port, publisher }) => port === next.port && publisher.kind === "Service");
+  const isRecordedAsLocal = (next: ComposePort) => observed.record?.localPorts?.includes(next.port) === true;
+  // The owner's own 127.0.0.1 gives way to their next files, but not to a rollback.
+  const keepsLoopback = (next: ComposePort) => isRollback && livePorts.some(({ port }) => port === next.port);
   const wasClosed = (next: ComposePort) =>
-    liveServiceOf(next)?.isLocal ?? (!beforeOf(next) && observed.record?.localPorts?.includes(next.port) === true);
+    liveServiceOf(next)?.isLocal ?? (!beforeOf(next) && (isRecordedAsLocal(next) || keepsLoopback(next)));
+  const wasInherited = (next: ComposePort) => {
+    const before = beforeOf(next);
+    return (before !== undefined && isExposed(before)) || observed.record?.inheritedPorts?.includes(next.port) === true;
+  };
   // The owner has not closed a port by giving it another public number.
   const isOpenNow = (next: ComposePort) =>
     livePorts
@@ -185,7 +198,9 @@ function decidePorts(
     const before = beforeOf(next);
     const asks = isOwnersDeploy && isPortApplied(bundle, next, isApplied);
     if (before === undefined) return asks && observed.record?.inheritedPorts?.includes(next.port) ? "closing" : "local";
-    if (!isExposed(before) || !next.reasons.every((one) => before.reasons.includes(one))) return "local";
+    // A rollback to a release from before the owner wrote 0.0.0.0 keeps what both releases had open.
+    const isOpenByInheritance = isExposed(before) || (isRollback && wasInherited(next) && isOpenNow(next));
+    if (!isOpenByInheritance || !next.reasons.every((one) => before.reasons.includes(one))) return "local";
     return asks ? "closing" : "inherited";
   };
 
@@ -215,7 +230,8 @@ function decidePorts(
     const isMarkedByHand = !declared.isChosen && !wasClosed(declared) && hasPublicMark(declared, live);
     const port = { ...declared, isChosen: declared.isChosen || isMarkedByHand };
     const outcome = outcomeOf(port);
-    return { ...port, outcome, isMarkedByHand, closedBy: outcome === "local" ? closedByOf(port) : [] };
+    const closedBy = outcome === "local" ? closedByOf(port) : [];
+    return { ...port, outcome, isMarkedByHand, wasInherited: wasInherited(port), closedBy };
   });
 }
 
@@ -299,8 +315,9 @@ function notesOf(one: DecidedPort): Note[] {
       noteOf`PortStaysLocal: port ${port} of ${service} stays closed to other hosts, although the earlier release had it open. To open it, deploy files that have "${entry}" in ports`,
     ];
   const cause = reasons.length === 0 ? "was closed before" : reasonText(one);
+  const verb = one.closedBy.length > 0 ? "will, together with its new domain, be" : "is";
   return [
-    noteOf`LocalPort: port ${port} of ${service} is served only at the server's 127.0.0.1, as for an SSH tunnel, because it ${cause}. To open it to other hosts and apps, write "${entry}" in ports`,
+    noteOf`LocalPort: port ${port} of ${service} ${verb} served only at the server's 127.0.0.1, as for an SSH tunnel, because it ${cause}. To open it to other hosts and apps, write "${entry}" in ports`,
   ];
 }
 
