@@ -16,7 +16,7 @@ export async function createOwnerLogin(
   request: OwnerLoginRequest,
 ): Promise<OwnerLogin> {
   const { api, log } = context;
-  const existing = await findOwnerAccount(api.accounts, request.accountIds);
+  const existing = await findOwnerAccount(api.accounts, request);
   const account = existing ?? (await newAccount(context, caller, request.name));
   const { id, name } = account;
   for (const grant of account.grants) await createBinding(api.admin, name, grant);
@@ -34,12 +34,17 @@ export async function createOwnerLogin(
   return { accountId: id, name, token, isNew: existing === undefined };
 }
 
-async function findOwnerAccount(accounts: Accounts, ids: readonly string[]): Promise<Account | undefined> {
-  for (const id of ids) {
+async function findOwnerAccount(
+  accounts: Accounts,
+  { accountIds, name }: OwnerLoginRequest,
+): Promise<Account | undefined> {
+  for (const id of accountIds) {
     const account = await accounts.byId(id);
     if (account?.isOwner) return account;
   }
-  return undefined;
+  // A computer that has signed out has no token that names its account.
+  const namesake = await accounts.byName(name);
+  return namesake?.isOwner && namesake.tokens.length === 0 ? namesake : undefined;
 }
 
 /** Two computers can have the same user and hostname, so a name that is taken gets a number. */

@@ -67,7 +67,8 @@ function printTable(cli: Cli, rows: readonly (readonly string[])[]): Promise<voi
   return cli.print(alignTabs(lines.join("\n"), kubectlDescribeTabStops));
 }
 
-function stateOf({ passkeys, tokens, linkExpiresAt }: z.infer<typeof Summary>): string {
+function stateOf({ isOwner, passkeys, tokens, linkExpiresAt }: z.infer<typeof Summary>): string {
   if (passkeys + tokens > 0) return linkExpiresAt === undefined ? "active" : "active, with an unused link";
+  if (isOwner) return "signed out";
   return linkExpiresAt === undefined ? "expired" : "invited";
 }

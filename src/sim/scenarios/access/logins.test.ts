@@ -36,12 +36,18 @@ scenario("each computer has its own revocable login, and connecting again replac
   expect(await statusWith(shop, first.token)).toBe(401);
   expect(await statusWith(shop, again.token)).toBe(200);
 
+  const [{ id }] = JSON.parse(await shop.mustRun("access list ada@laptop -o json")).items;
+  await shop.mustRun(`access revoke ada@laptop --login ${id}`);
+  expect(await shop.mustRun("access list")).toMatch(/^ada@laptop .* signed out$/m);
+  const signedInAgain = await connect(admin);
+  expect(signedInAgain.accountId).toBe(first.accountId);
+
   const elsewhere = JSON.stringify({ ...question, accountIds: [first.accountId], caFingerprint: "another" });
   expect(JSON.parse(await shop.mustRun(`kubeconfig --login ${elsewhere}`))).toEqual({ outcome: "OtherCluster" });
   expect((await shop.run("invite ada@laptop --role admin")).stderr).toContain("is a computer");
   expect(await shop.mustRun("access list")).toMatch(/^ada@laptop +computer +admin/m);
   await shop.mustRun("access revoke ada@laptop");
-  expect(await statusWith(shop, again.token)).toBe(401);
+  expect(await statusWith(shop, signedInAgain.token)).toBe(401);
   expect(await statusWith(shop, namesake.token)).toBe(200);
   expect((await connect(admin, [first.accountId])).accountId).not.toBe(first.accountId);
 });
