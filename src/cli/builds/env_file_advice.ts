@@ -1,14 +1,16 @@
 /** Finds out whether an app would lack variables if its build left out its env files, and says what to do. */
 import { posix } from "node:path";
 import { parseEnvFile } from "../../apps/compose/env_file.ts";
-import type { Question } from "../../apps/deploy/builds/untracked/decide.ts";
 import { namesOf } from "../../apps/deploy/builds/untracked/questions.ts";
+import type { Selection } from "../../apps/deploy/builds/untracked/selection.ts";
 import type { Cli } from "../cli.ts";
 import { projectFiles } from "../compose/files.ts";
 
 export interface AppVariables {
   /** The names of the variables that the app gets without any file in its image. */
   readonly names: ReadonlySet<string>;
+  /** Those of `names` that Wherry has set, and that an env file may replace. */
+  readonly defaultNames?: readonly string[];
   /** The absolute paths of the env files whose variables it gets. */
   readonly files: readonly string[];
   /** Whether the command's --env-file sets a container's variables. For a Compose file, it only fills in `${NAME}`. */
@@ -23,12 +25,14 @@ export interface VariableAdvice {
 }
 
 const forBuild = "If a build step needs a variable, give it with --build-arg NAME=VALUE";
+const forBuildStage =
+  "A build stage copies the file, and --env-file does not reach a build. If the build reads its variables, as a front end's does, let the file in, or give each with --build-arg NAME=VALUE and an ARG line";
 
 /** Returns undefined if the owner is asked about no env file, or if one cannot be read. */
 export async function adviseOnVariables(
   cli: Cli,
   directory: string,
-  questions: readonly Question[],
+  { questions, pathsOfBuildSteps }: Selection,
   app: AppVariables,
 ): Promise<VariableAdvice | undefined> {
   const asked = questions.filter(({ type, isEnvFile }) => type === "admit" && isEnvFile).map(({ path }) => path);
@@ -40,17 +44,24 @@ export async function adviseOnVariables(
   ).catch(() => undefined);
   if (names === undefined) return undefined;
   const lacking = names.filter((name) => !app.names.has(name));
+  const isReadByBuild = asked.some((path) => pathsOfBuildSteps.includes(path));
   if (lacking.length === 0) {
-    const remedy = `The app has the variables already, from --env-file or its settings, so it is safer to leave an env file out. ${forBuild}`;
+    const remedy = isReadByBuild
+      ? `The running app gets the variables already. ${forBuildStage}`
+      : `The app has the variables already, from --env-file or its settings, so it is safer to leave an env file out. ${forBuild}`;
     return { remedy, losesVariables: false, envFiles: [] };
   }
   const way = app.takesEnvFile
     ? "with --env-file"
     : "with env_file in its Compose file, because --env-file only fills in that file";
   // The file may have development values, which must not replace those that the app has.
-  const isOffered = app.takesEnvFile && app.files.length === 0 && lacking.length === names.length;
+  const replacesValues = names.some((name) => app.names.has(name) && !app.defaultNames?.includes(name));
+  const isOffered = app.takesEnvFile && app.files.length === 0 && !replacesValues;
+  const loss = `lacks ${namesOf(lacking)}, unless you give it the variables ${way}`;
   return {
-    remedy: `It is safer to leave an env file out, but the app then lacks ${namesOf(lacking)}, unless you give it the variables ${way}. ${forBuild}`,
+    remedy: isReadByBuild
+      ? `${forBuildStage}. Without the file, the running app also ${loss}`
+      : `It is safer to leave an env file out, but the app then ${loss}. ${forBuild}`,
     losesVariables: true,
     envFiles: isOffered ? files.map((file) => posix.relative(cli.env.workingDirectory, file)) : [],
   };

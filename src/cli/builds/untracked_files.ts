@@ -44,8 +44,8 @@ export async function selectBuildFiles(cli: Cli, request: BuildsOnDisk): Promise
   });
   let selection = select(allow);
   if (selection.hazards.length > 0) {
-    const { hazards, questions } = selection;
-    const advice = request.variables && (await adviseOnVariables(cli, directory, questions, request.variables));
+    const { hazards } = selection;
+    const advice = request.variables && (await adviseOnVariables(cli, directory, selection, request.variables));
     const answers = canAskAboutHazards(cli) ? await askAbout(cli, hazards, advice) : [];
     selection = select([...allow, ...answers]);
     if (selection.hazards.length > 0) throw refusal(hazards, advice);

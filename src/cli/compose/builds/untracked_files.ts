@@ -29,6 +29,7 @@ export function selectProjectFiles(
   ]);
   const variables = {
     names,
+    defaultNames: isDockerfileApp && settings?.variables?.PORT === undefined ? ["PORT"] : [],
     files: isDockerfileApp ? envFiles : ofServices,
     takesEnvFile: isDockerfileApp && deployEnvFiles !== undefined,
   };

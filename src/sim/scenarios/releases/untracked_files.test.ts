@@ -270,7 +270,7 @@ scenario("if Git fails, every file with an env file's name is asked about", asyn
 
 scenario("the choice to leave out env files keeps the app's variables", async (shop, cluster) => {
   useGit(cluster);
-  await writeCheckout(cluster, { ...code(1), ".env": "KEY=1", ".env.local": "KEY=2", ".env.test": "KEY=3" });
+  await writeCheckout(cluster, { ...code(1), ".env": "KEY=1\nPORT=80", ".env.local": "KEY=2", ".env.test": "KEY=3" });
   const choice = "--allow build-without:.env,.env.local,.env.test --env-file .env";
   expect(await mustFail(shop, "deploy")).toContain(`To leave it out, add: ${choice}\n`);
   const withVariables = await mustFail(shop, "deploy --env-file .env");
@@ -285,6 +285,17 @@ scenario("the choice to leave out env files keeps the app's variables", async (s
   await shop.mustRun("deploy");
   expect(extraFiles(cluster)).toEqual({});
   expect(await shop.mustRun("env shop --values")).toMatch(/KEY +web +1/);
+});
+
+scenario("leaving out an env file that a build stage copies is not called safer", async (shop, cluster) => {
+  useGit(cluster);
+  const stages = "COPY . /app\nFROM base\nCOPY --from=0 /app/dist /www";
+  await writeCheckout(cluster, { ...code(1, stages), ".env": "VITE_API=1" });
+  for (const command of ["deploy", "deploy --env-file .env"]) {
+    const question = await mustFail(shop, command);
+    expect(question).toContain("--env-file does not reach a build");
+    expect(question).not.toContain("safer");
+  }
 });
 
 scenario("an agent asks about an ignored path that the Dockerfile names, and no other", async (shop, cluster) => {

@@ -33,6 +33,8 @@ export interface Selection {
   readonly hazards: readonly Hazard[];
   /** The paths that `hazards` are about. */
   readonly questions: readonly Question[];
+  /** The untracked paths that an earlier stage or a bind mount may read, as a front end's build does. */
+  readonly pathsOfBuildSteps: readonly string[];
   /** The values of `--allow` that are about these builds. */
   readonly usedAllow: readonly string[];
   /** The project's files without those that are left out. */
@@ -208,6 +210,9 @@ function select(
   return {
     hazards,
     questions,
+    pathsOfBuildSteps: services.flatMap(({ entries }) =>
+      entries.flatMap((one) => (one.leavesNoLayer ? one.unit.path : [])),
+    ),
     usedAllow,
     files: leftOutFiles.size === 0 ? request.files : withoutFiles(request.files, isLeftOut),
     isLeftOut,
