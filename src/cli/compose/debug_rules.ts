@@ -25,10 +25,10 @@ export async function bundleWithDebugRules(
   const { builds } = converted;
   const files = diskBuildFiles(cli);
   const debugRules = await examineDebugging(bundle, builds, { files });
-  const mayBeOn = Object.values(debugRules).some((rules) => rules.some(({ source }) => source !== undefined));
+  const mayBeOn = Object.values(debugRules).some((rules) => rules.some((rule) => "remedy" in rule));
   if (!mayBeOn || builds.length === 0) return { ...bundle, debugRules };
 
-  // The file that turns debugging on may be one that Git does not track, and that stays out of the image.
+  // The file that turns debugging on or off may be one that Git does not track, and that stays out of the image.
   const { directory } = target.definition.fullProject;
   const select = await surveyBuilds(
     { ...(await deployContext(cli)), report: async () => undefined },
@@ -43,6 +43,7 @@ export async function bundleWithDebugRules(
   const selection = select(allow);
   // The plan after the build knows the answer to a question that is still open.
   const undecided = selection.questions.map(({ path }) => posix.resolve(directory, path));
-  const isLeftOut = (path: string) => selection.isLeftOut(path) || undecided.includes(path);
-  return { ...bundle, debugRules: await examineDebugging(bundle, builds, { files, isLeftOut }) };
+  const isLeftOut = (path: string) => selection.isLeftOut(path);
+  const isUndecided = (path: string) => undecided.includes(path);
+  return { ...bundle, debugRules: await examineDebugging(bundle, builds, { files, isLeftOut, isUndecided }) };
 }

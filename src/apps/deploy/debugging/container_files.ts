@@ -20,6 +20,8 @@ export interface ContainerModel {
   /** The directories that may be the top of the app's code, with the working directory first. */
   readonly roots: readonly string[];
   readonly commandLine: string;
+  /** True for a web server that may have the app's files, but leaves it to another service to run them. */
+  readonly isProxy: boolean;
   readonly imageVariables: Readonly<Record<string, string>>;
   readonly variables: ReadonlyMap<string, string | undefined>;
 }
@@ -80,6 +82,30 @@ export async function findFile({ roots, read }: ContainerModel, name: string) {
   }
   return undefined;
 }
+
+export interface EnvFileSetting {
+  readonly name: string;
+  /** Undefined if the file's text is not known. */
+  readonly value: string | undefined;
+}
+
+/** Returns the first of the env files that sets the variable, or that may set it. */
+export async function findInEnvFiles(
+  { read }: ContainerModel,
+  paths: readonly string[],
+  variable: string,
+): Promise<EnvFileSetting | undefined> {
+  for (const path of paths) {
+    const text = (await read(path)) ?? "";
+    const value = valueInEnvFile(text, variable);
+    if (value !== undefined || text === editedText) return { name: posix.basename(path), value };
+  }
+  return undefined;
+}
+
+/** Whether the start command may write an env file, or load one that the app's code does not name. */
+export const mayChangeEnvFiles = (start: string): boolean =>
+  /(\b(cp|mv|ln|sed|envsubst|source)\b|>|(^|[;&])\s*\. ).*\.(flask)?env\b|dump-env/m.test(start);
 
 /** Returns the value that an env file gives the variable. */
 export function valueInEnvFile(text: string, name: string): string | undefined {

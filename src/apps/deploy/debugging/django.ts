@@ -1,7 +1,7 @@
 /** Finds out how the settings that a container uses decide Django's DEBUG. */
 import { posix } from "node:path";
 import { trueWords } from "../../compose/source_code/exposures.ts";
-import { type ContainerModel, editedText, findFile, valueInEnvFile } from "./container_files.ts";
+import { type ContainerModel, editedText, findFile, findInEnvFiles, mayChangeEnvFiles } from "./container_files.ts";
 import { type DebugRule, turnsOn } from "./rule.ts";
 
 const settingsVariable = "DJANGO_SETTINGS_MODULE";
@@ -33,10 +33,13 @@ export async function djangoRules(given: ContainerModel, start: string): Promise
   const reading = variableReadBy(assignment.expression);
   if (reading === undefined || new RegExp(`\\b${reading.variable}=`).test(start)) return [];
   const { variable, onValues, fallback } = reading;
-  const loadsEnvFile = /dotenv|decouple|read_env/.test(launcherCode + file.code + assignment.code);
   const inImage = container.imageVariables[variable];
-  const value = inImage ?? (loadsEnvFile ? await valueInDotEnv(container, root, variable) : fallback);
-  const place = inImage !== undefined ? "the Dockerfile" : loadsEnvFile ? ".env" : name;
+  const code = [launcherCode, file.code, assignment.code].join("\n");
+  const envFiles = envFilesLoadedBy(code, [posix.dirname(assignment.path), container.workingDirectory]);
+  const inFile = await findInEnvFiles(container, envFiles ?? [], variable);
+  const isDefaultUsed = inFile === undefined && envFiles !== undefined && !mayChangeEnvFiles(start);
+  const value = inImage ?? (isDefaultUsed ? fallback : inFile?.value);
+  const place = inImage !== undefined ? "the Dockerfile" : (inFile?.name ?? name);
   const source = turnsOn(onValues, value ?? "") ? `${variable} in ${place}` : undefined;
   const remedy =
     onValues === "any"
@@ -45,8 +48,17 @@ export async function djangoRules(given: ContainerModel, start: string): Promise
   return [{ variable, onValues, source, remedy }];
 }
 
-async function valueInDotEnv({ read }: ContainerModel, root: string, variable: string) {
-  return valueInEnvFile((await read(posix.join(root, ".env"))) ?? "", variable);
+const withParents = (directory: string): string[] =>
+  directory === "/" ? [directory] : [directory, ...withParents(posix.dirname(directory))];
+
+/** Returns the paths at which the code may look for its env file, or undefined if it computes the file's name. */
+function envFilesLoadedBy(code: string, directories: readonly string[]): string[] | undefined {
+  if (!/dotenv|decouple|read_env/.test(code)) return [];
+  const literals = [...code.matchAll(/["']([^\s"']*\.env\b[^\s"']*)["']/g)].map(([, name = ""]) => name);
+  const hasPath = /(load_dotenv|read_env|RepositoryEnv)\((?!\s*(\)|find_dotenv\(\)|over|verbose))/.test(code);
+  if ((hasPath && literals.length === 0) || literals.some((name) => /[{%]|\.$/.test(name))) return undefined;
+  const names = [...literals, ".env", "settings.ini"];
+  return directories.flatMap(withParents).flatMap((directory) => names.map((name) => posix.resolve(directory, name)));
 }
 
 /** Returns undefined if the code chooses the module when it runs. */
@@ -121,7 +133,7 @@ function variableReadBy(expression: string) {
   const [, calls = "", variable, options = "", rest = ""] =
     /^((?:[\w.]*[([]\s*)+)["'](\w+)["']([^()[\]]*)[)\]]+(.*)$/.exec(text) ?? [];
   if (variable === undefined || !/env|config/i.test(calls)) return undefined;
-  const written = /^\s*,\s*(?:default\s*=\s*)?(?:["'](\w*)["']|(True|1)\b)/.exec(options);
+  const written = /(?:^\s*,|\bdefault\s*=)\s*(?:["'](\w*)["']|(True|1)\b)/.exec(options);
   const fallback = written?.[1] ?? written?.[2];
   const [, methods = "", compared] = /^((?:\.\w+\(\))*)\)*\s*(?:==|in\b)([\s\w"',()[\]{}]+)$/.exec(rest) ?? [];
   if (compared !== undefined && !/\b(and|or|if)\b/.test(compared)) {

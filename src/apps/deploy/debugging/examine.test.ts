@@ -29,6 +29,29 @@ const split = (settings: string) =>
 const flask = (command: string, code = "") => ({ ...image(`COPY *.py ./\nCMD ${command}`), "app.py": code });
 const runsDebugger = 'if __name__ == "__main__":\n    app.run(host="0.0.0.0", debug=True)';
 const fromVariable = 'DEBUG = os.environ.get("DEBUG", "False") == "True"';
+const onByDefault = (load: string, others: Values = {}) =>
+  django(`${load}\nDEBUG = os.getenv("DEBUG", "True") == "True"`, others);
+const byDefault = "DEBUG in shop/settings.py";
+const flaskRun = (files: Values, command = "flask run") => ({ ...image(`COPY . .\nCMD ${command}`), ...files });
+const flaskEnv = { ".flaskenv": "FLASK_DEBUG=1" };
+const afterSed = (script: string) => ({
+  ...django("DEBUG = True"),
+  ...image(`COPY . .\nRUN sed -i ${script} start.sh && chmod +x start.sh\nENTRYPOINT ["/app/start.sh"]`),
+  "start.sh": "exec gunicorn shop.wsgi",
+});
+const behindProxy = (keys: string, configuration: string) => ({
+  "compose.yaml": `services: {web: {expose: [80], ${keys}}, api: {image: a, command: flask run --debug}}`,
+  "site.conf": configuration,
+  ...(keys.startsWith("build") && image("COPY site.conf /etc/nginx/conf.d")),
+});
+const mountsSite = 'image: nginx, volumes: ["./site.conf:/etc/nginx/conf.d/default.conf"]';
+const flag = "--debug in the start command";
+const symfony = (steps = "", others: Values = {}) => ({
+  ...image(`COPY . .\n${steps}`),
+  "symfony.lock": "",
+  ".env": "APP_ENV=dev",
+  ...others,
+});
 
 test.each<[string, Values, Values, string | undefined]>([
   ["a copied .env", laravel("COPY . /var/www"), {}, "APP_DEBUG in .env"],
@@ -77,6 +100,34 @@ test.each<[string, Values, Values, string | undefined]>([
   ["Flask's run()", flask("python app.py", runsDebugger), {}, "debug=True in app.py"],
   ["Flask under Gunicorn", flask("gunicorn app:app", runsDebugger), {}, undefined],
   ["a conditional run()", flask("python app.py", "if DEV:\n    app.run(debug=True)"), {}, undefined],
+  ["a default without .env", onByDefault("load_dotenv()"), {}, byDefault],
+  ["a default that .env leaves", onByDefault("load_dotenv(BASE / '.env')", { ".env": "A=1" }), {}, byDefault],
+  ["a default under .env", onByDefault("load_dotenv()", { "shop/.env": "DEBUG=False" }), {}, undefined],
+  ["a default under a named file", onByDefault("load_dotenv('.env.a')", { ".env.a": "DEBUG=0" }), {}, undefined],
+  ["a default under a computed file", onByDefault("load_dotenv(path)"), {}, undefined],
+  ["a default under a variable", onByDefault("load_dotenv()"), { DEBUG: "False" }, undefined],
+  ["decouple's default", django('import decouple\nDEBUG = config("DEBUG", cast=bool, default=True)'), {}, byDefault],
+  [".flaskenv", flaskRun(flaskEnv), {}, "FLASK_DEBUG in .flaskenv"],
+  ["Flask's .env", flaskRun({ ".env": "FLASK_DEBUG=1" }), {}, "FLASK_DEBUG in .env"],
+  [".env over .flaskenv", flaskRun({ ...flaskEnv, ".env": "FLASK_DEBUG=0" }), {}, undefined],
+  ["a variable over .flaskenv", flaskRun(flaskEnv), { FLASK_DEBUG: "0" }, undefined],
+  [".flaskenv under Gunicorn", flaskRun(flaskEnv, "gunicorn app:app"), {}, undefined],
+  ["Flask's attribute", flask("python app.py", "app.debug = True\napp.run()"), {}, "app.debug = True in app.py"],
+  ["an overridden attribute", flask("python app.py", "app.debug = True\napp.run(debug=False)"), {}, undefined],
+  ["a conditional attribute", flask("python app.py", "if DEV:\n  app.debug = True\napp.run()"), {}, undefined],
+  ["a script's line endings", afterSed('"s/\\r$//g"'), {}, "DEBUG = True in shop/settings.py"],
+  ["an edited script", afterSed("-e 's/\\r$//' -e s/shop/live/"), {}, undefined],
+  ["a mounted proxy_pass", behindProxy(mountsSite, "location / { proxy_pass http://api:8000; }"), {}, flag],
+  ["a copied upstream", behindProxy("build: .", "upstream app {\n  server api:8000;\n}"), {}, flag],
+  ["another upstream", behindProxy(mountsSite, "# proxy_pass http://api;\nproxy_pass http://api.test;"), {}, undefined],
+  ["Symfony's .env", symfony(), {}, "APP_ENV in .env"],
+  ["Symfony's variable", symfony("ENV APP_ENV=prod"), { APP_ENV: "dev" }, "APP_ENV"],
+  ["Symfony in production", symfony(), { APP_ENV: "prod" }, undefined],
+  ["Symfony's image for production", symfony("ENV APP_ENV=prod"), {}, undefined],
+  ["Symfony with APP_DEBUG", symfony(), { APP_DEBUG: "0" }, undefined],
+  ["Symfony's local file", symfony("", { ".env.local": "APP_ENV=prod" }), {}, undefined],
+  ["Symfony's dumped variables", symfony("RUN composer dump-env prod"), {}, undefined],
+  ["another framework's APP_ENV", image("COPY . ."), { APP_ENV: "dev" }, undefined],
 ])("%s", async (_, files, variables, cause) => {
   const cluster = new Cluster();
   const bundle = await bundleOf(cluster, files, variables);

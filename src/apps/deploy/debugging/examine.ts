@@ -10,15 +10,18 @@ import { dockerfilePath, localContextsOf } from "../builds/prepare.ts";
 import type { Bundle } from "../bundle.ts";
 import { decodedDataOf, variablesOf } from "../record/variables.ts";
 import { type Container, containersOf, findByKindAndName, isTopLevelWorkload } from "../record/workloads.ts";
-import { containerReader, type MountedFiles, type ReadText } from "./container_files.ts";
+import { containerReader, editedText, type MountedFiles, type ReadText } from "./container_files.ts";
 import { debugRulesOf } from "./frameworks.ts";
 import { imageModelOf, unknownImage } from "./image_model.ts";
 import type { DebugRules } from "./rule.ts";
+import { upstreamsOf } from "./upstreams.ts";
 
 export interface ProjectCode {
   readonly files: BuildFiles;
   /** Whether a file of a context stays out of the build. */
   isLeftOut?(absolutePath: string): boolean;
+  /** Whether the owner has yet to say if a file enters the build. */
+  isUndecided?(absolutePath: string): boolean;
 }
 
 export async function examineDebugging(
@@ -47,14 +50,19 @@ export async function examineDebugging(
       const args = listAt(container, "args");
       const words =
         command.length > 0 ? [...command, ...args] : [...image.entrypoint, ...(args.length > 0 ? args : image.command)];
-      rules[name] = await debugRulesOf({
-        read: containerReader(image, built.read, mounts),
+      const read = containerReader(image, built.read, mounts);
+      const mountPaths = mounts.map(({ path }) => path);
+      const upstreams = (await upstreamsOf(read, image, mountPaths)).filter((host) => host !== name);
+      const found = await debugRulesOf({
+        read,
         workingDirectory,
         roots: [...new Set([workingDirectory, ...directories])],
         commandLine: words.join(" "),
+        isProxy: upstreams.length > 0 || (!build && /(^|\/)(nginx|caddy|httpd)(:|@|$)/.test(String(container.image))),
         imageVariables: image.environment,
         variables: variablesOf(container, bundle.namespace, bundle.manifests),
       });
+      rules[name] = upstreams.length > 0 ? [...found, { upstreams }] : found;
     }
   return rules;
 }
@@ -70,14 +78,16 @@ async function readText(files: BuildFiles, path: string): Promise<string | undef
 }
 
 /** Returns undefined for a generated image, which turns debugging off itself, and for a build that will fail. */
-async function builtImageOf(build: ServiceBuild["build"], { files, isLeftOut }: ProjectCode) {
+async function builtImageOf(build: ServiceBuild["build"], { files, isLeftOut, isUndecided }: ProjectCode) {
   const [context] = await localContextsOf(files, build).catch(() => []);
   if (context === undefined) return undefined;
   const dockerfile = build.dockerfile_inline ?? (await readText(files, await dockerfilePath(files, build))) ?? "";
   const ignored = new IgnoreRules(context.files.dockerignoreText);
   const read: ReadText = async (path) => {
     const file = posix.join(context.directory, path.slice(1));
-    if (ignored.excludes(path.slice(1)) || isLeftOut?.(posix.resolve("/", file))) return undefined;
+    if (ignored.excludes(path.slice(1))) return undefined;
+    if (isUndecided?.(posix.resolve("/", file))) return editedText;
+    if (isLeftOut?.(posix.resolve("/", file))) return undefined;
     return readText(files, file);
   };
   return { image: imageModelOf(dockerfile, build.target, build.args ?? {}), read };
@@ -89,7 +99,12 @@ function mountsOf(bundle: Bundle, container: Container, volumes: readonly unknow
     const path = String(fieldOf(mount, "mountPath"));
     const volume = volumes.find((one) => fieldOf(one, "name") === fieldOf(mount, "name"));
     const hostPath = fieldOf(volume, "hostPath", "path");
-    if (typeof hostPath === "string") return { path, read: (name) => readText(files, posix.join(hostPath, name)) };
+    if (typeof hostPath === "string") {
+      // A mounted file exists on the server, even if it cannot be read from here.
+      const read: ReadText = async (name) =>
+        (await readText(files, posix.join(hostPath, name))) ?? (name === "" ? editedText : undefined);
+      return { path, read };
+    }
     const secretName = String(fieldOf(volume, "secret", "secretName"));
     const secret = findByKindAndName(bundle.manifests, "Secret", bundle.namespace, secretName);
     if (secret === undefined) return [];

@@ -114,6 +114,11 @@ function withShellCommand(stage: ImageModel, command: string): ImageModel {
   const [program = "", ...words] = wordsOf(command);
   const paths = words.filter((word) => !word.startsWith("-")).map((word) => word.replace(/^>+/, ""));
   if (program === "cp" && !words.includes("-n")) return withCopies(stage, stage, paths, stage.workingDirectory);
+  if (/\bdump-env\b/.test(command)) return withEdits(stage, [".env.local.php"]);
+  const scripts =
+    program === "sed" ? paths.filter((word, index) => index === 0 || /^s([/|#@]).*\1.*\1/.test(word)) : [];
+  // Files are read without carriage returns anyway.
+  if (scripts.length > 0 && scripts.every((script) => /^s(.)\\+(r|x0d)\$?\1\1g?$/i.test(script))) return stage;
   const mayEdit = /\b(sed|rm|mv|ln|cp|echo|printf|cat|tee|perl|envsubst)\b/.test(command);
   return mayEdit ? withEdits(stage, paths) : stage;
 }

@@ -6,22 +6,37 @@ export const DebugRule = z.object({
   variable: z.optional(z.string()),
   /** The variable's values that turn debugging on. "any" stands for every text but the empty one. */
   onValues: z.optional(z.union([z.literal("any"), z.array(z.string())])),
+  /** The rule does not apply to a container that has this variable. */
+  overriddenBy: z.optional(z.string()),
   /** The place in the project that turns debugging on if that variable is not set. */
   source: z.optional(z.string()),
   remedy: z.string(),
 });
 export type DebugRule = z.infer<typeof DebugRule>;
 
+/** The hosts to which a container's web server passes requests. Its visitors see their debugging. */
+const ProxyRule = z.object({ upstreams: z.array(z.string()) });
+
 /** By container. A service with a generated image has no entry. */
-export const DebugRules = z.record(z.string(), z.array(DebugRule));
+export const DebugRules = z.record(z.string(), z.array(z.union([DebugRule, ProxyRule])));
 export type DebugRules = z.infer<typeof DebugRules>;
+
+const allRulesOf = (rules: DebugRules | undefined, container: string) =>
+  (rules && Object.hasOwn(rules, container) ? rules[container] : undefined) ?? [];
+
+export const debugRulesFor = (rules: DebugRules | undefined, container: string): DebugRule[] =>
+  allRulesOf(rules, container).filter((rule) => "remedy" in rule);
+
+export const upstreamsFor = (rules: DebugRules | undefined, container: string): string[] =>
+  allRulesOf(rules, container).flatMap((rule) => ("upstreams" in rule ? rule.upstreams : []));
 
 export const turnsOn = (onValues: DebugRule["onValues"], value: string): boolean =>
   onValues === "any" ? value !== "" : onValues?.includes(value) === true;
 
 /** Returns what turns debugging on in a container with these variables, or undefined if it may be off. */
 export function causeOf(rule: DebugRule, variables: ReadonlyMap<string, string | undefined>): string | undefined {
-  const { variable, onValues, source } = rule;
+  const { variable, onValues, overriddenBy, source } = rule;
+  if (overriddenBy !== undefined && variables.has(overriddenBy)) return undefined;
   if (variable === undefined || !variables.has(variable)) return source;
   return turnsOn(onValues, variables.get(variable) ?? "") ? variable : undefined;
 }

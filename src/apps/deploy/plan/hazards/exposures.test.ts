@@ -8,11 +8,25 @@ import { Cluster, dropDeploymentRecords, type HazardTestCase, hazardsAfter, serv
 const host = "web=shop.test";
 const web = (variables: string) => service("web", `expose: [80], environment: {${variables}}`);
 const debugging = { host, services: web("APP_DEBUG: 'true'") };
+const published = (port: string) => service("web", `ports: ["${port}"], environment: [APP_DEBUG=1]`);
 const asked = ["restriction:debug:web"];
 
 test.each<HazardTestCase>([
   ["debugging on an open domain", [debugging], asked],
   ["debugging without a domain", [{ services: debugging.services }], []],
+  ["a published port", [{ services: published("5000:5000") }], asked],
+  ["a port at another address", [{ services: published("10.0.0.1:5000:5000") }], asked],
+  ["a confirmed port", [{ services: published("5000:5000") }, { services: published("5000:5000") }], []],
+  ["a port at 127.0.0.1", [{ services: published("127.0.0.1:5000:5000") }], []],
+  [
+    "a database that shares the app's variables",
+    [
+      {
+        services: `${service("web", "ports: ['80:80'], depends_on: [db]")}, db: {image: 'postgres:17', environment: [APP_DEBUG=1]}`,
+      },
+    ],
+    [],
+  ],
   ["a domain for an app that debugs", [{ services: debugging.services }, debugging], asked],
   ["a variable that may mean anything", [{ host, services: web("DEBUG: 'true', APP_DEBUG: 'false'") }], []],
   ["a confirmed variable", [debugging, debugging, debugging], []],
@@ -114,12 +128,32 @@ test.each<[string, Files, Omit<ConversionSettings, "files">, string[]]>([
   expect((await cluster.plan({}, bundle)).hazards).toEqual([]);
 });
 
-test("only the owner's deploy asks about debugging that is live, and a rollback never asks", async () => {
-  const cluster = new Cluster();
-  const bundle = await bundleOf(cluster, laravel, appDebug);
-  const saved = { ...bundle, isSaved: true };
-  expect((await cluster.plan({}, saved)).hazards).toHaveLength(1);
-  expect((await cluster.deploy({}, { ...bundle, copyOf: "release" })).hazards).toEqual([]);
-  expect((await cluster.deploy({}, saved)).hazards).toEqual([]);
-  expect((await cluster.plan({}, bundle)).hazards).toHaveLength(1);
+const withPort = (port: string, value = 1) => ({
+  "compose.yaml": `services: {web: {image: a, ports: ["${port}"], environment: [APP_DEBUG=${value}]}}`,
 });
+
+test.each([
+  ["5000:5000", []],
+  ["0.0.0.0:5000:5000", asked],
+])("a new domain with a password beside the port %s", async (port, expected) => {
+  const cluster = new Cluster();
+  await cluster.deploy({}, await bundleOf(cluster, withPort(port, 0), { host: undefined }));
+  const bundle = await bundleOf(cluster, withPort(port), { passwords: { "*": login } });
+  expect((await cluster.plan({}, bundle)).hazards.map(({ id }) => id)).toEqual(expected);
+});
+
+test.each<[string, Files, Omit<ConversionSettings, "files">]>([
+  ["a port", withPort("5000:5000"), { host: undefined }],
+  ["a domain", laravel, appDebug],
+])(
+  "only the owner's deploy asks about debugging that is live at %s, and a rollback never asks",
+  async (_, files, settings) => {
+    const cluster = new Cluster();
+    const bundle = await bundleOf(cluster, files, settings);
+    const saved = { ...bundle, isSaved: true };
+    expect((await cluster.plan({}, saved)).hazards).toHaveLength(1);
+    expect((await cluster.deploy({}, { ...bundle, copyOf: "release" })).hazards).toEqual([]);
+    expect((await cluster.deploy({}, saved)).hazards).toEqual([]);
+    expect((await cluster.plan({}, bundle)).hazards).toHaveLength(1);
+  },
+);

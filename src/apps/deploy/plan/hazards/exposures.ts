@@ -1,8 +1,10 @@
 /** Finds what an app would give away to visitors: its debugging, and what a dropped rule of its server has denied. */
 
+import { composePortsOf, composeText } from "../../../../wherry_api/deploy/compose_ports.ts";
 import { accessRestrictionTypes } from "../../../../wherry_api/networking/access_restrictions.ts";
+import { formatEntries, localPortsAnnotation, localPortsOf } from "../../../../wherry_api/networking/local_ports.ts";
 import { debuggingVariables } from "../../../compose/source_code/exposures.ts";
-import { causeOf, type DebugRules } from "../../debugging/rule.ts";
+import { causeOf, type DebugRules, debugRulesFor, upstreamsFor } from "../../debugging/rule.ts";
 import { domainsOf, isClosedByLabels } from "../../record/exposure.ts";
 import { variablesOf } from "../../record/variables.ts";
 import { containersOf, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
@@ -12,13 +14,24 @@ import type { LiveObject } from "../plan.ts";
 import { manualAnnotationsOf } from "../restricted_routes.ts";
 import { backendNames, dependenciesOf, selects } from "../usage.ts";
 
+/** The ways in which anyone can reach a service. */
+interface Access {
+  /** Those without a password or an allow-list. */
+  readonly domains: readonly string[];
+  /** The published ports that are open to other hosts. */
+  readonly ports: readonly string[];
+}
+
+const noAccess: Access = { domains: [], ports: [] };
+const isReachable = ({ domains, ports }: Access) => domains.length > 0 || ports.length > 0;
+
 interface Exposure {
   readonly change: ServiceChange;
   readonly type: "debug" | "rules";
   /** A variable, or a place in the project. */
   readonly cause: string;
   readonly remedy: string;
-  readonly domains: readonly string[];
+  readonly access: Access;
   /** True if visitors get it from the running version too. */
   readonly isLive: boolean;
 }
@@ -65,8 +78,14 @@ function hazardOf(group: readonly Exposure[]): Hazard[] {
     const message = `Apache serves ${name} without the rules in ${causes}, so visitors would get what that file denies`;
     return [hazard("restriction", ["rules", name], message, remedies)];
   }
-  const message = `${name} would run with debugging on, because of ${causes}, so anyone at ${first.domains.join(", ")} could see its code and settings`;
-  const remedy = `To turn it off, ${remedies}. To keep it, protect the domain with --password or --allow-from`;
+  const { domains, ports } = first.access;
+  const places = [...domains, ...ports.map((port) => `port ${port}`)].join(", ");
+  const protections = [
+    ...(domains.length > 0 ? ["protect the domain with --password or --allow-from"] : []),
+    ...ports.map((port) => `publish port ${port} only at 127.0.0.1`),
+  ];
+  const message = `${name} would run with debugging on, because of ${causes}, so anyone at ${places} could see its code and settings`;
+  const remedy = `To turn it off, ${remedies}. To keep it, ${protections.join(" and ")}`;
   return [hazard("restriction", ["debug", name], message, remedy)];
 }
 
@@ -84,56 +103,87 @@ function exposuresOf(comparison: Comparison, change: ServiceChange): Exposure[] 
       cause: name,
       remedy: `set ${name}=${offValue}`,
     }));
-    const ofRules = (rules && Object.hasOwn(rules, next.name) ? (rules[next.name] ?? []) : []).flatMap((rule) => {
+    const ofRules = debugRulesFor(rules, next.name).flatMap((rule) => {
       const cause = causeOf(rule, variables);
       return cause === undefined ? [] : { cause, remedy: rule.remedy };
     });
     return [...new Map([...ofVariables, ...ofRules].map((one) => [one.cause, one])).values()];
   };
-  const withManualAnnotations = (one: (typeof bundle.manifests)[number]): LiveObject => {
-    const annotations = { ...manualAnnotationsOf(liveOf(one)?.object), ...one.object.metadata?.annotations };
+  const withFinalAnnotations = (one: (typeof bundle.manifests)[number]): LiveObject => {
+    const live = liveOf(one)?.object;
+    const annotations = {
+      ...manualAnnotationsOf(live),
+      [localPortsAnnotation]: formatEntries(localPortsOf(live)),
+      ...one.object.metadata?.annotations,
+      ...one.addedAnnotations,
+    };
     return { ...one, object: { ...one.object, metadata: { ...one.object.metadata, annotations } } };
   };
-  const domains = next.description?.isOneShot
-    ? []
-    : openDomainsOf(manifest, bundle.manifests.map(withManualAnnotations));
+  const nextRules = bundle.debugRules ?? observed.record?.debugRules;
+  const liveRules = observed.record?.debugRules ?? bundle.debugRules;
+  // A port that a new route closes is still open in its Service's manifest.
+  const closers = bundle.manifests.flatMap(({ portClosers = [] }) => portClosers);
+  const nextObjects = bundle.manifests
+    .map((one) => closers.find((closer) => targetKey(closer) === targetKey(one)) ?? one)
+    .map(withFinalAnnotations);
+  // A database often shares the app's env file, but does not read its variables.
+  const servesNoPages = next.description?.isOneShot || next.description?.engine;
+  const access = servesNoPages ? noAccess : accessTo(manifest, nextObjects, nextRules);
   const liveObjects = observed.objects.filter((one) => projectOf(one) === bundle.project);
-  const wasOpen = openDomainsOf(manifest, liveObjects).length > 0;
+  const liveAccess = accessTo(manifest, liveObjects, liveRules);
+  // A first domain brings new visitors, even if a port was open before.
+  const wasOpen = access.domains.length > 0 ? liveAccess.domains.length > 0 : isReachable(liveAccess);
   const liveVariables = wasOpen ? variablesIn(liveOf(manifest), observed.objects) : undefined;
-  const liveCauses = causesIn(liveVariables, observed.record?.debugRules ?? bundle.debugRules);
+  const liveCauses = causesIn(liveVariables, liveRules);
 
   const variables = variablesIn(manifest, [...bundle.manifests, ...observed.objects]);
-  const ofProject = causesIn(variables, bundle.debugRules ?? observed.record?.debugRules).map((one) => ({
+  const ofProject = causesIn(variables, nextRules).map((one) => ({
     ...one,
     isLive: liveCauses.some(({ cause }) => cause === one.cause),
   }));
   const ofCode = (image?.debugSources ?? []).map((cause) => ({ cause, remedy: `remove ${cause}`, isLive: false }));
-  const debugging = domains.length === 0 ? [] : [...ofProject, ...ofCode];
-  const exposures = debugging.map((one): Exposure => ({ ...one, change, type: "debug", domains }));
+  const debugging = isReachable(access) ? [...ofProject, ...ofCode] : [];
+  const exposures = debugging.map((one): Exposure => ({ ...one, change, type: "debug", access }));
   if (image?.droppedRules === undefined) return exposures;
   const remedy = `Put those rules in .htaccess, and remove ${image.droppedRules} from the start command`;
-  return [...exposures, { change, type: "rules", cause: image.droppedRules, remedy, domains, isLive: false }];
+  return [...exposures, { change, type: "rules", cause: image.droppedRules, remedy, access, isLive: false }];
 }
 
 /**
- * Returns the domains without a password or an allow-list that reach the workload. If it has no domain of its own,
- * those of a workload that depends on it count, as with nginx in front of PHP-FPM.
+ * Includes the domains and ports of a web server whose configuration names the workload. If the workload has no domain
+ * of its own, those of a workload that depends on it count too, as with nginx in front of PHP-FPM.
  */
-function openDomainsOf(workload: LiveObject, objects: readonly LiveObject[]): string[] {
-  const ingressesOf = ({ object }: LiveObject) => {
-    const services = objects.filter((one) => isKind(one, "Service") && selects(one.object, object));
+function accessTo(workload: LiveObject, objects: readonly LiveObject[], rules: DebugRules | undefined): Access {
+  const servicesOf = ({ object }: LiveObject) =>
+    objects.filter((one) => isKind(one, "Service") && selects(one.object, object));
+  const ingressesOf = (target: LiveObject) => {
+    const names = servicesOf(target).map(({ name }) => name);
     return objects.filter(
-      (one) => isKind(one, "Ingress") && services.some(({ name }) => backendNames(one.object).includes(name)),
+      (one) => isKind(one, "Ingress") && backendNames(one.object).some((name) => names.includes(name)),
     );
   };
-  const own = objects.filter((one) => targetKey(one) === targetKey(workload)).flatMap(ingressesOf);
-  const dependents = objects.filter(
-    (one) => isTopLevelWorkload(one) && Object.hasOwn(dependenciesOf(one.object), workload.name),
-  );
+  const portsOf = (target: LiveObject) =>
+    composePortsOf(target.kind.kind, target.object, {
+      services: servicesOf(target).map(({ object }) => object),
+      ingresses: [],
+    });
+  const own = objects.filter((one) => targetKey(one) === targetKey(workload));
+  const hostNames = own.flatMap(servicesOf).map(({ name }) => name);
+  const hasOwnDomain = own.flatMap(ingressesOf).length > 0;
+  const isInFront = ({ name, object }: LiveObject) =>
+    upstreamsFor(rules, name).some((host) => hostNames.includes(host)) ||
+    (!hasOwnDomain && Object.hasOwn(dependenciesOf(object), workload.name));
+  const entrances = [...own, ...objects.filter((one) => isTopLevelWorkload(one) && isInFront(one))];
   const isOpen = ({ object }: LiveObject) =>
     !isClosedByLabels(object) &&
     object.metadata?.annotations?.["nginx.ingress.kubernetes.io/permanent-redirect"] === undefined &&
     accessRestrictionTypes(object.metadata?.annotations).every((type) => type === "deny-list");
-  const ingresses = own.length > 0 ? own : dependents.flatMap(ingressesOf);
-  return [...new Set(ingresses.filter(isOpen).flatMap(({ object }) => domainsOf(object)))];
+  const ingresses = entrances.flatMap(ingressesOf).filter(isOpen);
+  const ports = entrances
+    .flatMap(portsOf)
+    .filter(({ port, isLocal, address }) => port.endsWith("/TCP") && !isLocal && address !== "::1");
+  return {
+    domains: [...new Set(ingresses.flatMap(({ object }) => domainsOf(object)))],
+    ports: [...new Set(ports.map(({ port }) => composeText(port)))],
+  };
 }
