@@ -17,7 +17,7 @@ import {
   renameSync,
   rmSync,
 } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { Readable } from "node:stream";
 import Docker from "dockerode";
 import { type ImageConfig, imageArchive, type TarEntry } from "../src/node/docker/image_archive.ts";
@@ -141,7 +141,9 @@ export function libraries(path: string, root: string): TarEntry[] {
     const file = match[1] ?? "";
     // A library from an unpacked package goes to its standard path, so that LD_LIBRARY_PATH is not needed.
     const inside = file.startsWith(`${root}/`) ? file.slice(root.length + 1) : file.slice(1);
-    return { path: inside, type: "file", mode: 0o755, content: readFileSync(realpathSync(file)) };
+    // An image has no ld.so.cache, through which the host may find a library elsewhere, such as in /opt.
+    const searched = /^(usr\/)?lib(64)?\//.test(inside) ? inside : `usr/lib/${basename(inside)}`;
+    return { path: searched, type: "file", mode: 0o755, content: readFileSync(realpathSync(file)) };
   });
 }
 

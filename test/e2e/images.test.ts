@@ -74,9 +74,22 @@ describe("a laptop", () => {
     expect(await laptop.run("stat -c %a .kube/config")).toBe("600\n");
   });
 
+  test("pushes an image to every node, and later sends only the new layer", async () => {
+    const sent = async () => Number(await laptop.run("awk '/uplink0/ { print $10 }' /proc/net/dev"));
+    await build("shop:1", "one");
+    expect((await laptop.run("wherry push shop:1")).match(/is on wherry-i\d: 2 of 2 layers sent/g)).toHaveLength(2);
+    await build("shop:2", "two", "shop:1");
+    const before = await sent();
+    expect((await laptop.run("wherry push shop:2")).match(/is on wherry-i\d: 1 of 3 layers sent/g)).toHaveLength(2);
+    // The base layer alone is larger than a megabyte.
+    expect((await sent()) - before).toBeLessThan(500_000);
+    await start("pushed", second, "shop:2", "Never");
+    await waitForLog("pushed", "two");
+  });
+
   test("has a login that a revocation ends, with the commands that it has left on another node", async () => {
     const overrides = JSON.stringify({ spec: { nodeName: second.host.name, terminationGracePeriodSeconds: 0 } });
-    await first.run(`wherry run shell --image=busybox:1.36 --overrides='${overrides}' -- sleep 600`);
+    await first.run(`wherry run shell --image=shop:2 --overrides='${overrides}' -- sleep 600`);
     await first.run("wherry wait --for=condition=Ready pod/shell --timeout=60s");
     await laptop.run("wherry exec shell -- sh -c 'sleep 555 >/dev/null 2>&1 &'");
     expect(await first.run("wherry exec shell -- ps")).toContain("sleep 555");
@@ -95,19 +108,6 @@ describe("a laptop", () => {
     await laptop.until("wherry --kubeconfig copy get nodes 2>&1 || true", "login was revoked");
     await laptop.run("wherry connect skipper@192.0.2.11");
     await laptop.run("wherry delete pod shell");
-  });
-
-  test("pushes an image to every node, and later sends only the new layer", async () => {
-    const sent = async () => Number(await laptop.run("awk '/uplink0/ { print $10 }' /proc/net/dev"));
-    await build("shop:1", "one");
-    expect((await laptop.run("wherry push shop:1")).match(/is on wherry-i\d: 2 of 2 layers sent/g)).toHaveLength(2);
-    await build("shop:2", "two", "shop:1");
-    const before = await sent();
-    expect((await laptop.run("wherry push shop:2")).match(/is on wherry-i\d: 1 of 3 layers sent/g)).toHaveLength(2);
-    // The base layer alone is larger than a megabyte.
-    expect((await sent()) - before).toBeLessThan(500_000);
-    await start("pushed", second, "shop:2", "Never");
-    await waitForLog("pushed", "two");
   });
 
   test("imports an image archive, and shows progress on a terminal", async () => {
