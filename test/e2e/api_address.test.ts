@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { capture, eventually, must } from "./support/command.ts";
@@ -140,7 +140,10 @@ describe.skipIf(process.getuid?.() !== 0)("--api-address (needs root)", () => {
 
   test("connect adds the address that it used to the API server's certificate", async () => {
     await inside(2, "ip", "address", "add", "192.0.2.99/24", "dev", "uplink0");
-    const ssh = `#!/bin/sh\necho "192.0.2.14 50000 192.0.2.12 22"\ncat ${kubeconfig()}\n`;
+    // The stand-in runs its last argument on the first server.
+    const variables = `SSH_CONNECTION="192.0.2.14 50000 192.0.2.12 22" WHERRY_DATA_DIR=${join(directory, "1")}`;
+    const ssh = `#!/bin/sh\nshift 2\n${variables} exec nsenter ${enter(1)} sh -c "$1"\n`;
+    await symlink(executable, join(directory, "wherry"));
     await writeFile(join(directory, "ssh"), ssh, { mode: 0o755 });
     const saved = join(directory, "laptop.yaml");
     const { stdout } = await wherry(client, "connect", "root@192.0.2.99", "--kubeconfig", saved);
