@@ -346,7 +346,8 @@ export class Execution {
         (await createObject(api, manifest, options, complete).catch((error: unknown) =>
           isAlreadyExists(error) ? undefined : Promise.reject(error),
         ));
-      if (created && this.#options.write === undefined) return { object: created, operation: "created" };
+      // The caller's own write finds the object, and would report it as unchanged.
+      if (created) return { object: (await this.#options.write?.(manifest))?.object ?? created, operation: "created" };
       const existingObject = await findObject(api, resourcePath(manifest.kind, manifest.namespace, manifest.name));
       const projectOf = ({ metadata }: AnyObject) => metadata?.labels?.[composeProjectLabel];
       if (existingObject !== undefined && projectOf(existingObject) !== projectOf(manifest.object))
