@@ -184,8 +184,12 @@ test("numbered lines come back once each across rotations, deploys and a kill, a
 test("delete removes all of a project's objects, in every profile, and nothing else", async () => {
   await operator.run("wherry create configmap by-hand -n site");
   for (const project of projects) await operator.run(`wherry delete -n ${project} -f compose.yaml`, inProject(project));
-  for (const project of projects)
-    await operator.until(listRemaining(project), project === "site" ? /^configmap\/by-hand\n$/ : /^$/);
+  // Builds are remembered, with the owner's answers about their files.
+  const kept: Partial<Record<Project, RegExp>> = {
+    site: /^configmap\/by-hand\n$/,
+    built: /^configmap\/wherry-builds\.built\n$/,
+  };
+  for (const project of projects) await operator.until(listRemaining(project), kept[project] ?? /^$/);
   await operator.until("docker ps --quiet", /^$/);
   expect(await operator.run("cat html/index.html", inProject("site"))).toBe("Ahoy from a folder\n");
 });

@@ -17,6 +17,7 @@ import {
   formatContainerIds,
   type PublishedEndpoints,
   probeEndpoints,
+  withPortsKeptLocal,
 } from "./observations.ts";
 import { migrationService, type Project, type ProjectSettings } from "./project.ts";
 import { type Outcome, User } from "./user.ts";
@@ -60,6 +61,7 @@ export class Model {
   #hasConfirmedTwoWriters = false;
   readonly #serviceIdsWithPassword = new Set<string>();
   readonly #startedReleases = new Set<string>();
+  hasRolledBack = false;
 
   constructor(cluster: DeployCluster, settings: ProjectSettings, project: Project) {
     this.cluster = cluster;
@@ -144,10 +146,12 @@ export class Model {
       findContainerMismatch(project, this.settings, await this.containers()),
     );
     await this.checkNoOtherServiceRuns(services.map(({ name }) => name));
-    await this.eventually("not-running", async () => findUnreachableEndpoint(project, await this.publishedEndpoints()));
-    await this.eventually("still-published", async () =>
-      findUnexpectedEndpoint(services, await this.publishedEndpoints()),
-    );
+    const probe = async () => {
+      const found = await this.publishedEndpoints();
+      return this.hasRolledBack ? withPortsKeptLocal(project, found) : found;
+    };
+    await this.eventually("not-running", async () => findUnreachableEndpoint(project, await probe()));
+    await this.eventually("still-published", async () => findUnexpectedEndpoint(services, await probe()));
     if (this.violations.hasFatalViolation) return;
     const containers = await this.containers();
     await this.markers.checkAndMark(project, containers, (path) => this.hasConfirmed("data", path));

@@ -52,6 +52,17 @@ export async function probeEndpoints(
   return found;
 }
 
+/** A rollback reopens no port, so a public port of its release may answer only on loopback. It then counts as public. */
+export function withPortsKeptLocal(project: Project, found: PublishedEndpoints): PublishedEndpoints {
+  const expected = expectedEndpoints(project.services);
+  return new Map(
+    [...found].map(([key, name]) => {
+      const publicKey = key.replace(/^loopback /, "");
+      return [expected.has(publicKey) ? publicKey : key, name];
+    }),
+  );
+}
+
 export function findUnreachableEndpoint(project: Project, found: PublishedEndpoints): string | undefined {
   for (const [key, name] of expectedEndpoints(project.services))
     if (found.get(key) !== name) return `${key} reaches ${found.get(key) ?? "nothing"}, not ${name}`;

@@ -142,8 +142,9 @@ function serviceFields(project: Project, settings: ProjectSettings, service: Ser
     if (source.type === "anonymous") return path;
     return source.type === "bind" ? `./${source.directory}:${path}` : `${source.key}${settings.suffix}:${path}`;
   };
+  // With 0.0.0.0, a port stays open beside a route with a login, as it does under Docker Compose.
   const portText = ({ offset, isLoopback }: Port) =>
-    `${isLoopback ? "127.0.0.1:" : ""}${settings.firstPort + offset}:80`;
+    `${isLoopback ? "127.0.0.1:" : "0.0.0.0:"}${settings.firstPort + offset}:80`;
   const labels = route && {
     [`traefik.http.routers.${name}.rule`]: `Host(\`${hostName(settings, route.host)}\`)`,
     ...(route.hasLogin

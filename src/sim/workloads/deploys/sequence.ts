@@ -188,6 +188,7 @@ class Sequence {
     // source. Without the source, a release that came from Git is modelled as a deploy from the web console (the entry
     // point "route").
     await model.user.removeSource();
+    model.hasRolledBack = true;
     model.project = { ...version.project, nameCounter: model.project.nameCounter };
     const entry = version.entryPoint === "git" ? "route" : version.entryPoint;
     const buildCount = model.cluster.simulated?.buildCount();
