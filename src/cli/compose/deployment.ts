@@ -304,7 +304,13 @@ export async function deployServices(
     deployApp(
       { ...context, report, signal },
       {
-        ...{ bundle: await bundleOf(planned), review, build: build && buildImages, attach, trial, policy, images },
+        bundle: await bundleOf(planned),
+        review,
+        build: build && buildImages,
+        attach,
+        trial,
+        policy,
+        images,
         options: {
           ...options,
           waitsForOldPodsToStop: trial === undefined,
