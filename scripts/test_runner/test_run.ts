@@ -51,6 +51,12 @@ export const longestFirst = <T extends Step>(steps: readonly T[]): T[] =>
 
 const progressKey = ({ name, command }: Step) => `${name}: ${command.join(" ")}`;
 
+/** A real proxy's timers outlast its test by seconds, and one that fires during a simulation fails it. */
+function proxyLast(paths: readonly string[]): string[] {
+  const isOfProxy = (path: string) => path.startsWith("src/proxy/dataplane/");
+  return [...paths.filter((path) => !isOfProxy(path)), ...paths.filter(isOfProxy)];
+}
+
 export class TestRun {
   readonly root: string;
   readonly options: Options;
@@ -83,7 +89,7 @@ export class TestRun {
     const prefix = [...(quick ? ["env", "SEEDS=1..4"] : []), ...envByKind[kind]];
     return {
       name: paths.length === 1 ? `${paths[0]}` : `${paths.length} files from ${paths[0]}`,
-      command: [...prefix, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)],
+      command: [...prefix, bun, "test", ...timeout, ...filter, ...proxyLast(paths).map((path) => `./${path}`)],
       files,
       seconds: totalSeconds(files),
     };

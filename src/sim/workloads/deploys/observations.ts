@@ -52,7 +52,7 @@ export async function probeEndpoints(
   return found;
 }
 
-/** A rollback reopens no port, so a public port of its release may answer only on loopback. It then counts as public. */
+/** A rollback reopens no port, so a public port of its release also counts if it answers only on loopback. */
 export function withPortsKeptLocal(project: Project, found: PublishedEndpoints): PublishedEndpoints {
   const expected = expectedEndpoints(project.services);
   return new Map(
