@@ -30,12 +30,16 @@ import {
 } from "../../wherry_api/networking/local_ports.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 
-export function runProtectedPortsController(context: ControlContext, signal: AbortSignal): Promise<void> {
+export function runProtectedPortsController(
+  context: ControlContext & { readonly ingress?: boolean },
+  signal: AbortSignal,
+): Promise<void> {
   const { client, informers, clock } = context;
   const services = informers.of(serviceKind);
   const ingresses = informers.of(ingressKind);
-  const ingressRoutes = informers.of(ingressRouteKind).makeOptional();
-  const middlewares = informers.of(middlewareKind).makeOptional();
+  // Traefik's objects have no effect unless the nodes serve Ingresses.
+  const ingressRoutes = context.ingress ? informers.of(ingressRouteKind).makeOptional() : undefined;
+  const middlewares = context.ingress ? informers.of(middlewareKind).makeOptional() : undefined;
   const deployments = informers.of(deploymentKind);
   const daemonSets = informers.of(daemonSetKind);
   const events = eventRecorder(context, "protected-ports");
@@ -46,8 +50,8 @@ export function runProtectedPortsController(context: ControlContext, signal: Abo
   };
   services.on({ add: enqueue, update: enqueue });
   ingresses.on({ add: enqueue, update: enqueue });
-  ingressRoutes.on({ add: enqueue, update: enqueue });
-  middlewares.on({ add: enqueue, update: enqueue });
+  ingressRoutes?.on({ add: enqueue, update: enqueue });
+  middlewares?.on({ add: enqueue, update: enqueue });
   deployments.on({ add: enqueue, update: enqueue });
   daemonSets.on({ add: enqueue, update: enqueue });
 
@@ -75,8 +79,11 @@ export function runProtectedPortsController(context: ControlContext, signal: Abo
   const reconcile: ControllerOptions["reconcile"] = async (namespace) => {
     const around = {
       services: services.list(namespace),
-      ingresses: [...ingresses.list(namespace), ...ingressRoutes.list(namespace).map((route) => ingressOfRoute(route))],
-      middlewares: middlewares.list(namespace),
+      ingresses: [
+        ...ingresses.list(namespace),
+        ...(ingressRoutes?.list(namespace) ?? []).map((route) => ingressOfRoute(route)),
+      ],
+      middlewares: middlewares?.list(namespace) ?? [],
     };
     const ports = [
       ...deployments.list(namespace).flatMap((one) => composePortsOf(deploymentKind.kind, one, around)),
@@ -89,6 +96,8 @@ export function runProtectedPortsController(context: ControlContext, signal: Abo
       if (own.length > 0) await review(service, own);
     }
   };
-  const synced = [services, ingresses, ingressRoutes, middlewares, deployments, daemonSets].map((one) => one.synced);
+  const synced = [services, ingresses, ingressRoutes, middlewares, deployments, daemonSets].flatMap(
+    (one) => one?.synced ?? [],
+  );
   return runController({ ...context, name: "protected-ports", queue, synced, reconcile }, signal);
 }
