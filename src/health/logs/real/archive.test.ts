@@ -252,9 +252,10 @@ test("a damaged file is reported, and the other lines are returned", async () =>
 
 test("a costly pattern is stopped, and other searches go on", async () => {
   using node = new TestNode({ searchTimeoutMs: 5000 });
-  (await node.container("a")).write(range(0, 50_000).map((n) => [startUs + n, `${"a".repeat(60)}!\n`]));
+  (await node.container("a")).write(range(0, 5000).map((n) => [startUs + n, `${"a".repeat(60)}!\n`]));
   const { signal } = new AbortController();
-  const costly = node.logs.search({ ...wholeQuery, regex: "^(\\S|aa)+b" }, signal).catch(String);
+  // An exponential pattern would not do, because the runtime soon stops backtracking in one.
+  const costly = node.logs.search({ ...wholeQuery, regex: "a*a*a*a*b" }, signal).catch(String);
   expect((await node.logs.search({ ...wholeQuery, limit: 1 }, signal)).lines).toHaveLength(1);
   expect(await costly).toContain("it took more than 5 s");
 });
