@@ -1,4 +1,4 @@
-/** Reads what an app's own Dockerfiles, commands and mounted files say about debugging. See DESIGN.md. */
+/** Reads what an app's own Dockerfiles, commands and mounted files give away to visitors. See DESIGN.md. */
 import { posix } from "node:path";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { decodeWithBom } from "../../../lib/windows/text.ts";
@@ -14,7 +14,8 @@ import { containerReader, editedText, type MountedFiles, type ReadText } from ".
 import { debugRulesOf } from "./frameworks.ts";
 import { imageModelOf, unknownImage } from "./image_model.ts";
 import type { DebugRules } from "./rule.ts";
-import { upstreamsOf } from "./upstreams.ts";
+import { servedSecretsOf } from "./served_secrets.ts";
+import { configurationOf, upstreamsIn } from "./web_server.ts";
 
 export interface ProjectCode {
   readonly files: BuildFiles;
@@ -52,17 +53,31 @@ export async function examineDebugging(
         command.length > 0 ? [...command, ...args] : [...image.entrypoint, ...(args.length > 0 ? args : image.command)];
       const read = containerReader(image, built.read, mounts);
       const mountPaths = mounts.map(({ path }) => path);
-      const upstreams = (await upstreamsOf(read, image, mountPaths)).filter((host) => host !== name);
+      const configuration = await configurationOf(read, image, mountPaths);
+      const upstreams = upstreamsIn(configuration).filter((host) => host !== name);
+      const commandLine = words.join(" ");
+      const variables = variablesOf(container, bundle.namespace, bundle.manifests);
       const found = await debugRulesOf({
         read,
         workingDirectory,
         roots: [...new Set([workingDirectory, ...directories])],
-        commandLine: words.join(" "),
+        commandLine,
         isProxy: upstreams.length > 0 || (!build && /(^|\/)(nginx|caddy|httpd)(:|@|$)/.test(String(container.image))),
         imageVariables: image.environment,
-        variables: variablesOf(container, bundle.namespace, bundle.manifests),
+        variables,
       });
-      rules[name] = upstreams.length > 0 ? [...found, { upstreams }] : found;
+      const servedSecrets = await servedSecretsOf({
+        image: build ? image.base : String(container.image),
+        commandLine,
+        configuration,
+        rootVariable: variables.get("APACHE_DOCUMENT_ROOT") ?? image.environment.APACHE_DOCUMENT_ROOT,
+        mounts,
+      });
+      rules[name] = [
+        ...found,
+        ...(upstreams.length > 0 ? [{ upstreams }] : []),
+        ...(servedSecrets.length > 0 ? [{ servedSecrets }] : []),
+      ];
     }
   return rules;
 }

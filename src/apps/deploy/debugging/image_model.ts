@@ -17,6 +17,8 @@ export type FileStep =
   | { readonly type: "edit"; readonly to: string };
 
 export interface ImageModel {
+  /** The image of the first FROM that leads to this stage. Empty if it is unknown. */
+  readonly base: string;
   readonly workingDirectory: string;
   readonly environment: Readonly<Record<string, string>>;
   readonly entrypoint: readonly string[];
@@ -25,6 +27,7 @@ export interface ImageModel {
 }
 
 export const unknownImage: ImageModel = {
+  base: "",
   workingDirectory: "/",
   environment: {},
   entrypoint: [],
@@ -73,7 +76,7 @@ export function imageModelOf(
     const from = keyword === "FROM" ? /^(\S+)(?:\s+as\s+(\S+))?$/.exec(text.toLowerCase()) : null;
     if (from) {
       const [, base = "", name] = from;
-      stage = stages.get(base) ?? (/(^|\/)php:/.test(base) ? phpImage : unknownImage);
+      stage = stages.get(base) ?? { ...(/(^|\/)php:/.test(base) ? phpImage : unknownImage), base };
       names = [String(count++), ...(name ? [name] : [])];
     } else if (keyword === "ARG") {
       const [, name = "", fallback] = /^(\w+)(?:=(.*))?/.exec(wordsOf(text)[0] ?? "") ?? [];

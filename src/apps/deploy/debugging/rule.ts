@@ -17,8 +17,11 @@ export type DebugRule = z.infer<typeof DebugRule>;
 /** The hosts to which a container's web server passes requests. Its visitors see their debugging. */
 const ProxyRule = z.object({ upstreams: z.array(z.string()) });
 
+/** The paths in a container of the mounted `.env` and `.git` that its web server sends to visitors. */
+const ServedRule = z.object({ servedSecrets: z.array(z.string()) });
+
 /** By container. A service with a generated image has no entry. */
-export const DebugRules = z.record(z.string(), z.array(z.union([DebugRule, ProxyRule])));
+export const DebugRules = z.record(z.string(), z.array(z.union([DebugRule, ProxyRule, ServedRule])));
 export type DebugRules = z.infer<typeof DebugRules>;
 
 const allRulesOf = (rules: DebugRules | undefined, container: string) =>
@@ -29,6 +32,9 @@ export const debugRulesFor = (rules: DebugRules | undefined, container: string):
 
 export const upstreamsFor = (rules: DebugRules | undefined, container: string): string[] =>
   allRulesOf(rules, container).flatMap((rule) => ("upstreams" in rule ? rule.upstreams : []));
+
+export const servedSecretsFor = (rules: DebugRules | undefined, container: string): string[] =>
+  allRulesOf(rules, container).flatMap((rule) => ("servedSecrets" in rule ? rule.servedSecrets : []));
 
 export const turnsOn = (onValues: DebugRule["onValues"], value: string): boolean =>
   onValues === "any" ? value !== "" : onValues?.includes(value) === true;

@@ -1,10 +1,10 @@
-/** Finds what an app would give away to visitors: its debugging, and what a dropped rule of its server has denied. */
+/** Finds what an app would give away to visitors: its debugging, its secret files, and what a dropped rule denied. */
 
 import { composePortsOf, composeText } from "../../../../wherry_api/deploy/compose_ports.ts";
 import { accessRestrictionTypes } from "../../../../wherry_api/networking/access_restrictions.ts";
 import { formatEntries, localPortsAnnotation, localPortsOf } from "../../../../wherry_api/networking/local_ports.ts";
 import { debuggingVariables } from "../../../compose/source_code/exposures.ts";
-import { causeOf, type DebugRules, debugRulesFor, upstreamsFor } from "../../debugging/rule.ts";
+import { causeOf, type DebugRules, debugRulesFor, servedSecretsFor, upstreamsFor } from "../../debugging/rule.ts";
 import { domainsOf, isClosedByLabels } from "../../record/exposure.ts";
 import { variablesOf } from "../../record/variables.ts";
 import { containersOf, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
@@ -27,8 +27,8 @@ const isReachable = ({ domains, ports }: Access) => domains.length > 0 || ports.
 
 interface Exposure {
   readonly change: ServiceChange;
-  readonly type: "debug" | "rules";
-  /** A variable, or a place in the project. */
+  readonly type: "debug" | "secrets" | "rules";
+  /** A variable, a place in the project, or a path in the container. */
   readonly cause: string;
   readonly remedy: string;
   readonly access: Access;
@@ -84,6 +84,11 @@ function hazardOf(group: readonly Exposure[]): Hazard[] {
     ...(domains.length > 0 ? ["protect the domain with --password or --allow-from"] : []),
     ...ports.map((port) => `publish port ${port} only at 127.0.0.1`),
   ];
+  if (first.type === "secrets") {
+    const message = `${name} serves a mounted directory, so anyone at ${places} could download ${causes}`;
+    const remedy = `To prevent that, ${first.remedy}. Or ${protections.join(" and ")}`;
+    return [hazard("restriction", ["secrets", name], message, remedy)];
+  }
   const message = `${name} would run with debugging on, because of ${causes}, so anyone at ${places} could see its code and settings`;
   const remedy = `To turn it off, ${remedies}. To keep it, ${protections.join(" and ")}`;
   return [hazard("restriction", ["debug", name], message, remedy)];
@@ -142,8 +147,18 @@ function exposuresOf(comparison: Comparison, change: ServiceChange): Exposure[] 
     isLive: liveCauses.some(({ cause }) => cause === one.cause),
   }));
   const ofCode = (image?.debugSources ?? []).map((cause) => ({ cause, remedy: `remove ${cause}`, isLive: false }));
-  const debugging = isReachable(access) ? [...ofProject, ...ofCode] : [];
-  const exposures = debugging.map((one): Exposure => ({ ...one, change, type: "debug", access }));
+  const debugging = [...ofProject, ...ofCode].map((one): Exposure => ({ ...one, change, type: "debug", access }));
+  const secrets = servedSecretsFor(nextRules, next.name).map(
+    (cause): Exposure => ({
+      change,
+      type: "secrets",
+      cause,
+      remedy: "move the site's files into a directory of their own, such as ./public, and mount only that",
+      access,
+      isLive: wasOpen && servedSecretsFor(liveRules, next.name).includes(cause),
+    }),
+  );
+  const exposures = isReachable(access) ? [...debugging, ...secrets] : [];
   if (image?.droppedRules === undefined) return exposures;
   const remedy = `Put those rules in .htaccess, and remove ${image.droppedRules} from the start command`;
   return [...exposures, { change, type: "rules", cause: image.droppedRules, remedy, access, isLive: false }];
