@@ -61,7 +61,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/ipv4-only-ports", "object", "Lists the ports that `wherry.io/ipv6` does not cover", "80/TCP"],
     ["wherry.io/local-ports", "object", "Serves a load balancer's listed ports only at each node's 127.0.0.1", "80/TCP"],
     ["wherry.io/public-ports", "object", "Lists the ports of a Compose service that stay open although they belong to a database or lead around a password. Also on a workload with host ports", "80/TCP"],
-    ["wherry.io/bypassed-protections", "object", "Lists the protections of domains that a Compose service's ports led around before Wherry closed such ports", "80/TCP:login"],
+    ["wherry.io/bypassed-protections", "object", "Lists the protections of domains that a Compose service's ports led around before Wherry closed such ports. Also on a workload with host ports", "80/TCP:login"],
     ["wherry.io/gateway-metadata", "object", "Lists the labels and annotations that a Gateway's Service got from the Gateway", "team"],
     ["wherry.io/all-ports", "object", "Forwards every port of the cluster IP to the pods", "true"],
     ["wherry.io/serve-unready", "object", "Sends traffic to unready pods while none is ready", "true"],

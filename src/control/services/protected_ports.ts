@@ -6,19 +6,21 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { WorkQueue } from "../../client/workqueue.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { type Service, serviceKind } from "../../kinds/core/service.ts";
-import { mutableCopy, type Observed } from "../../kinds/kind.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressRouteKind, middlewareKind } from "../../kinds/traefik/objects.ts";
+import { tryParseJson } from "../../lib/json/try_parse.ts";
+import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import {
   bypassEntriesOf,
   type ComposePort,
   composePortsOf,
   composeText,
-  isComposeLoadBalancer,
   isExposed,
   publicEntryOf,
   reasonText,
+  withLoopbackHostPorts,
 } from "../../wherry_api/deploy/compose_ports.ts";
 import { ingressOfRoute } from "../../wherry_api/networking/ingress_route.ts";
 import {
@@ -29,6 +31,27 @@ import {
   localPortsOf,
 } from "../../wherry_api/networking/local_ports.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
+
+const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration";
+
+const isOfCompose = ({ metadata }: KubeObject) => metadata.labels?.[composeProjectLabel] !== undefined;
+
+function annotated<T extends KubeObject>(object: T, key: string, value: string): T {
+  const annotations = { ...object.metadata.annotations, [key]: value };
+  return { ...object, metadata: { ...object.metadata, annotations } };
+}
+
+function withClosedPorts<T extends KubeObject>(publisher: T, ports: readonly ComposePort[]): T {
+  if (publisher.kind === serviceKind.kind) {
+    const local = [...localPortsOf(publisher), ...ports.map(({ port }) => port)];
+    return annotated(publisher, localPortsAnnotation, formatEntries(local));
+  }
+  const closed = withLoopbackHostPorts(publisher, ports);
+  // A deploy that opens the port removes the address only if it is in the last applied configuration.
+  const applied = tryParseJson(publisher.metadata.annotations?.[lastAppliedAnnotation]);
+  if (applied === undefined) return closed;
+  return annotated(closed, lastAppliedAnnotation, JSON.stringify(withLoopbackHostPorts(applied, ports)));
+}
 
 export function runProtectedPortsController(
   context: ControlContext & { readonly ingress?: boolean },
@@ -46,7 +69,7 @@ export function runProtectedPortsController(
   const queue = new WorkQueue(clock);
   const enqueue = ({ metadata }: { readonly metadata: { readonly namespace?: string | undefined } }) => {
     const { namespace = "" } = metadata;
-    if (services.list(namespace).some(isComposeLoadBalancer)) queue.add(namespace);
+    if (services.list(namespace).some(isOfCompose)) queue.add(namespace);
   };
   services.on({ add: enqueue, update: enqueue });
   ingresses.on({ add: enqueue, update: enqueue });
@@ -55,24 +78,24 @@ export function runProtectedPortsController(
   deployments.on({ add: enqueue, update: enqueue });
   daemonSets.on({ add: enqueue, update: enqueue });
 
-  const review = async (service: Observed<Service>, ports: readonly ComposePort[]) => {
+  /** `publisher` is the Service of the ports, or the workload if they are host ports. */
+  const review = async <T extends KubeObject>(kind: Kind<T>, publisher: Observed<T>, all: readonly ComposePort[]) => {
+    const ports = all.filter(
+      (port) => port.publisher.kind === kind.kind && port.publisher.name === publisher.metadata.name,
+    );
+    // Most host ports have the owner's address, and their workload needs no list.
+    if (ports.every(({ isChosen }) => isChosen && kind.kind !== serviceKind.kind)) return;
     const exposed = ports.filter(isExposed);
-    const stored = entriesOf(service, bypassedProtectionsAnnotation);
-    // Only an earlier release leaves a Service without the list. What it has opened stays open.
+    const stored = entriesOf(publisher, bypassedProtectionsAnnotation);
+    // Only an earlier release leaves a publisher without the list. What it has opened stays open.
     const bypassed = stored ?? exposed.flatMap(bypassEntriesOf);
     const toClose = exposed.filter((port) => bypassEntriesOf(port).some((entry) => !bypassed.includes(entry)));
     if (stored !== undefined && toClose.length === 0) return;
-    const copy = mutableCopy(service);
-    const local = [...localPortsOf(service), ...toClose.map(({ port }) => port)];
-    copy.metadata.annotations = {
-      ...copy.metadata.annotations,
-      [bypassedProtectionsAnnotation]: formatEntries(bypassed),
-      ...(toClose.length > 0 && { [localPortsAnnotation]: formatEntries(local) }),
-    };
-    await client.update(serviceKind, copy);
+    const marked = annotated(publisher, bypassedProtectionsAnnotation, formatEntries(bypassed));
+    await client.update(kind, toClose.length === 0 ? marked : withClosedPorts(marked, toClose));
     for (const port of toClose) {
       const message = `Port ${composeText(port.port)} is now served only at 127.0.0.1, because it ${reasonText(port)}. To open it, write "${publicEntryOf(port)}" in ports, and deploy`;
-      events.report(service, "Normal", "PortClosed", message);
+      events.report(publisher, "Normal", "PortClosed", message);
     }
   };
 
@@ -89,12 +112,9 @@ export function runProtectedPortsController(
       ...deployments.list(namespace).flatMap((one) => composePortsOf(deploymentKind.kind, one, around)),
       ...daemonSets.list(namespace).flatMap((one) => composePortsOf(daemonSetKind.kind, one, around)),
     ];
-    for (const service of around.services) {
-      const own = ports.filter(
-        ({ publisher }) => publisher.kind === "Service" && publisher.name === service.metadata.name,
-      );
-      if (own.length > 0) await review(service, own);
-    }
+    for (const service of around.services) await review(serviceKind, service, ports);
+    for (const deployment of deployments.list(namespace)) await review(deploymentKind, deployment, ports);
+    for (const daemonSet of daemonSets.list(namespace)) await review(daemonSetKind, daemonSet, ports);
   };
   const synced = [services, ingresses, ingressRoutes, middlewares, deployments, daemonSets].flatMap(
     (one) => one?.synced ?? [],

@@ -7,8 +7,8 @@ export const localPortsAnnotation = "wherry.io/local-ports";
 /** On a Compose service's Service or workload: the ports that its owner has made public. */
 export const publicPortsAnnotation = "wherry.io/public-ports";
 /**
- * On a Compose service's Service: the protections that its open ports already bypassed when Wherry first looked, such
- * as "3000/TCP:login". Only a protection that is not listed closes a port.
+ * On a Compose service's Service or workload: the protections that its open ports already bypassed when Wherry first
+ * looked, such as "3000/TCP:login". Only a protection that is not listed closes a port.
  */
 export const bypassedProtectionsAnnotation = "wherry.io/bypassed-protections";
 

@@ -77,6 +77,26 @@ scenario(
   },
 );
 
+scenario("a protection that is added by hand closes a host port, and 0.0.0.0 opens it again", async (shop, cluster) => {
+  const onHost = (port: object) =>
+    composeFile(service("web", { ports: [{ target: 80, published: 3000, mode: "host", ...port }] }));
+  const addresses = async () => {
+    await cluster.sleep(20_000);
+    return shop.mustRun("get pods -n shop -o jsonpath={.items[*].spec.containers[*].ports[*].hostIP}");
+  };
+  await cluster.writeProjectFiles(projectDir, onHost({}));
+  await shop.mustRun("deploy --host a.test --tls internal");
+  expect(await addresses()).not.toContain("127.0.0.1");
+  await shop.mustRun(
+    "annotate ingress web-routes -n shop nginx.ingress.kubernetes.io/allowlist-source-range=0.0.0.0/1,192.0.0.0/2",
+  );
+  expect(await addresses()).toContain("127.0.0.1");
+  expect(await openPortFindings(shop)).toEqual([]);
+  await cluster.writeProjectFiles(projectDir, onHost({ host_ip: "0.0.0.0" }));
+  await shop.mustRun("deploy");
+  expect(await addresses()).not.toContain("127.0.0.1");
+});
+
 scenario("an inherited port stays open through env, and the owner's deploy asks once", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, database());
   await shop.mustRun("deploy -e OTHER=1");

@@ -113,10 +113,12 @@ function manifestsWith(ports: readonly DecidedPort[], { objects }: ClusterSnapsh
     if (isKind(manifest, "NetworkPolicy")) return withClosedTargets(manifest, decided);
     const own = decided.filter(({ publisher }) => publisher.kind === kind.kind && publisher.name === name);
     if (own.length === 0) return manifest;
-    if (isKind(manifest, "Service"))
-      return withMarks(manifest, own, findByKindAndName(objects, "Service", namespace, name)?.object);
+    const live = findByKindAndName(objects, kind.kind, namespace, name)?.object;
+    if (isKind(manifest, "Service")) return withMarks(manifest, own, live);
     // A port with `mode: host` has no Service, so it gets the address in its container.
-    return own.some(isClosed) ? { ...manifest, object: withLoopbackHostPorts(object, own.filter(isClosed)) } : manifest;
+    const bound = { ...manifest, object: withLoopbackHostPorts(object, own.filter(isClosed)) };
+    if (live !== undefined || own.every(({ isChosen }) => isChosen)) return bound;
+    return { ...bound, addedAnnotations: { ...bound.addedAnnotations, [bypassedProtectionsAnnotation]: "" } };
   };
   const beforeRoutes = ports.map(
     (port): DecidedPort => (port.closedBy.length > 0 ? { ...port, outcome: "open" } : port),
