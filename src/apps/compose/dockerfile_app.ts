@@ -317,7 +317,7 @@ function notesOn(app: DockerfileApp): Note[] {
       recipesOf(app.dockerfile.text).join() !== "static" &&
       frameworkOf(app.dockerfile.text).name !== "symfony" &&
       Object.keys(variables).every(isGeneratedVariable) &&
-      noteOf`UnreadDotEnv: .env is not read without a Compose file. Give the app its variables, for example with --env-file .env`,
+      noteOf`UnreadDotEnv: .env is not read without a Compose file. Unless the app reads that file in its image, give it its variables with --env-file .env`,
     unsetArgs.length > 0 &&
       noteOf`UnsetBuildArguments: variables do not reach the build. To set ARG ${unsetArgs.join(", ")} too, use --build-arg ${unsetArgs[0]}=VALUE`,
     unshared !== undefined &&
