@@ -4,10 +4,10 @@
  */
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
-import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { serviceKind } from "../../kinds/core/service.ts";
-import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
+import { type DaemonSet, daemonSetKind } from "../../kinds/apps/daemon_set.ts";
+import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts";
+import { type Service, serviceKind } from "../../kinds/core/service.ts";
+import { mutableCopy, type Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressRouteKind, middlewareKind } from "../../kinds/traefik/objects.ts";
 import { tryParseJson } from "../../lib/json/try_parse.ts";
@@ -34,14 +34,17 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 
 const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration";
 
-const isOfCompose = ({ metadata }: KubeObject) => metadata.labels?.[composeProjectLabel] !== undefined;
+/** The Service of published ports, or the workload if they are host ports. */
+type Publisher = Observed<Service> | Observed<Deployment> | Observed<DaemonSet>;
 
-function annotated<T extends KubeObject>(object: T, key: string, value: string): T {
+const isOfCompose = ({ metadata }: Observed<Service>) => metadata.labels?.[composeProjectLabel] !== undefined;
+
+function annotated<T extends Publisher>(object: T, key: string, value: string): T {
   const annotations = { ...object.metadata.annotations, [key]: value };
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
-function withClosedPorts<T extends KubeObject>(publisher: T, ports: readonly ComposePort[]): T {
+function withClosedPorts<T extends Publisher>(publisher: T, ports: readonly ComposePort[]): T {
   if (publisher.kind === serviceKind.kind) {
     const local = [...localPortsOf(publisher), ...ports.map(({ port }) => port)];
     return annotated(publisher, localPortsAnnotation, formatEntries(local));
@@ -78,13 +81,16 @@ export function runProtectedPortsController(
   deployments.on({ add: enqueue, update: enqueue });
   daemonSets.on({ add: enqueue, update: enqueue });
 
-  /** `publisher` is the Service of the ports, or the workload if they are host ports. */
-  const review = async <T extends KubeObject>(kind: Kind<T>, publisher: Observed<T>, all: readonly ComposePort[]) => {
-    const ports = all.filter(
-      (port) => port.publisher.kind === kind.kind && port.publisher.name === publisher.metadata.name,
-    );
-    // Most host ports have the owner's address, and their workload needs no list.
-    if (ports.every(({ isChosen }) => isChosen && kind.kind !== serviceKind.kind)) return;
+  const review = async <T extends Publisher>(
+    publisher: T,
+    all: readonly ComposePort[],
+    update: (changed: T) => Promise<unknown>,
+  ) => {
+    const { kind, metadata } = publisher;
+    const own = all.filter((port) => port.publisher.kind === kind && port.publisher.name === metadata.name);
+    // Most host ports have the owner's address, so their workload needs no list.
+    const ports = own.filter(({ isChosen }) => kind === serviceKind.kind || !isChosen);
+    if (ports.length === 0) return;
     const exposed = ports.filter(isExposed);
     const stored = entriesOf(publisher, bypassedProtectionsAnnotation);
     // Only an earlier release leaves a publisher without the list. What it has opened stays open.
@@ -92,7 +98,7 @@ export function runProtectedPortsController(
     const toClose = exposed.filter((port) => bypassEntriesOf(port).some((entry) => !bypassed.includes(entry)));
     if (stored !== undefined && toClose.length === 0) return;
     const marked = annotated(publisher, bypassedProtectionsAnnotation, formatEntries(bypassed));
-    await client.update(kind, toClose.length === 0 ? marked : withClosedPorts(marked, toClose));
+    await update(toClose.length === 0 ? marked : withClosedPorts(marked, toClose));
     for (const port of toClose) {
       const message = `Port ${composeText(port.port)} is now served only at 127.0.0.1, because it ${reasonText(port)}. To open it, write "${publicEntryOf(port)}" in ports, and deploy`;
       events.report(publisher, "Normal", "PortClosed", message);
@@ -112,9 +118,12 @@ export function runProtectedPortsController(
       ...deployments.list(namespace).flatMap((one) => composePortsOf(deploymentKind.kind, one, around)),
       ...daemonSets.list(namespace).flatMap((one) => composePortsOf(daemonSetKind.kind, one, around)),
     ];
-    for (const service of around.services) await review(serviceKind, service, ports);
-    for (const deployment of deployments.list(namespace)) await review(deploymentKind, deployment, ports);
-    for (const daemonSet of daemonSets.list(namespace)) await review(daemonSetKind, daemonSet, ports);
+    for (const service of around.services)
+      await review(service, ports, (changed) => client.update(serviceKind, mutableCopy(changed)));
+    for (const deployment of deployments.list(namespace))
+      await review(deployment, ports, (changed) => client.update(deploymentKind, mutableCopy(changed)));
+    for (const daemonSet of daemonSets.list(namespace))
+      await review(daemonSet, ports, (changed) => client.update(daemonSetKind, mutableCopy(changed)));
   };
   const synced = [services, ingresses, ingressRoutes, middlewares, deployments, daemonSets].flatMap(
     (one) => one?.synced ?? [],

@@ -102,8 +102,10 @@ class SimBuilder implements Builder {
   async build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined> {
     this.#onBuild({ spec, files: this.#files });
     const state: BuildState = { inputs: [spec.target], args: {}, ports: [], command: [], environment: {}, volumes: [] };
-    for (const [index, line] of spec.dockerfile.split("\n").entries()) {
-      if (/^\s*(#|$)/.test(line)) continue;
+    const lines = spec.dockerfile.split("\n");
+    for (const [index, line] of lines.entries()) {
+      const isContinuation = lines[index - 1]?.endsWith("\\") === true;
+      if (isContinuation || /^\s*(#|$)/.test(line)) continue;
       const print = (text: string) => onOutput(Buffer.from(`#${index + 1} ${text}\n`));
       print(line.trim());
       try {

@@ -39,10 +39,10 @@ import { readAlertSetupFindings } from "../../doctor/alert_setup.ts";
 import { applyFixes, questionsOnTerminal } from "../../doctor/auto_fix.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
+import { readDefinitionFindings } from "../../doctor/definition_findings.ts";
 import { findingText } from "../../doctor/findings_text.ts";
 import { nodeReportLines, readNodeChecks, readSettledNodeChecks } from "../../doctor/node_checks.ts";
 import { addSwap, offerSwap } from "../../doctor/swap_offer.ts";
-import { readTemplateFindings } from "../../doctor/template_findings.ts";
 import { tokenFindings } from "../../doctor/token_findings.ts";
 import { checkWireguard } from "../../doctor/wireguard_check.ts";
 import { writeBundle } from "../../doctor/write_bundle.ts";
@@ -149,7 +149,7 @@ export function define(cli: Cli) {
         ...diskForecastFindings(forecasts).filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         ...memoryWaitFindings(forecasts),
         ...outsideForks([...unfinishedRollbackFindings(records), ...closedRouteFindings(closedRoutes)], namespaces),
-        ...outsideForks(await readTemplateFindings(cli, records), namespaces),
+        ...outsideForks(await readDefinitionFindings(cli, records), namespaces),
         ...(canListObjects ? await readAlertSetupFindings((await cli.session()).api) : []),
         ...(canListObjects ? linkLocalFindings(namespaces ?? [], clusterOrError.pods) : []),
         ...plainHttpFindings(appsReport?.ingresses ?? []),

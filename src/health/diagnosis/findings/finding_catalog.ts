@@ -56,6 +56,7 @@ const apps = {
   AccessControlLost: withoutAlert("high", "[Another controller](../guides/traefik.md#if-you-install-traefik) serves an Ingress, and ignores its access control", "Set its class to `wherry`"),
   ClosedToIPv6: withoutAlert("low", "Pods or published ports get no IPv6, because it would bypass your firewall rules", "See [IPv6](../guides/ipv6.md#your-own-firewall-rules)"),
   ImageUnsupported: withoutAlert("medium", "An app from a [built-in template](../guides/templates.md#the-built-in-templates) uses an image that gets no more security fixes", "Run the `wherry deploy` command that it shows"),
+  DebuggingMayBeOn: withoutAlert("medium", "A version before 0.7.0 has built a Python or Java app without a Dockerfile, and did not turn its [debugging](../guides/no-dockerfile.md#debugging) off", "Deploy its code again"),
   NoAlerts: withoutAlert("low", "[Alerts](../guides/monitoring.md#alerts) have no receiver or no heartbeat", "`wherry alerts set`"),
   AppsNotChecked: withoutAlert("low", "The apps could not be read", "`wherry auth can-i --list`"),
   SourceFails: withAlert("medium", "A [Git source](../guides/git-sources.md#states) cannot be read, or its commit cannot be built or applied", showSourceCommand),

@@ -78,7 +78,8 @@ scenario("a crashing fork is no problem of the cluster, and cannot roll back wit
   const status = await shop.mustRun("status");
   expect(status).toMatch(/Apps: +1 healthy \(shop\)\n/);
   expect(status).toContain(" 0 not ready");
-  expect((await shop.run("doctor -o json")).stdout).not.toContain("copy/");
+  const findings = JSON.parse((await shop.run("doctor --data-dir /none -o json")).stdout);
+  expect(JSON.stringify(findings)).not.toContain("copy/");
   expect((await shop.run("rollback shop --with-data -n copy")).stderr).toContain("copy is a fork");
 });
 

@@ -1,6 +1,8 @@
-/** Tests the question about debugging in the owner's own image, as the commands ask it. */
+/** Tests the questions and the finding about what an app gives away, as the commands show them. */
 import { expect } from "bun:test";
-import { projectDir, scenario } from "../shop.test_support.ts";
+import { recordKey, recordLabel } from "../../../apps/deploy/record/keys.ts";
+import type { Finding } from "../../../health/diagnosis/finding.ts";
+import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 
 const dockerfile = (command: string) =>
   `FROM base\nWORKDIR /app\nCOPY . .\nENV PROJECT=shop SERVICE=web\nEXPOSE 80\nCMD ${command}`;
@@ -60,4 +62,38 @@ scenario("a published port is asked about until a password closes it", async (sh
   expect((await shop.run("deploy -e ON=1")).stderr).toContain(question);
   await shop.mustRun("deploy -e ON=1 --host shop.test --password ann:long-secret-1");
   await shop.mustRun("deploy");
+});
+
+scenario("a web server on the project's directory is asked about once", async (shop, cluster) => {
+  // The word httpd makes the simulated program count as a web server.
+  const command = "sim listen 0.0.0.0:80 200 print httpd";
+  const web = service("web", { command, ports: ["8080:80"], volumes: [".:/www:ro"] });
+  await cluster.writeProjectFiles(projectDir, { ...composeFile(web), ".env": "TOKEN=made-up" });
+  for (const line of ["deploy", "compose up -d"])
+    expect((await shop.run(line)).stderr).toContain("--allow restriction:secrets:web");
+  await shop.mustRun("deploy --allow restriction:secrets:web");
+  await shop.mustRun("deploy");
+});
+
+scenario("doctor names an image that an earlier version has generated, until its next build", async (shop, cluster) => {
+  const commands = async () => {
+    // The simulator cannot inspect a host, so the command looks only at the cluster.
+    const findings: Finding[] = JSON.parse((await shop.run("doctor --data-dir /none -o json")).stdout);
+    return findings.filter(({ id }) => id === "DebuggingMayBeOn").map(({ command }) => command);
+  };
+  const project = { "requirements.txt": "flask", "app.py": "app = Flask(__name__)" };
+  await cluster.writeProjectFiles(projectDir, project);
+  await shop.mustRun("deploy");
+  expect(await commands()).toEqual([]);
+
+  const { items } = JSON.parse(await shop.mustRun(`get configmaps -n shop -l ${recordLabel} -o json`));
+  const [{ metadata, data }] = items;
+  const earlierRecord = JSON.stringify({ ...JSON.parse(data[recordKey]), debugRules: undefined });
+  const patch = JSON.stringify({ data: { [recordKey]: earlierRecord } });
+  await cluster.writeProjectFiles(projectDir, { ...project, "patch.json": patch });
+  await shop.mustRun(`patch configmap ${metadata.name} -n shop --patch-file patch.json`);
+  await shop.mustRun("env shop KEY=1");
+  const [command = ""] = await commands();
+  await shop.mustRun(command.replace(/^wherry | +#.*/g, ""));
+  expect(await commands()).toEqual([]);
 });
