@@ -154,7 +154,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
       images: () => node?.images,
       routes: [
         ...gitSources.routes,
-        ...accountRoutes({ ...env, api, config, servers: datastore.servers, nodeRpc: rpc.nodeRpc }),
+        ...accountRoutes({ ...env, api, config, servers: datastore.servers, nodeRpc: rpc.nodeRpc, stopSignal }),
         ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
         forkRoute(api, env, lifecycle),
         ...drills.routes,

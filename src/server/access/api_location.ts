@@ -14,6 +14,8 @@ export interface AccessContext extends Pick<Env, "clock" | "random" | "log"> {
   readonly config: Config;
   readonly nodeRpc: NodeRpcClient;
   readonly servers: Pick<Servers, "apiAddresses">;
+  /** Aborted when the server stops. */
+  readonly stopSignal: AbortSignal;
 }
 
 const maxAddresses = 6;

@@ -104,7 +104,7 @@ export function describeEndedCommands(user: string, { processes, unconfirmedNode
     ...(processes === 0 ? [] : [`killed ${count} that ${user} had started in containers`]),
     ...unconfirmedNodes.map(
       (node) =>
-        `the node ${node} did not respond, so commands that ${user} started in its containers may still run. To end them, run: wherry restart APP`,
+        `the node ${node} did not respond, so commands that ${user} started in its containers may still run. This server keeps asking it for a day, unless it restarts. To be sure, run: wherry restart APP`,
     ),
   ];
 }
