@@ -14,6 +14,14 @@ export interface Django {
   readonly notes: readonly (Note | false)[];
 }
 
+const standardDebugVariables = ["DEBUG", "DJANGO_DEBUG"];
+
+/** These lines need no knowledge of the project's layout. `variables` can turn DEBUG on. */
+export const djangoDebugLines = (variables: readonly string[] = standardDebugVariables): Lines => [
+  ...variables.map((name) => debugAliasComment(name, "DJANGO_DEBUG")),
+  ...debugModuleLines(variables, /* isDjango */ true),
+];
+
 /** Returns undefined unless the project has a manage.py that names its settings. */
 export function djangoOf(project: Project): Django | undefined {
   const manage = project.paths
@@ -85,8 +93,7 @@ export function djangoOf(project: Project): Django | undefined {
     start: { basis: wsgi, command: `gunicorn ${application} --bind 0.0.0.0:$PORT --threads 4` },
     packages: hasStaticFiles ? ["whitenoise"] : [],
     buildLines: [
-      ...debugVariables.map((name) => debugAliasComment(name, "DJANGO_DEBUG")),
-      ...debugModuleLines(debugVariables, /* isDjango */ true),
+      ...djangoDebugLines(debugVariables),
       writeFile(`${modulesDirectory}/wherry_settings.py`, settingsModule),
       ...(hasStaticFiles && !needsVariables ? [environment, `RUN ${collect}`] : []),
     ],
@@ -125,5 +132,5 @@ function debugVariablesOf(code: string, text: string): string[] {
   const assignments = code.match(/^[ \t]*DEBUG(?: *: *bool)? *=(?!=).*/gm) ?? [];
   if (/^DEBUG[^=]*= *False\s*(#.*)?$/.test(assignments.at(-1) ?? "")) return [];
   const named = [...text.matchAll(/^[ \t]*DEBUG\b[^"'\n]*(?:\(\s+[^"'\n]*)?["'](\w*DEBUG\w*)["']/gm)];
-  return [...new Set(["DEBUG", "DJANGO_DEBUG", ...named.flatMap(([, name]) => name ?? [])])];
+  return [...new Set([...standardDebugVariables, ...named.flatMap(([, name]) => name ?? [])])];
 }

@@ -1,7 +1,7 @@
 /** Builds a Python project, and runs its WSGI or ASGI application. */
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { DeployError } from "../context.ts";
-import { djangoOf } from "./django.ts";
+import { djangoDebugLines, djangoOf } from "./django.ts";
 import { debugModuleLines } from "./python_debug.ts";
 import { type Packages, packagesOf } from "./python_packages.ts";
 import { companionsOf, newestPythonFor, series } from "./python_pins.ts";
@@ -64,9 +64,11 @@ export function pythonRecipe(project: Project): Recipe {
     "ENV VIRTUAL_ENV=/opt/venv PATH=/opt/venv/bin:$PATH",
     manager === "uv" && "ENV UV_PROJECT_ENVIRONMENT=/opt/venv UV_PYTHON=/opt/venv/bin/python UV_NO_SYNC=1",
   ];
+  // A project whose layout is not recognized starts with the owner's command.
+  const hasDjango = django !== undefined || /\b(django|wagtail)/i.test(packages.text);
   // Other packages, such as Dash, bring Flask with them.
   const hasFlask =
-    django === undefined &&
+    !hasDjango &&
     (/\b(flask|werkzeug|dash)\b/i.test(packages.text) ||
       project.paths.some((path) => path.endsWith(".py") && /^(from|import) flask/m.test(project.read(path) ?? "")));
   const lines = [
@@ -77,7 +79,7 @@ export function pythonRecipe(project: Project): Recipe {
     "WORKDIR /app",
     ...argLines(argumentNames(project, project.read("requirements.txt"))),
     ...packages.install([missing.length > 0 && `RUN pip install --no-cache-dir ${missing.join(" ")}`]),
-    ...(django?.buildLines ?? []),
+    ...(django?.buildLines ?? (hasDjango ? djangoDebugLines() : [])),
     ...(hasFlask ? debugModuleLines(["FLASK_DEBUG"], /* isDjango */ false) : []),
     "",
     `FROM python:${version}${keepsFullImage ? "" : "-slim"}`,
@@ -106,7 +108,7 @@ export function pythonRecipe(project: Project): Recipe {
   return {
     title: `Python ${version} with ${manager}${framework ? ` and ${framework}` : ""}`,
     port: fixedPortIn([start.command, project.read(script ?? config ?? "gunicorn.conf.py")]) ?? 8000,
-    framework: django && "django",
+    framework: hasDjango ? "django" : undefined,
     version,
     versionAdvice,
     start,

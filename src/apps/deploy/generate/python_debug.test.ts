@@ -91,6 +91,23 @@ test.each([
   expect(run(django(`DEBUG = ${debug}`, urls), code)).toBe(`${expected} False`);
 });
 
+test.each(["my-site/manage.py", "backend/src/manage.py"])("Django is secured in a project with %s", (path) => {
+  const { "manage.py": manage = "", ...files } = django('DEBUG = True\nSECRET_KEY = "django-insecure-a"');
+  const project = { ...files, [path]: manage, Procfile: "web: gunicorn shop.wsgi" };
+  const code = `${load("shop.settings")}print(s.DEBUG, s.SECRET_KEY)`;
+  expect(run(project, code, { WHERRY_SECRET_KEY: "new" })).toBe("False new");
+  expect(run(project, code, { DEBUG: "1" })).toBe("True django-insecure-a");
+});
+
+test.each<[string, Values, string]>([
+  ["DEBUG", {}, "False"],
+  ["True", {}, "False"],
+  ["DEBUG", { DEBUG: "1" }, "True"],
+])("Debug Toolbar, whose callback returns %s, with the variables %j is shown: %s", (result, variables, expected) => {
+  const files = django(`DEBUG = True\nDEBUG_TOOLBAR_CONFIG = {"SHOW_TOOLBAR_CALLBACK": lambda request: ${result}}`);
+  expect(run(files, `${load()}print(s.DEBUG_TOOLBAR_CONFIG["SHOW_TOOLBAR_CALLBACK"](None))`, variables)).toBe(expected);
+});
+
 test("Django's errors reach the log without DEBUG", () => {
   const code = `${load()}import logging.config
 logging.getLogger("django").addHandler(logging.NullHandler())

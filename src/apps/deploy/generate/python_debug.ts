@@ -113,6 +113,9 @@ def secure(settings):
     if had_debug and is_on:
         return
     settings["DEBUG"] = False
+    # The project has run with its own DEBUG, which the callback of Debug Toolbar usually reads.
+    if had_debug and "DEBUG_TOOLBAR_CONFIG" in settings:
+        settings["DEBUG_TOOLBAR_CONFIG"] = {**settings["DEBUG_TOOLBAR_CONFIG"], "SHOW_TOOLBAR_CALLBACK": lambda request: False}
     if had_debug and settings.get("ROOT_URLCONF"):
         after_import(settings["ROOT_URLCONF"], keep_file_routes)
     # Without DEBUG, Django only sends its tracebacks by mail.
