@@ -43,6 +43,8 @@ export interface Surroundings {
   readonly pods?: readonly unknown[];
   /** The containers that are known to have a database engine, although their objects may not show it. */
   readonly withEngine?: readonly string[];
+  /** Where the app's own web server, behind this Service, passes requests. */
+  readonly upstreamsOf?: (service: string) => readonly { readonly host: string; readonly port: number }[];
 }
 
 const nameOf = (object: unknown) => String(fieldOf(object, "metadata", "name"));
@@ -68,10 +70,14 @@ export function composePortsOf(kind: string, workload: unknown, around: Surround
   const hostPorts = containerPorts.filter((port) => fieldOf(port, "hostPort"));
   if (loadBalancers.length === 0 && hostPorts.length === 0) return [];
 
-  const routes = around.ingresses.flatMap((ingress) => [
+  const directRoutes = around.ingresses.flatMap((ingress) => [
     ...protectedBackendsOf(ingress),
     ...backendsBehindMiddlewares(ingress, around.middlewares ?? []),
   ]);
+  const proxiedRoutes = directRoutes.flatMap(({ service: proxy, types }) =>
+    (around.upstreamsOf?.(String(proxy)) ?? []).map(({ host, port }): Backend => ({ service: host, port, types })),
+  );
+  const routes = [...directRoutes, ...proxiedRoutes];
   const reasonsFor = (target: string): PrivacyReason[] => {
     const declares = (one: unknown) => listAt(one, "ports").some((port) => portIn(port, "containerPort") === target);
     const container = containers.find(declares);

@@ -32,7 +32,7 @@ export async function djangoRules(given: ContainerModel, start: string): Promise
   }
   const reading = variableReadBy(assignment.expression);
   if (reading === undefined || new RegExp(`\\b${reading.variable}=`).test(start)) return [];
-  const { variable, onValues, fallback } = reading;
+  const { variable, onValues, fallback = "" } = reading;
   const inImage = container.imageVariables[variable];
   const code = [launcherCode, file.code, assignment.code].join("\n");
   const envFiles = envFilesLoadedBy(code, [posix.dirname(assignment.path), container.workingDirectory]);
@@ -40,12 +40,19 @@ export async function djangoRules(given: ContainerModel, start: string): Promise
   const isDefaultUsed = inFile === undefined && envFiles !== undefined && !mayChangeEnvFiles(start);
   const value = inImage ?? (isDefaultUsed ? fallback : inFile?.value);
   const place = inImage !== undefined ? "the Dockerfile" : (inFile?.name ?? name);
-  const source = turnsOn(onValues, value ?? "") ? `${variable} in ${place}` : undefined;
-  const remedy =
-    onValues === "any"
-      ? `give ${variable} an empty value, because ${name} takes any other text for true`
-      : `set ${variable}=${/\bint\b/.test(assignment.expression) ? "0" : "False"}`;
-  return [{ variable, onValues, source, remedy }];
+  const source = turnsOn(onValues, value) ? `${variable} in ${place}` : undefined;
+  return [{ variable, onValues, source, remedy: remedyFor(variable, onValues, name) }];
+}
+
+function remedyFor(variable: string, onValues: Reading["onValues"], file: string): string {
+  if (Array.isArray(onValues)) {
+    const offValue = onValues.includes("") ? "1" : onValues.join() === "1" ? "0" : "False";
+    return `set ${variable}=${offValue}`;
+  }
+  const [offValue] = onValues.except;
+  return offValue
+    ? `set ${variable}=${offValue}`
+    : `give ${variable} an empty value, because ${file} takes any other text for true`;
 }
 
 const withParents = (directory: string): string[] =>
@@ -127,9 +134,27 @@ function wholeExpression(first: string, following: readonly string[]): string {
 
 const spellingsOf = (word: string) => [word, word.toUpperCase(), word.charAt(0).toUpperCase() + word.slice(1)];
 
+/** How an expression depends on a variable. `fallback` is the value that it takes without the variable. */
+interface Reading {
+  readonly variable: string;
+  readonly onValues: NonNullable<DebugRule["onValues"]>;
+  readonly fallback: string | undefined;
+}
+
+function negated(reading: Reading | undefined): Reading | undefined {
+  if (reading === undefined) return undefined;
+  const { onValues } = reading;
+  return { ...reading, onValues: Array.isArray(onValues) ? { except: onValues } : onValues.except };
+}
+
 /** Understands the usual ways to read a variable. Any other expression gives undefined. */
-function variableReadBy(expression: string) {
+function variableReadBy(expression: string): Reading | undefined {
   const text = expression.replace(/^True if (.*) else False$/, "$1");
+  const opposite = /^False if (.*) else True$/.exec(text)?.[1] ?? /^not (.*)/.exec(text)?.[1];
+  if (opposite !== undefined) return negated(variableReadBy(opposite));
+  if (/!=|\bnot in\b/.test(text)) return negated(variableReadBy(text.replace("!=", "==").replace("not in", "in")));
+  const tested = /^["'](\w+)["'] in (?:os\.)?environ$/.exec(text)?.[1];
+  if (tested !== undefined) return { variable: tested, onValues: { except: [""] }, fallback: undefined };
   const [, calls = "", variable, options = "", rest = ""] =
     /^((?:[\w.]*[([]\s*)+)["'](\w+)["']([^()[\]]*)[)\]]+(.*)$/.exec(text) ?? [];
   if (variable === undefined || !/env|config/i.test(calls)) return undefined;
@@ -137,13 +162,14 @@ function variableReadBy(expression: string) {
   const fallback = written?.[1] ?? written?.[2];
   const [, methods = "", compared] = /^((?:\.\w+\(\))*)\)*\s*(?:==|in\b)([\s\w"',()[\]{}]+)$/.exec(rest) ?? [];
   if (compared !== undefined && !/\b(and|or|if)\b/.test(compared)) {
-    const words = [...compared.matchAll(/["'](\w+)["']/g)].map(([, word = ""]) => word);
+    const words = [...compared.matchAll(/["'](\w*)["']/g)].map(([, word = ""]) => word);
+    if (words.length === 0) return undefined;
     const onValues = methods.includes("lower") ? words.flatMap(spellingsOf) : words;
     return { variable, onValues, fallback: written?.[1] };
   }
   if (rest !== "") return undefined;
   if (/\bint\b/.test(calls + options)) return { variable, onValues: ["1"], fallback };
   if (/^(bool\()?(os\.)?(getenv|environ(\.get)?)[([]\s*$/.test(calls))
-    return { variable, onValues: "any" as const, fallback };
+    return { variable, onValues: { except: [""] }, fallback };
   return { variable, onValues: [...new Set(trueWords.flatMap(spellingsOf))], fallback };
 }

@@ -29,6 +29,8 @@ const split = (settings: string) =>
 const flask = (command: string, code = "") => ({ ...image(`COPY *.py ./\nCMD ${command}`), "app.py": code });
 const runsDebugger = 'if __name__ == "__main__":\n    app.run(host="0.0.0.0", debug=True)';
 const fromVariable = 'DEBUG = os.environ.get("DEBUG", "False") == "True"';
+const unlessFalse = "DEBUG = os.environ.get('DJANGO_DEBUG', '') != 'False'";
+const nestedCalls = 'app.run(\n  port=int(os.environ.get("PORT", str(port(1)))),\n  debug=True,\n)';
 const onByDefault = (load: string, others: Values = {}) =>
   django(`${load}\nDEBUG = os.getenv("DEBUG", "True") == "True"`, others);
 const byDefault = "DEBUG in shop/settings.py";
@@ -87,6 +89,18 @@ test.each<[string, Values, Values, string | undefined]>([
   ["a list", django('DEBUG = os.getenv("DEBUG", "").lower() in ("1", "true")'), { DEBUG: "True" }, "DEBUG"],
   ["a library", django('DEBUG = env.bool(\n  "MY_DEBUG", default=False\n)'), { MY_DEBUG: "on" }, "MY_DEBUG"],
   ["a default", django('DEBUG = os.getenv("DEBUG", "1") == "1"'), {}, "DEBUG in shop/settings.py"],
+  ["an unequal value", django(unlessFalse), {}, "DJANGO_DEBUG in shop/settings.py"],
+  ["another unequal value", django(unlessFalse), { DJANGO_DEBUG: "0" }, "DJANGO_DEBUG"],
+  ["an equal value", django(unlessFalse), { DJANGO_DEBUG: "False" }, undefined],
+  ["an equal default", django('DEBUG = os.getenv("STAGE", "live") != "live"'), {}, undefined],
+  ["a value outside a list", django('DEBUG = os.getenv("ENV") not in ("live", "a")'), {}, "ENV in shop/settings.py"],
+  ["a missing variable", django("DEBUG = 'RENDER' not in os.environ"), {}, "RENDER in shop/settings.py"],
+  ["a present variable", django("DEBUG = 'RENDER' not in os.environ"), { RENDER: "1" }, undefined],
+  ["a negation", django('DEBUG = not env.bool("LIVE", default=False)'), {}, "LIVE in shop/settings.py"],
+  ["a negated variable", django('DEBUG = not env.bool("LIVE", default=False)'), { LIVE: "True" }, undefined],
+  ["a reversed choice", django('DEBUG = False if os.getenv("LIVE") else True'), {}, "LIVE in shop/settings.py"],
+  ["a comparison with a name", django('DEBUG = os.getenv("STAGE") != LIVE'), {}, undefined],
+  ["a negation with a condition", django('DEBUG = not os.getenv("LIVE") and LOCAL'), {}, undefined],
   ["a variable that is ignored", django("DEBUG = False"), { DEBUG: "1" }, undefined],
   [
     "Django in Compose",
@@ -98,6 +112,7 @@ test.each<[string, Values, Values, string | undefined]>([
   ["Compose's command", compose("image: a, command: flask --app a --debug run"), {}, "--debug in the start command"],
   ["a replaced command", { ...flask("flask run --debug"), ...compose("build: ., command: gunicorn a") }, {}, undefined],
   ["Flask's run()", flask("python app.py", runsDebugger), {}, "debug=True in app.py"],
+  ["Flask's run() with nested calls", flask("python app.py", nestedCalls), {}, "debug=True in app.py"],
   ["Flask under Gunicorn", flask("gunicorn app:app", runsDebugger), {}, undefined],
   ["a conditional run()", flask("python app.py", "if DEV:\n    app.run(debug=True)"), {}, undefined],
   ["a default without .env", onByDefault("load_dotenv()"), {}, byDefault],

@@ -54,7 +54,7 @@ export async function examineDebugging(
       const read = containerReader(image, built.read, mounts);
       const mountPaths = mounts.map(({ path }) => path);
       const configuration = await configurationOf(read, image, mountPaths);
-      const upstreams = upstreamsIn(configuration).filter((host) => host !== name);
+      const upstreams = upstreamsIn(configuration).filter(({ host }) => host !== name);
       const commandLine = words.join(" ");
       const variables = variablesOf(container, bundle.namespace, bundle.manifests);
       const found = await debugRulesOf({

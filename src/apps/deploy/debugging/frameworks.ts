@@ -78,6 +78,11 @@ async function symfonyRules(container: ContainerModel, start: string): Promise<D
   return [{ variable: "APP_ENV", onValues, overriddenBy: "APP_DEBUG", source, remedy: "set APP_ENV=prod" }];
 }
 
+/** A pattern for a call's arguments, with calls in them down to this depth. */
+const argumentsPattern = (depth: number): string =>
+  depth === 0 ? String.raw`\([^()]*\)` : String.raw`\((?:[^()]|${argumentsPattern(depth - 1)})*\)`;
+const runCall = new RegExp(String.raw`^([ \t]*)(\w+|create_app\(\))\.run${argumentsPattern(5)}`, "gm");
+
 async function flaskRules(container: ContainerModel, start: string): Promise<DebugRule[]> {
   const command = /^.*\bflask\b.* run\b.*/m.exec(start)?.[0] ?? "";
   if (command.includes("--no-debug")) return [];
@@ -90,7 +95,7 @@ async function flaskRules(container: ContainerModel, start: string): Promise<Deb
   const [, script, module] = [...programs].at(-1) ?? [];
   const name = script ?? module?.replaceAll(".", "/").concat(".py");
   const code = pythonCodeOf((name && (await findFile(container, name))?.text) ?? "");
-  const calls = [...code.matchAll(/^([ \t]*)(\w+|create_app\(\))\.run\((?:[^()]|\([^()]*\))*\)/gm)].filter(
+  const calls = [...code.matchAll(runCall)].filter(
     (call) => isUnconditional(code, call) && call[2] !== "asyncio" && !/use_debugger\s*=\s*False/.test(call[0]),
   );
   if (calls.some(([call]) => /\bdebug\s*=\s*True\s*[,)]/.test(call)))

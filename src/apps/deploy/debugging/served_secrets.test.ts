@@ -26,6 +26,7 @@ const nginx = mounted("nginx:1.27", "/usr/share/nginx/html");
 const apache = mounted("php:8.4-apache", "/var/www/html");
 const configured = 'image: nginx, volumes: [".:/app:ro", "./site.conf:/etc/nginx/conf.d/default.conf"]';
 const site = (text: string) => ({ "site.conf": `server {\r\n\t${text}\r\n}` });
+const htaccess = { ".htaccess": '<FilesMatch "^\\.">\nRequire all denied\n</FilesMatch>' };
 const bothIn = (root: string) => `${root}/.env and ${root}/.git`;
 
 test.each<[string, string, Texts, string | undefined]>([
@@ -44,7 +45,9 @@ test.each<[string, string, Texts, string | undefined]>([
   ["a rule for dot files", configured, site("root /app; location ~ /\\.(?!well-known).* { deny all; }"), undefined],
   ["a rule for both", configured, site("root /app; location ~ /\\.(env|git) { deny all; }"), undefined],
   ["a root below the mount", configured, site("root /app/public;"), undefined],
-  [".htaccess", apache, { ".htaccess": '<FilesMatch "^\\.">\nRequire all denied\n</FilesMatch>' }, undefined],
+  [".htaccess", apache, htaccess, undefined],
+  [".htaccess for nginx", nginx, htaccess, bothIn("/usr/share/nginx/html")],
+  [".htaccess for httpd", mounted("httpd", "/www"), htaccess, bothIn("/www")],
   ["Apache's variable", `${apache}, environment: [APACHE_DOCUMENT_ROOT=/var/www/html/public]`, {}, undefined],
   ["a directory of its own", 'image: nginx, volumes: ["./public:/usr/share/nginx/html:ro"]', {}, undefined],
   ["PHP-FPM", mounted("php:8.4-fpm", "/var/www/html"), {}, undefined],

@@ -21,6 +21,8 @@ const secrets = [
 ];
 
 const serverImage = /nginx|openresty|caddy|httpd|apache2?\b(?!\/)|static-web-server|(^|\/)wordpress(?!.*(fpm|cli))/;
+/** The image `httpd` ignores that file, as other servers do. */
+const readsHtaccess = /apache|wordpress/;
 const serverCommand = /\b(httpd|nginx|caddy|apache2|http\.server|http-server|php -S)\b/;
 
 /** Returns their paths in the container. */
@@ -31,7 +33,8 @@ export async function servedSecretsOf(server: ServerModel): Promise<string[]> {
   const read = containerReader(unknownImage, async () => undefined, server.mounts);
   const served: string[] = [];
   for (const root of rootsOf(server)) {
-    const rules = `${configuration}\n${(await read(posix.join(root, ".htaccess"))) ?? ""}`;
+    const htaccess = readsHtaccess.test(image) ? await read(posix.join(root, ".htaccess")) : undefined;
+    const rules = `${configuration}\n${htaccess ?? ""}`;
     for (const { name, file } of secrets) {
       const exists = (await read(posix.join(root, file))) !== undefined;
       if (exists && !hasRuleFor(rules.replace(/#.*/g, ""), name)) served.push(posix.join(root, name));

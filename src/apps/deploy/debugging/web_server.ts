@@ -3,6 +3,7 @@ import { posix } from "node:path";
 import { objectName } from "../../compose/names.ts";
 import type { ReadText } from "./container_files.ts";
 import type { ImageModel } from "./image_model.ts";
+import type { Upstream } from "./rule.ts";
 
 export const configurationDirectory = /^\/(etc|usr\/local)\/(nginx|caddy|apache2|httpd)(\/(?!htdocs|html)|$)/;
 
@@ -27,12 +28,13 @@ export async function configurationOf(
 }
 
 const upstreamDirective =
-  /(?:^|[{;])[ \t]*(?:(?:proxy|fastcgi|uwsgi)_pass|reverse_proxy|php_fastcgi|ProxyPass|server)[ \t]+(?:[/*@]\S*[ \t]+)?(?:\w+:\/\/)?([a-z][\w-]*)(?=[:/;\s]|$)/gm;
+  /(?:^|[{;])[ \t]*(?:(?:proxy|fastcgi|uwsgi)_pass|reverse_proxy|php_fastcgi|ProxyPass|server)[ \t]+(?:[/*@]\S*[ \t]+)?(?:\w+:\/\/)?([a-z][\w-]*)(?::(\d+)|(?=[:/;\s]|$))/gm;
 
-/** Returns the hosts to which the server passes requests. */
-export function upstreamsIn(configuration: string): string[] {
-  const hosts = [...configuration.matchAll(upstreamDirective)].map(([, host = ""]) => host);
-  return [...new Set(hosts.filter((host) => host !== "localhost" && host !== "unix").map(objectName))];
+/** Returns the hosts and ports to which the server passes requests. */
+export function upstreamsIn(configuration: string): Upstream[] {
+  return [...configuration.matchAll(upstreamDirective)]
+    .filter(([, host]) => host !== "localhost" && host !== "unix")
+    .map(([, host = "", port = "80"]) => ({ host: objectName(host), port: Number(port) }));
 }
 
 const rootDirective = /(?:^|[{;])[ \t]*(?:root|alias|DocumentRoot)[ \t]+(?:\*[ \t]+)?["']?(\/[^\s"';}]*)/gm;

@@ -97,6 +97,20 @@ scenario("a protection that is added by hand closes a host port, and 0.0.0.0 ope
   expect(await addresses()).not.toContain("127.0.0.1");
 });
 
+scenario("a password closes the port to which the app's own web server passes requests", async (shop, cluster) => {
+  const proxy = service("proxy", { expose: [80], volumes: ["./site.conf:/etc/nginx/conf.d/default.conf:ro"] });
+  await cluster.writeProjectFiles(projectDir, {
+    ...composeFile(proxy, service("web", { ports: ["3000:8000", "2222:22"] })),
+    "site.conf": "server { location / { proxy_pass http://web:8000; } }",
+  });
+  await shop.mustRun("deploy --host proxy=a.test --tls internal");
+  expect(await reachOf(shop, 3000)).toBe("everyone");
+  await shop.mustRun(`deploy --name shop --saved-files --password ${login}`);
+  expect(await reachOf(shop, 3000)).toBe("server");
+  expect(await reachOf(shop, 2222)).toBe("everyone");
+  expect(await shop.mustRun("deploy")).toContain("is up to date");
+});
+
 scenario("an inherited port stays open through env, and the owner's deploy asks once", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, database());
   await shop.mustRun("deploy -e OTHER=1");

@@ -186,7 +186,7 @@ function accessTo(workload: LiveObject, objects: readonly LiveObject[], rules: D
   const hostNames = own.flatMap(servicesOf).map(({ name }) => name);
   const hasOwnDomain = own.flatMap(ingressesOf).length > 0;
   const isInFront = ({ name, object }: LiveObject) =>
-    upstreamsFor(rules, name).some((host) => hostNames.includes(host)) ||
+    upstreamsFor(rules, name).some(({ host }) => hostNames.includes(host)) ||
     (!hasOwnDomain && Object.hasOwn(dependenciesOf(object), workload.name));
   const entrances = [...own, ...objects.filter((one) => isTopLevelWorkload(one) && isInFront(one))];
   const isOpen = ({ object }: LiveObject) =>

@@ -23,6 +23,7 @@ import {
   withoutPublicTargets,
 } from "../../../../wherry_api/networking/local_ports.ts";
 import type { Bundle } from "../../bundle.ts";
+import { upstreamsFor } from "../../debugging/rule.ts";
 import type { Manifest } from "../../manifest.ts";
 import type { DeploymentRecord } from "../../record/record.ts";
 import { findByKindAndName, isKind, isServiceOf, projectOf } from "../../record/workloads.ts";
@@ -32,6 +33,7 @@ import { closesPortOrRoute, opensPortOrRoute } from "../external_exposure.ts";
 import { closingHazardId, type Hazard } from "../hazard.ts";
 import type { ClusterSnapshot, LiveObject, PlanOptions } from "../plan.ts";
 import { manualAnnotationsOf } from "../restricted_routes.ts";
+import { selects } from "../usage.ts";
 
 /**
  * - "inherited": it should be private, but is open already, and stays so until the owner decides.
@@ -157,7 +159,9 @@ function decidePorts(
   const liveEngines = changes.flatMap(({ before, next }) =>
     before?.description?.engine || (before?.image === next.image && next.description?.engine) ? before.name : [],
   );
-  const livePorts = portsOf(bundle, live, live, liveEngines);
+  const nextApp = { project: bundle.project, debugRules: bundle.debugRules ?? observed.record?.debugRules };
+  const liveApp = { project: bundle.project, debugRules: observed.record?.debugRules ?? bundle.debugRules };
+  const livePorts = portsOf(liveApp, live, live, liveEngines);
   const isRollback = bundle.copyOf === "release";
   const isOwnersDeploy =
     options.refreshesServices === true &&
@@ -212,7 +216,7 @@ function decidePorts(
     if (!isPlainlyOpen || before.reasons.length > 0 || next.isChosen) return [];
     const hasReasonWith = (ingress: LiveObject | undefined) => {
       const objects = nextObjects.filter((one) => !isKind(one, "Ingress") || one.name === ingress?.name);
-      const ports = portsOf(bundle, bundle.manifests, objects, nextEngines);
+      const ports = portsOf(nextApp, bundle.manifests, objects, nextEngines);
       return ports.some(({ port, reasons }) => port === next.port && reasons.length > 0);
     };
     if (hasReasonWith(undefined)) return [];
@@ -227,7 +231,7 @@ function decidePorts(
     return withNewRoutes.length === protecting.length && isPortApplied(bundle, next, isApplied) ? withNewRoutes : [];
   };
 
-  return portsOf(bundle, bundle.manifests, nextObjects, nextEngines).map((declared) => {
+  return portsOf(nextApp, bundle.manifests, nextObjects, nextEngines).map((declared) => {
     // The mark keeps a port open, but opens no closed one.
     const isMarkedByHand = !declared.isChosen && !wasClosed(declared) && hasPublicMark(declared, live);
     const port = { ...declared, isChosen: declared.isChosen || isMarkedByHand };
@@ -250,13 +254,24 @@ function hasPublicMark(port: ComposePort, live: readonly LiveObject[]): boolean 
 }
 
 function portsOf(
-  { project }: Pick<Bundle, "project">,
+  { project, debugRules }: Pick<Bundle, "project" | "debugRules">,
   workloads: readonly LiveObject[],
   objects: readonly LiveObject[],
   withEngine: readonly string[],
 ): ComposePort[] {
   const ofKind = (kind: string) => objects.filter((one) => isKind(one, kind)).map(({ object }) => object);
-  const around = { services: ofKind("Service"), ingresses: ofKind("Ingress"), pods: ofKind("Pod"), withEngine };
+  const upstreamsOf = (service: string) => {
+    const selector = ofKind("Service").find(({ metadata }) => metadata?.name === service);
+    const proxies = workloads.filter((one) => selector && isServiceOf(project, one) && selects(selector, one.object));
+    return proxies.flatMap(({ name }) => upstreamsFor(debugRules, name));
+  };
+  const around = {
+    services: ofKind("Service"),
+    ingresses: ofKind("Ingress"),
+    pods: ofKind("Pod"),
+    withEngine,
+    upstreamsOf,
+  };
   return workloads
     .filter((one) => isServiceOf(project, one))
     .flatMap(({ kind, object }) => composePortsOf(kind.kind, object, around));
