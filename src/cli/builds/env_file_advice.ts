@@ -22,6 +22,8 @@ export interface VariableAdvice {
   readonly losesVariables: boolean;
   /** The values of --env-file that give the app what it would lack. */
   readonly envFiles: readonly string[];
+  /** The values of -e that turn off the debugging in those files, which the deploy would ask about next. */
+  readonly overrides: readonly string[];
 }
 
 const forBuild = "If a build step needs a variable, give it with --build-arg NAME=VALUE";
@@ -38,18 +40,19 @@ export async function adviseOnVariables(
   const asked = questions.filter(({ type, isEnvFile }) => type === "admit" && isEnvFile).map(({ path }) => path);
   const files = forProduction(asked.sort()).map((path) => posix.join(directory, path));
   if (files.length === 0) return undefined;
-  const names = await variablesIn(
+  const variables = await variablesIn(
     cli,
     files.filter((file) => !app.files.includes(file)),
   ).catch(() => undefined);
-  if (names === undefined) return undefined;
+  if (variables === undefined) return undefined;
+  const names = Object.keys(variables);
   const lacking = names.filter((name) => !app.names.has(name));
   const isReadByBuild = asked.some((path) => pathsOfBuildSteps.includes(path));
   if (lacking.length === 0) {
     const remedy = isReadByBuild
       ? `The running app gets the variables already. ${forBuildStage}`
       : `The app has the variables already, from --env-file or its settings, so it is safer to leave an env file out. ${forBuild}`;
-    return { remedy, losesVariables: false, envFiles: [] };
+    return { remedy, losesVariables: false, envFiles: [], overrides: [] };
   }
   const way = app.takesEnvFile
     ? "with --env-file"
@@ -64,8 +67,22 @@ export async function adviseOnVariables(
       : `It is safer to leave an env file out, but the app then ${loss}. ${forBuild}`,
     losesVariables: true,
     envFiles: isOffered ? files.map((file) => posix.relative(cli.env.workingDirectory, file)) : [],
+    overrides: isOffered ? withDebuggingOff(variables) : [],
   };
 }
+
+/** Each value has the spelling that the app already understands. */
+const offValues = new Map([
+  ["1", "0"],
+  ["true", "false"],
+  ["True", "False"],
+  ["on", "off"],
+]);
+
+const withDebuggingOff = (variables: Readonly<Record<string, string>>): string[] =>
+  Object.entries(variables).flatMap(([name, value]) =>
+    /^((APP|DJANGO|FLASK)_)?DEBUG$/.test(name) && offValues.has(value) ? `${name}=${offValues.get(value)}` : [],
+  );
 
 /** A file for one machine, such as .env.local, counts only if the project has no other. */
 function forProduction(paths: readonly string[]): string[] {
@@ -74,11 +91,11 @@ function forProduction(paths: readonly string[]): string[] {
   return shared.length > 0 ? shared : candidates;
 }
 
-async function variablesIn(cli: Cli, files: readonly string[]): Promise<string[]> {
+async function variablesIn(cli: Cli, files: readonly string[]): Promise<Record<string, string>> {
   const variables: Record<string, string> = {};
   for (const file of files) {
     const text = (await projectFiles(cli).readText(file)) ?? "";
     Object.assign(variables, parseEnvFile(text, file, {}, { earlierValues: variables }));
   }
-  return Object.keys(variables);
+  return variables;
 }

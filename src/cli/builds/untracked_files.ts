@@ -72,8 +72,12 @@ const idsWithout = (hazards: readonly Hazard[]) => hazards.map(({ id, alternativ
 const hasChoice = (hazards: readonly Hazard[]) => hazards.some(({ alternativeId }) => alternativeId !== undefined);
 
 const quoted = (word: string) => (/^[\w:./@+,-]+$/.test(word) ? word : shellQuote(word));
-const flagsOf = (ids: readonly string[], envFiles: readonly string[] = []) =>
-  [...ids.map((id) => `--allow ${quoted(id)}`), ...envFiles.map((file) => `--env-file ${quoted(file)}`)].join(" ");
+const flagsOf = (ids: readonly string[], advice?: VariableAdvice) =>
+  [
+    ...ids.map((id) => `--allow ${quoted(id)}`),
+    ...(advice?.envFiles ?? []).map((file) => `--env-file ${quoted(file)}`),
+    ...(advice?.overrides ?? []).map((assignment) => `-e ${assignment}`),
+  ].join(" ");
 
 const textsOf = (hazards: readonly Hazard[], advice: VariableAdvice | undefined) =>
   hazards.map((hazard) => hazardText(advice && hazard.alternativeId ? { ...hazard, remedy: advice.remedy } : hazard));
@@ -82,9 +86,7 @@ const textsOf = (hazards: readonly Hazard[], advice: VariableAdvice | undefined)
 async function askAbout(cli: Cli, hazards: readonly Hazard[], advice: VariableAdvice | undefined): Promise<string[]> {
   const lines = textsOf(hazards, advice).map((text) => `warning: ${text}`);
   if (advice !== undefined && advice.envFiles.length > 0)
-    lines.push(
-      `To leave it out and keep the variables, press Enter and add: ${flagsOf(idsWithout(hazards), advice.envFiles)}`,
-    );
+    lines.push(`To leave it out and keep the variables, press Enter and add: ${flagsOf(idsWithout(hazards), advice)}`);
   const leaveOut = advice?.losesVariables ? "leave it out and run without its variables" : "leave it out";
   lines.push(hasChoice(hazards) ? `Build with it (y), or ${leaveOut} (n)? [y/n] ` : "Build without it? [y/N] ");
   const answer = await ask(cli.env.terminal, lines.map(printable).join("\n"));
@@ -95,7 +97,7 @@ async function askAbout(cli: Cli, hazards: readonly Hazard[], advice: VariableAd
 function refusal(hazards: readonly Hazard[], advice: VariableAdvice | undefined): Error {
   const choices = hasChoice(hazards)
     ? [
-        `To leave it out, add: ${flagsOf(idsWithout(hazards), advice?.envFiles)}`,
+        `To leave it out, add: ${flagsOf(idsWithout(hazards), advice)}`,
         `To build with it, add: ${flagsOf(idsWith(hazards))}`,
       ]
     : [`To build without it, add: ${flagsOf(idsWith(hazards))}`];

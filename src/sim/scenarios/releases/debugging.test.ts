@@ -26,6 +26,17 @@ scenario("APP_DEBUG in .env is asked about only if the file enters the image", a
   await shop.mustRun("deploy");
 });
 
+scenario("the advice about a developer's .env leads to no second question", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, {
+    Dockerfile: dockerfile("serve"),
+    artisan: "",
+    ".env": "APP_DEBUG=true\r\nAPP_KEY=made-up\r\n",
+  });
+  const { stderr } = await shop.run("deploy --host shop.test");
+  await shop.mustRun(`deploy --host shop.test ${/To leave it out, add: (.*)/.exec(stderr)?.[1]}`);
+  expect(await shop.mustRun("env shop")).toContain("APP_KEY");
+});
+
 scenario("wherry env asks about a variable that Django's settings read", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, {
     Dockerfile: dockerfile("gunicorn site.wsgi"),

@@ -307,3 +307,16 @@ scenario("an agent asks about an ignored path that the Dockerfile names, and no 
   await shop.mustRun("deploy --allow replace:dist");
   expect(extraFiles(cluster)).toEqual({ "dist/a.js": "" });
 });
+
+scenario("a file that builds have left out before is not named again", async (shop, cluster) => {
+  const Dockerfile = "FROM base\nCOPY . .\nENV PROJECT=shop SERVICE=web";
+  const deploy = async (files: Record<string, string>, flags = "") => {
+    await cluster.writeProjectFiles(projectDir, { Dockerfile, ...files });
+    const { code, stderr } = await shop.run(`deploy${flags}`);
+    expect(code).toBe(0);
+    return stderr;
+  };
+  expect(await deploy({ page: "1", ".env": "A=1" }, " --allow build-without:.env")).toContain("leaves out .env");
+  await deploy({ page: "2" });
+  expect(await deploy({ page: "3", ".env": "A=1" })).not.toContain("leaves out");
+});

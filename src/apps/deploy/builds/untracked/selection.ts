@@ -97,7 +97,9 @@ export async function surveyBuilds(
   }
   const hasUntracked = services.some(({ present, missing }) => present.length + missing.length > 0);
   const user = hasUntracked ? await currentUser(api) : "";
-  return (allow) => select(context, request, { services, user, answers: state?.history.answers ?? [] }, allow);
+  const { answers = [], builds = [] } = state?.history ?? {};
+  const leftOutBefore = new Set(builds.flatMap(({ leftOut }) => leftOut));
+  return (allow) => select(context, request, { services, user, answers, leftOutBefore }, allow);
 }
 
 const withEnvFiles = (checkout: Checkout, paths: readonly string[]): Checkout => ({
@@ -150,12 +152,14 @@ interface Survey {
   readonly services: readonly SurveyedService[];
   readonly user: string;
   readonly answers: readonly StoredAnswer[];
+  /** The paths that any recorded build has left out. */
+  readonly leftOutBefore: ReadonlySet<string>;
 }
 
 function select(
   context: DeployContext,
   request: SelectionRequest,
-  { services, user, answers }: Survey,
+  { services, user, answers, leftOutBefore }: Survey,
   allow: readonly string[],
 ): Selection {
   const { app, deployer, checkout, savedFiles = [] } = request;
@@ -197,9 +201,9 @@ function select(
   const leftOutOf = (one: SurveyedService) => one.present.flatMap((unit) => (includes(unit) ? [] : unit.path));
   const leftOutText = (paths: readonly string[]) =>
     `${namesOf(paths)}, which Git does not track. To build with ${paths[0]}, add --allow ${includingId(paths[0] ?? "", isColleague)}`;
-  const newlyLeftOut = new Set(
-    services.flatMap((one) => leftOutOf(one).filter((path) => one.last?.leftOut.includes(path) !== true)),
-  );
+  // People who deploy in turn have other files, so the last build alone does not show what is new.
+  const isNewlyLeftOut = (path: string) => lastPaths.has(path) || !leftOutBefore.has(path);
+  const newlyLeftOut = new Set(services.flatMap(leftOutOf).filter(isNewlyLeftOut));
   const dropped = missing.flatMap(({ path, isEnvFile }) => (isColleague || isEnvFile ? path : []));
   const notes: Note[] = [];
   if (newlyLeftOut.size > 0) notes.push(noteOf`LeftOutOfBuild: the build leaves out ${leftOutText([...newlyLeftOut])}`);
