@@ -101,11 +101,15 @@ async function withCurrentStopFirst(
   return withSettings(api, id, { ...bundle, services }, { updateOrder });
 }
 
-async function withSettings(
+/** Changes the settings that the rollback saves. */
+export async function withSettings(
   api: RestClient,
   { name, namespace }: DeploymentId,
   bundle: Bundle,
-  change: Pick<SavedSettings, "failover" | "syncWrites" | "updateOrder" | "continuousBackup">,
+  change: Pick<
+    SavedSettings,
+    "failover" | "syncWrites" | "updateOrder" | "continuousBackup" | "passwords" | "allowFrom"
+  >,
 ): Promise<Bundle> {
   const { definition } = bundle;
   const stored = bundle.manifests.find(({ object }) => object.metadata?.labels?.[settingsLabel] !== undefined);

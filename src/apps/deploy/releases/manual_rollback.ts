@@ -58,9 +58,10 @@ export async function planManualRollback(
   { record, findSource, number, runsJobs, usesTags, directories, ...choices }: ManualRollbackRequest,
 ): Promise<ManualRollback> {
   const { id, owner } = record;
+  const { allow } = choices;
   const source = await findSource(context.api, record);
   if (id.type === "compose") await throwIfImportInProgress(context.api, id);
-  const rollback = await prepareRollback(context, { id, owner, number, runsJobs, usesTags, directories });
+  const rollback = await prepareRollback(context, { id, owner, number, runsJobs, usesTags, directories, allow });
   if (context.protectionError !== undefined) {
     const names = await variablesChangedByOthers(context.api, id, rollback.release.number);
     if (names.length > 0)

@@ -25,6 +25,7 @@ import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig }
 import { type ReleaseContent, readContent } from "./content.ts";
 import { withReleaseImages } from "./images.ts";
 import { withKeptBackups } from "./kept_backups.ts";
+import { withKeptProtections } from "./kept_protections.ts";
 import { withKeptSettings } from "./kept_settings.ts";
 import { readReleases } from "./ledger.ts";
 import { isOneShotWorkload, listWorkloads, withPodStates } from "./pods.ts";
@@ -47,6 +48,8 @@ export interface RollbackRequest {
   readonly runsJobs?: boolean | undefined;
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
+  /** The hazards that the caller has confirmed. They may say that the domains are to lose their protections. */
+  readonly allow?: readonly string[] | undefined;
   /** The caller's disk, to find mounted files that have changed since the last deploy. */
   readonly directories?: LocalDirectories | undefined;
   /**
@@ -141,7 +144,9 @@ export async function prepareRollback(
     owner,
     name: project === undefined ? name : undefined,
   };
-  const kept = await withKeptSettings(api, id, restored, live.objects);
+  const opensDomains = request.allow?.some((one) => one.startsWith("restriction:ingress:")) === true;
+  const protectedBundle = opensDomains ? restored : await withKeptProtections(api, id, restored);
+  const kept = await withKeptSettings(api, id, protectedBundle, live.objects);
   const { bundle, unrestored } = (await isInvitedUser(api))
     ? await withKeptBackups(context, kept, live.objects, allExcept(skippedJobs, storedBundle))
     : { bundle: kept, unrestored: [] };

@@ -52,14 +52,17 @@ scenario(
     await cluster.writeProjectFiles(projectDir, files);
     await shop.mustRun("deploy --host web=a.test --host web=c.test --host api=b.test --redirect www.test=a.test");
     await shop.mustRun(`deploy --password ${login} --allow-from c.test=203.0.113.0/24`);
-    const { stderr } = await shop.run("rollback shop");
-    expect(stderr).toMatch(/[ab].test, [ab].test would stay reachable without the password/);
-    expect(stderr).toContain("c.test would stay reachable without the password and allow-list");
+    // With other domains, the rollback cannot keep the protections.
+    await shop.mustRun("deploy --host +web=d.test");
+    const { stderr } = await shop.run("rollback shop 1");
+    expect(stderr).toMatch(/[ab].test, [ab].test would be reachable without the password/);
+    expect(stderr).toContain("c.test would be reachable without the password and allow-list");
     expect(stderr).not.toContain("www.test");
     expect(stderr.match(/--allow \S+/g)).toEqual(["--allow restriction:ingress:api-routes+web-routes"]);
-    await shop.mustRun("rollback shop --allow restriction:ingress:api-routes+web-routes");
+    await shop.mustRun("rollback shop 1 --allow restriction:ingress:api-routes+web-routes");
     await shop.mustRun("rollback shop 2");
     await shop.mustRun("rollback shop 1 --allow restriction:ingress:api-routes --allow restriction:ingress:web-routes");
+    expect(await shop.mustRun("get ingress -n shop -o yaml")).not.toMatch(/auth-secret|allowlist/);
     await shop.mustRun("rollback shop 2");
     expect(await shop.mustRun("deploy --name shop --saved-files --no-password")).toContain("without the password");
     expect(await shop.mustRun("get ingress -n shop -o yaml")).toContain("203.0.113.0/24");
@@ -84,11 +87,26 @@ scenario("a protected service gets no open domain unnoticed", async (shop, clust
   await shop.mustRun("deploy --host +d.test");
 });
 
-scenario("a failed release keeps its new password, and the advised command repairs it", async (shop, cluster) => {
+for (const protections of [`--password ${login}`, `--password c.test=${login} --allow-from 0.0.0.0/1,192.0.0.0/2`])
+  scenario(`rollbacks keep ${protections.replace(login, "LOGIN")} without a question`, async (shop, cluster) => {
+    const web = service("web", { expose: [80], command: "sim $BAD $CODE" });
+    const ingresses = () => shop.mustRun("get ingress -n shop -o jsonpath={.items[*].metadata.annotations}");
+    await cluster.writeProjectFiles(projectDir, composeFile(web));
+    await shop.mustRun("deploy --host a.test --host c.test --tls internal");
+    const failed = await shop.run(`deploy -e BAD=exit -e CODE=1 ${protections}`);
+    expect(failed.stderr).toContain("Rolled back to the images and settings of release 1");
+    const kept = await ingresses();
+    expect(kept).toContain("auth-secret");
+    expect(await shop.mustRun("deploy --drop-failed-flags")).toContain("is up to date");
+    expect(await shop.mustRun("rollback shop 1")).toContain("keep their present passwords");
+    expect(await ingresses()).toBe(kept);
+  });
+
+scenario("a failed release with a new domain keeps its password, and a command repairs it", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, composeFile(service("web", { expose: [80], command: "sim $BAD $CODE" })));
   await shop.mustRun("deploy --host a.test --tls internal");
-  const { stderr } = await shop.run(`deploy -e BAD=exit -e CODE=1 --password ${login}`);
-  expect(stderr).toContain("a.test would stay reachable without the password");
+  const { stderr } = await shop.run(`deploy -e BAD=exit -e CODE=1 --password ${login} --redirect www.test=a.test`);
+  expect(stderr).toContain("a.test would be reachable without the password");
   expect((await shop.run("rollback shop")).stderr).not.toContain("Set BAD again");
   await shop.mustRun(/run "wherry (env .*)"/.exec(stderr)?.[1] ?? "");
   expect(await shop.mustRun("get ingress -n shop -o yaml")).toMatch(/auth-secret/);

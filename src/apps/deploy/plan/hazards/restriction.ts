@@ -215,7 +215,7 @@ function lossHazard(losses: readonly Loss[]): Hazard {
   const remedy = losses.every(({ isFromSettings }) => isFromSettings)
     ? "To stay protected, keep each domain's password and allow-list"
     : `Add those annotations to the Ingress ${names.join(", ")}`;
-  return hazard("restriction", id, describeLosses(losses, "would stay reachable"), remedy);
+  return hazard("restriction", id, describeLosses(losses, "would be reachable"), remedy);
 }
 
 /** Reports an Ingress from `expose` or the console that leads to a project past its new password or allow-list. */
