@@ -13,6 +13,8 @@ export interface Address {
   readonly url?: string;
   /** Set if only pods, or only the server itself, can reach the address. */
   readonly isInternal?: true;
+  /** Set for a published port that is served only at the server's 127.0.0.1. */
+  readonly isLocalPort?: true;
 }
 
 export function addressesOf({ ingresses, services }: Pick<ClusterApp, "ingresses" | "services">): Address[] {
@@ -59,8 +61,10 @@ function serviceAddresses({ spec, status, metadata }: Observed<Service>): Addres
   const [external] = status.loadBalancer?.ingress ?? [];
   if (spec.type === "LoadBalancer" && external !== undefined)
     return ports.map(({ port, targetPort, protocol = "TCP", name = "", appProtocol }) => {
-      if (localPortsOf({ metadata }).includes(`${port}/${protocol}`))
-        return { text: `${loopbackAddress}:${port}${protocol === "TCP" ? "" : `/${protocol}`}`, isInternal: true };
+      if (localPortsOf({ metadata }).includes(`${port}/${protocol}`)) {
+        const text = `${loopbackAddress}:${port}${protocol === "TCP" ? "" : `/${protocol}`}`;
+        return { text, isInternal: true, isLocalPort: true };
+      }
       const host = external.ip?.includes(":") ? `[${external.ip}]` : external.ip || external.hostname;
       const text = `${host}:${port}`;
       const isPortIn = (numbers: readonly number[]) => numbers.some((one) => one === port || one === targetPort);

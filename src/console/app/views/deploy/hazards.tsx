@@ -16,9 +16,10 @@ interface HazardsProps {
  */
 export function HazardCheckboxes({ hazards, onAlternative }: HazardsProps) {
   if (hazards.length === 0) return null;
+  const hasOnlyChoices = onAlternative !== undefined && hazards.every(({ alternativeId }) => alternativeId);
   return (
     <Notice tone="bad">
-      <strong>{strings.review.hazardsWarning}</strong>
+      <strong>{hasOnlyChoices ? strings.review.choicesWarning : strings.review.hazardsWarning}</strong>
       {hazards.map(({ id, message, remedy, dropped, alternativeId }) => (
         <label key={id} class="choice hazard">
           <input type="checkbox" required />
@@ -26,7 +27,7 @@ export function HazardCheckboxes({ hazards, onAlternative }: HazardsProps) {
             {dropped ? strings.review.dropped(dropped) : message}
             <small>{dropped ? strings.review.undoHint : alternativeId ? strings.review.admitHint : remedy}</small>
             {alternativeId !== undefined && onAlternative !== undefined && (
-              <button type="button" onClick={() => onAlternative(alternativeId)}>
+              <button type="button" class="primary" onClick={() => onAlternative(alternativeId)}>
                 {strings.review.leaveOut}
               </button>
             )}

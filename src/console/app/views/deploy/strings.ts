@@ -113,7 +113,9 @@ export const strings = {
     revertWarning:
       "The saved files or variables differ from what runs. If the app was changed in another way, for example with wherry compose up, this deploy reverts that change.",
     leaveOut: "Leave it out of the image",
-    admitHint: "Tick the box to build with it. Otherwise leave it out, and give the app what it needs as variables.",
+    admitHint:
+      "It is safer to leave it out, and to give the app what it needs as variables. To build with it, tick the box.",
+    choicesWarning: "Choose what goes into the image.",
     hazardsTitle: "Deploy anyway?",
     hazardsWarning: "This would lose or expose something. Confirm each item to continue.",
     dropped: ({ service, path }: { readonly service: string; readonly path?: string }) =>

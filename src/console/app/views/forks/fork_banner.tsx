@@ -43,7 +43,10 @@ export function ForkBanner({ namespace, nowMs }: { readonly namespace: string; r
     <>
       <div class="notice tone-fork" role="status">
         <div>
-          <b>{strings.banner[fork.purpose](fork.origin)}</b> {fork.preview?.branch} {expiryText(fork, nowMs)}
+          <b>{strings.banner[fork.purpose](fork.origin)}</b> {fork.preview?.branch} {expiryText(fork, nowMs)}{" "}
+          {fork.preview && fork.app && (
+            <a href={linkTo("project", fork.origin, fork.app, "settings")}>{strings.findPassword}</a>
+          )}
         </div>
         <button type="button" disabled={isBusy || isDeleting} onClick={() => run(remove)}>
           {isDeleting ? strings.deleting : strings.delete}

@@ -17,6 +17,7 @@ export const strings = {
   fork: "Fork",
   forks: "Forks",
   previews: "Previews",
+  findPassword: "All previews, and their password",
   previewLogin: (user: string) => `To open a preview, sign in as ${user}, with this password:`,
   noPreviews: "No branch has a preview. To deploy each matching branch as its own fork:",
   drills: {

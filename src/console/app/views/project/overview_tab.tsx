@@ -65,6 +65,7 @@ function Site({ project, cluster, nowMs }: ProjectTabProps) {
   const [shown, showMoreButton] = useShowMore(addresses, 4);
   const { tone, icon, text } = strings.states[state];
   const isStopped = state === "stopped";
+  const localPorts = project.apps.flatMap((app) => app.addresses).filter(({ isLocalPort }) => isLocalPort);
   return (
     <section class={`card site tone-${tone}`}>
       <Icon name={icon} />
@@ -76,6 +77,7 @@ function Site({ project, cluster, nowMs }: ProjectTabProps) {
           </p>
         ))}
         {showMoreButton}
+        {localPorts.length > 0 && <p>{texts.localPorts(localPorts.map((one) => one.text))}</p>}
         <UptimeLine project={project} nowMs={nowMs} />
         {isStopped && project.may.operate && <p>{texts.howToStart}</p>}
         {addresses.length === 0 && (

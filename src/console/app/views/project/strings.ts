@@ -49,6 +49,8 @@ export const strings = {
     answers: "answers",
     answersWith: (status: number) => `answers with the status ${status}`,
     noAnswer: "does not answer",
+    localPorts: (addresses: readonly string[]) =>
+      `Served only on the server itself, as for an SSH tunnel: ${addresses.join(", ")}`,
     noDomain: "It has no domain.",
     addDomain: "Add a domain",
     howToStart: "Choose Start to run it again.",
