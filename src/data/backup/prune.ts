@@ -2,11 +2,11 @@
 import { describeError } from "../../env/log.ts";
 import type { Destination } from "./destination.ts";
 import { archiveOfCompanionFile, isWrittenBy, type Owner, parseBackupName } from "./names.ts";
-import { policyOf, retainedBackups } from "./retention.ts";
+import { retainedBySchedule } from "./retention.ts";
 import type { BackupSchedule } from "./schedule.ts";
 
 export interface PruneOptions {
-  readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted" | "released">;
+  readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "changedAt" | "adopted" | "released">;
   /**
    * Identifies this cluster and this schedule by two hashes, which appear in the name of each backup that the schedule
    * writes.
@@ -47,7 +47,7 @@ export function planPrune(names: readonly string[], options: PruneOptions): Prun
   const { schedule, owner, latestBackup, neededBackups = [] } = options;
   const others = names.filter((name) => name !== latestBackup);
   const managed = others.filter((name) => isManagedBySchedule(name, options)).sort();
-  const retained = retainedBackups([latestBackup, ...managed.toReversed()], policyOf(schedule));
+  const retained = retainedBySchedule([latestBackup, ...managed.toReversed()], schedule);
   const clusterBackups = others.filter((name) => parseBackupName(name)?.owner?.cluster === owner.cluster);
   return {
     backupsToRemove: managed.filter((name) => !retained.has(name) && !neededBackups.includes(name)),

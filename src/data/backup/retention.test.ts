@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { backupName, backupOwnerOf, parseBackupName } from "./names.ts";
 import { planPrune } from "./prune.ts";
-import { describeRetention, retentionFields } from "./retention.ts";
+import { describeRetention, policyOf, retentionFields } from "./retention.ts";
+import { applyChange } from "./schedule_change.ts";
 
 const owner = backupOwnerOf("uid", "1", "schedule");
 const schedule = retentionFields({ last: 2, daily: 3, weekly: 2, monthly: 3 });
@@ -39,4 +40,22 @@ test("a backup that is marked as needed is kept even if the policy would delete 
 test("a policy with monthly backups sets `keep` very high, because older releases prune by `keep` alone", () => {
   expect(schedule.keep).toBeGreaterThan(100_000);
   expect(retentionFields({ last: 7, daily: 0, weekly: 0, monthly: 0 })).toEqual({ keep: 7 });
+});
+
+test("a new schedule also keeps 7 daily and 4 weekly backups", () => {
+  const settings = applyChange(undefined, { schedule: "@hourly", to: "/b", encryption: { passphrase: "secret" } });
+  expect(policyOf(settings)).toEqual({ last: 7, daily: 7, weekly: 4, monthly: 0 });
+});
+
+test("the backups that changes of settings start evict no earlier day, then or at the next scheduled backup", () => {
+  const nameAt = (time: string) => backupName(Date.parse(time), owner);
+  const nights = [1, 2, 3, 4].map((day) => nameAt(`2026-12-0${day}T03:00:00Z`));
+  const changedAt = [10, 11, 12, 13].map((hour) => `2026-12-03T${hour}:00:00Z`);
+  const afterChanges = [...nights.slice(0, 3), ...changedAt.map(nameAt)];
+  const removedFrom = (names: string[]) =>
+    planPrune(names, { schedule: { keep: 3, changedAt }, owner, storeClusterId: "1", latestBackup: names.at(-1) ?? "" })
+      .backupsToRemove;
+  expect(removedFrom(afterChanges).filter((name) => !name.includes("20261203"))).toEqual([]);
+  const afterNextNight = removedFrom([...afterChanges, ...nights.slice(3)]);
+  expect(afterNextNight.filter((name) => !name.includes("20261203"))).toEqual(nights.slice(0, 1));
 });

@@ -42,6 +42,35 @@ export function retainedBackups(namesNewestFirst: readonly string[], policy: Ret
   return retained;
 }
 
+/** A backup that starts this soon after a change of the schedule counts as caused by that change. */
+const changeWindowMs = 15 * 60_000;
+
+/**
+ * Like `retainedBackups`, but a backup that a change of settings has started takes the place of no earlier day: a day
+ * keeps its last backup for as long as it would have without the changes.
+ */
+export function retainedBySchedule(
+  namesNewestFirst: readonly string[],
+  schedule: RetentionFields & Pick<BackupSchedule, "changedAt">,
+): Set<string> {
+  const policy = policyOf(schedule);
+  const createdOf = (name: string) => parseBackupName(name)?.created ?? "";
+  const dayOf = (name: string) => periodKeyOf.daily(createdOf(name));
+  const followsChange = (name: string) =>
+    schedule.changedAt?.some((time) => {
+      const delayMs = Date.parse(createdOf(name)) - Date.parse(time);
+      return delayMs >= 0 && delayMs < changeWindowMs;
+    });
+  const retained = retainedBackups(namesNewestFirst, policy);
+  const coveredDays = new Set([...retained].map(dayOf));
+  const planned = namesNewestFirst.filter((name) => !isExtraBackup(name) && !followsChange(name));
+  for (const name of planned.slice(0, policy.last)) {
+    if (!coveredDays.has(dayOf(name))) retained.add(name);
+    coveredDays.add(dayOf(name));
+  }
+  return retained;
+}
+
 /** Describes the policy, for example "the 7 newest" or "the 2 newest, 7 daily and 6 monthly backups". */
 export function describeRetention(schedule: RetentionFields): string {
   const policy = policyOf(schedule);

@@ -40,6 +40,8 @@ export const BackupSchedule = z.object({
   configuredAt: z.string(),
   /** The schedule's ID, which stays the same when the schedule is changed. If absent, `configuredAt` is the ID. */
   id: z.string().optional(),
+  /** The times of the recent changes that have started a backup (retention.ts). */
+  changedAt: z.array(z.string()).optional(),
   /** A cron expression, as in a CronJob. */
   schedule: z.string(),
   /** The destination: a directory or an s3:// URL. */

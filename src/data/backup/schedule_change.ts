@@ -6,7 +6,7 @@ import type { BackupSchedule, VolumeSettings } from "./schedule.ts";
 /** The settings that a user chooses. The omitted fields are bookkeeping. */
 export type ScheduleSettings = Omit<
   BackupSchedule,
-  "version" | "id" | "configuredAt" | "drillSetAt" | "adopted" | "released"
+  "version" | "id" | "configuredAt" | "changedAt" | "drillSetAt" | "adopted" | "released"
 >;
 
 type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined };
@@ -33,7 +33,7 @@ export interface PreviousScheduleSettings {
   readonly volumes?: VolumeSettings | undefined;
 }
 
-const defaultPolicy: RetentionPolicy = { last: 7, daily: 0, weekly: 0, monthly: 0 };
+const defaultPolicy: RetentionPolicy = { last: 7, daily: 7, weekly: 4, monthly: 0 };
 
 /** Returns a copy of `base`, overridden by the values in `change` that are not undefined. */
 function overlay<T extends object>(base: T, change: Optional<NoInfer<T>> | undefined): T {

@@ -124,7 +124,7 @@ test("a schedule keeps its retention settings when it is turned off and on again
     await changeSchedule("@yearly --to /mnt/backups --keep 30 --keep-monthly 12 --no-bind-mounts");
     await changeSchedule("--off");
     const printed = await wherry("backup schedule @daily --to /mnt/backups");
-    expect(printed).toContain("the 30 newest and 12 monthly backups");
+    expect(printed).toContain("the 30 newest, 7 daily, 4 weekly and 12 monthly backups");
     expect(printed).toContain("without bind mounts");
   }));
 

@@ -139,7 +139,9 @@ test.each<[string, object]>([
 ])("schedule %s leaves the other settings unchanged", async (args, changed) => {
   const { run, schedule } = fakeCluster(fullSchedule);
   expect(await run(["schedule", ...args.split(" ")])).toMatchObject({ code: 0, out: expect.stringContaining("kept") });
-  expect(schedule()).toEqual({ ...fullSchedule, ...changed, configuredAt: expect.any(String) });
+  const { configuredAt } = schedule();
+  const changedAt = "to" in changed ? undefined : [configuredAt];
+  expect(schedule()).toEqual({ ...fullSchedule, ...changed, configuredAt, changedAt } as BackupSchedule);
 });
 
 test("volume settings are preserved when volume backups are turned off and on again", async () => {

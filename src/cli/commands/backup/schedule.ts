@@ -45,8 +45,8 @@ export function define(cli: Cli) {
     .argument("[schedule]", 'Schedule in cron format, such as "0 3 * * *" or @daily')
     .option("--to <destination>", "Directory on every server (such as a mounted share), or s3://BUCKET/PREFIX")
     .option("--keep <number>", "Number of good backups to retain (default: 7)", parseInteger)
-    .option("--keep-daily <number>", "Also retain the last good backup of this many days (default: 0)", parseInteger)
-    .option("--keep-weekly <number>", "Also retain the last good backup of this many weeks (default: 0)", parseInteger)
+    .option("--keep-daily <number>", "Also retain the last good backup of this many days (default: 7)", parseInteger)
+    .option("--keep-weekly <number>", "Also retain the last good backup of this many weeks (default: 4)", parseInteger)
     .option(
       "--keep-monthly <number>",
       "Also retain the last good backup of this many months (default: 0)",

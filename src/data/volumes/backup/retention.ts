@@ -12,7 +12,7 @@ import { type DataCopy, whyKeep } from "../../../cluster/inventory/gate.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import { keyFileName, manifestFileName } from "../../backup/names.ts";
 import { isManagedBySchedule, type PruneOptions } from "../../backup/prune.ts";
-import { policyOf, type RetentionPolicy, retainedBackups } from "../../backup/retention.ts";
+import { policyOf, type RetentionPolicy, retainedBackups, retainedBySchedule } from "../../backup/retention.ts";
 import type { KeptBackup } from "../../backup/schedule.ts";
 import { type BackupEntry, backupEntriesOf, createItemIdResolver } from "./backup_contents.ts";
 import type { DataManifest } from "./manifest.ts";
@@ -80,7 +80,7 @@ export function backupsKeptBeyondPolicy(
   const olderNames = contents.files.filter((name) => name !== latest && isManagedBySchedule(name, retention));
   const names = [latest, ...olderNames.sort().reverse()];
   const backups = readBackups(names, contents);
-  const retainedNames = retainedBackups(names, policy).add(latest);
+  const retainedNames = retainedBySchedule(names, schedule).add(latest);
   const released = new Set(schedule.released);
   const kept = new Map<string, KeptBackup>();
   const keep = (backup: string, code: string, reason: string, namespace?: string) => {

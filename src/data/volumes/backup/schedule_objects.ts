@@ -92,6 +92,7 @@ export interface ScheduleActions {
  * safe to drop, because each scheduled backup run deletes the backups on the list.
  */
 const maxReleased = 1000;
+const maxChangeTimes = 100;
 
 /**
  * Stores a schedule in place of `oldSchedule`. The leader then starts a backup at once. The new schedule inherits the
@@ -125,6 +126,8 @@ export async function setSchedule(
     // Backups that other schedules wrote. The user has allowed this schedule to prune them (`wherry backup adopt`).
     adopted: sameDestinationSchedule?.adopted,
     released: released.length === 0 ? undefined : released,
+    changedAt:
+      sameDestinationSchedule && [...(sameDestinationSchedule.changedAt ?? []), configuredAt].slice(-maxChangeTimes),
     configuredAt,
   };
   if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);

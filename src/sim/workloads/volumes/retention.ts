@@ -5,7 +5,7 @@
 import type { RetentionFlags } from "./plan.ts";
 
 export type Policy = Required<RetentionFlags>;
-export const defaultPolicy: Policy = { keep: 7, daily: 0, weekly: 0, monthly: 0 };
+export const defaultPolicy: Policy = { keep: 7, daily: 7, weekly: 4, monthly: 0 };
 
 const dayMs = 86_400_000;
 const periodOf = {

@@ -31,7 +31,7 @@ export function SchedulePage() {
 }
 
 function initialValues(current: ScheduleSummary | undefined) {
-  const { last, daily, weekly, monthly } = current?.retention ?? { last: 7, daily: 0, weekly: 4, monthly: 3 };
+  const { last, daily, weekly, monthly } = current?.retention ?? { last: 7, daily: 7, weekly: 4, monthly: 3 };
   const cron = current?.schedule ?? "0 3 * * *";
   return {
     type: current?.s3 === undefined ? "directory" : "bucket",
