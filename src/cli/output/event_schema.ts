@@ -28,6 +28,7 @@ export const BackupItem = z.object({
   bytes: z.number(),
   kind: z.enum(["full", "fork", "extra"]),
   running: z.boolean(),
+  incomplete: z.boolean(),
 });
 
 export const VolumeItem = z.object({

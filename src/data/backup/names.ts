@@ -80,10 +80,16 @@ export const keyFileName = (backup: string): string => `${backup.replace(/\.tar\
  */
 export const manifestFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.manifest`;
 
-/**
- * Returns the name of the archive that a key file or manifest file belongs to. Returns undefined for any other file.
- */
+/** Returns the name of the empty file that marks a backup as incomplete, for readers that have no key. */
+export const incompleteMarkName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.incomplete`;
+
+/** Whether a backup that has ended lacks data that it was meant to save. `files` are those of its destination. */
+export const isIncompleteBackup = (backup: string, files: readonly string[]): boolean =>
+  files.includes(incompleteMarkName(backup)) ||
+  (files.includes(keyFileName(backup)) && !files.includes(manifestFileName(backup)));
+
+/** Returns the name of the archive that a key file, manifest or mark belongs to, or undefined for any other file. */
 export function archiveOfCompanionFile(name: string): string | undefined {
-  const backup = name.replace(/\.(restic-key|manifest)$/, ".tar.gz.age");
+  const backup = name.replace(/\.(restic-key|manifest|incomplete)$/, ".tar.gz.age");
   return backup === name ? undefined : backup;
 }

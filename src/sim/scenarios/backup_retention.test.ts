@@ -164,3 +164,24 @@ test.each([".age", "/config"])(
       await wherry("status");
     }),
 );
+
+test("a backup that leaves out a volume for lack of restic fails, and is listed as incomplete until it expires", () =>
+  simulate(1, async (sim) => {
+    const { node, run, wherry, changeSchedule, files } = await startWithDatabase(sim);
+    const version = node.restic.installedVersion;
+    node.restic.installedVersion = undefined;
+    await changeSchedule("@yearly --to /mnt/backups --keep 1");
+    expect(await wherry("backup list /mnt/backups")).toContain("INCOMPLETE");
+    node.restic.installedVersion = version;
+    await changeSchedule("--volumes");
+    expect(await wherry("backup list /mnt/backups")).not.toContain("INCOMPLETE");
+    expect((await files()).filter((name) => name.endsWith(".incomplete"))).toEqual([]);
+    node.restic.installedVersion = undefined;
+    expect(await run("backup now --to /mnt/backups")).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("restic"),
+    });
+    expect(await wherry("backup list")).toContain("INCOMPLETE");
+    await sim.clock.advance(2000);
+    await wherry("backup now --to /mnt/backups --no-volumes");
+  }));

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { readList } from "../../../client/rest/object.ts";
-import { isExtraBackup, parseBackupName } from "../../../data/backup/names.ts";
+import { isExtraBackup, isIncompleteBackup, parseBackupName } from "../../../data/backup/names.ts";
 import { listBackups } from "../../../data/backup/save.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
@@ -47,6 +47,7 @@ export function define(cli: Cli) {
       const now = cli.env.clock.now();
       const files = (await destination.list()).map(({ name }) => name);
       const running = await runningBackupsAmong(cli, files);
+      const isIncomplete = (name: string) => !running.includes(name) && isIncompleteBackup(name, files);
       if (cli.events) {
         const items = backups.map(({ name, created, bytes }) => ({
           name,
@@ -54,6 +55,7 @@ export function define(cli: Cli) {
           bytes,
           kind: kindOf(name),
           running: running.includes(name),
+          incomplete: isIncomplete(name),
         }));
         return cli.events.setResult({
           destination: destination.name,
@@ -65,6 +67,7 @@ export function define(cli: Cli) {
         const fork = parseBackupName(name)?.fork?.fork;
         if (fork !== undefined) return ` (not a full backup: taken for the fork ${fork})`;
         if (running.includes(name)) return " (running)";
+        if (isIncomplete(name)) return " (INCOMPLETE: wherry backup verify shows what it lacks)";
         return isExtraBackup(name) ? " (extra: taken for continuous backups, without dumps)" : "";
       };
       const lines = backups.map(

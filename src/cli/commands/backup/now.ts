@@ -30,7 +30,7 @@ export function define(cli: Cli) {
       "Encrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, the schedule's key for its destination, or a prompt)",
     )
     .option("-r, --recipient <key>", "Encrypt to this age public key (age1...); may be repeated", collect)
-    .option("--volumes", "Fail if a node lacks restic or does not see the destination (default: only warn)")
+    .option("--volumes", "Save volumes, dumps and local images (default, unless the schedule leaves them out)")
     .option("--no-volumes", "Save only the cluster's objects")
     .option("--bind-mounts", "Save the bind mounts of Compose projects (default)")
     .option("--no-bind-mounts", "Leave out the bind mounts of Compose projects")
@@ -106,8 +106,6 @@ export function define(cli: Cli) {
           cli.print(`${destination.name}/${name} ${formatFileSize(bytes)}, read back and verified`),
       });
       const volumeOutcome = report && (await output.finish(report));
-      // "unavailable" means that a node lacks restic or cannot access the destination. That is an error only with an
-      // explicit --volumes.
-      if (volumeOutcome === "failed" || (volumeOutcome === "unavailable" && volumes === true)) throw new ExitError(1);
+      if (volumeOutcome === "failed") throw new ExitError(1);
     });
 }

@@ -18,19 +18,13 @@ export interface VolumeBackupReport {
   readonly warnings: readonly string[];
 }
 
-/**
- * The overall result. "unavailable" means that the only failures are on nodes that lack restic or cannot access the
- * destination.
- */
-export type OverallResult = "saved" | "unavailable" | "failed";
+export type OverallResult = "saved" | "failed";
 
 /** An image that is not saved is only a warning here. Its own status raises a finding. */
 const hasLostData = (outcome: ItemOutcome) => hasFailed(outcome) && outcome.item.kind !== "image";
 
 export function overallResultOf({ items, problems }: VolumeBackupReport): OverallResult {
-  const failed = items.filter(hasLostData);
-  if (problems.length > 0 || failed.some(({ needsSetup }) => needsSetup !== true)) return "failed";
-  return failed.length > 0 ? "unavailable" : "saved";
+  return problems.length > 0 || items.some(hasLostData) ? "failed" : "saved";
 }
 
 /** Formats progress, such as "volume shop/data: 120 MB of 1.2 GB, 40 MB/s, 27s left". */

@@ -4,13 +4,14 @@ import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
-import type { ForkOwner, Owner } from "../../backup/names.ts";
+import { type ForkOwner, incompleteMarkName, type Owner } from "../../backup/names.ts";
 import { type SavedBackup, saveBackup } from "../../backup/save.ts";
 import { WalArchive } from "../wal/archive.ts";
 import { addBackupToHistory, checkDestination } from "./destination_history.ts";
 import { findPassword } from "./password.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "./prepare_backup.ts";
-import type { VolumeBackupReport } from "./report.ts";
+import { overallResultOf, type VolumeBackupReport } from "./report.ts";
+import { writeSmallFile } from "./repository.ts";
 
 type VolumeOptionName = "target" | "settings" | "only" | "extraFor" | "nodeWaitMs" | "onProgress";
 
@@ -76,6 +77,11 @@ export async function takeBackup(options: TakeBackupOptions): Promise<TakenBacku
     signal.throwIfAborted();
     const problem = `the cluster's objects were saved, but not all volume data: ${describeError(await withAdvice(error))}`;
     report = { ...report, problems: [...report.problems, problem] };
+  }
+  if (overallResultOf(report) === "failed") {
+    const mark = (destination: Destination) => writeSmallFile(destination, incompleteMarkName(name), Buffer.alloc(0));
+    // The report already has the failure, which may be that the destination cannot be written.
+    await withTimeLimit(mark).catch(() => undefined);
   }
   return { name, report };
 }

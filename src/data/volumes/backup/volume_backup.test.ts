@@ -526,7 +526,7 @@ scenario("only the archive is written if the volume's node cannot access the des
   cluster.startNode("elsewhere", { exists: async () => false });
   await cluster.addVolume("data", { node: "elsewhere" });
   const report = await cluster.backUp();
-  expect(overallResultOf(report)).toBe("unavailable");
+  expect(overallResultOf(report)).toBe("failed");
   expect(await cluster.disk.list("/backups")).toEqual([report.backup]);
 });
 
