@@ -90,7 +90,12 @@ export function startScheduledBackups(
   const createArchive = (hasVolumeData: boolean) =>
     streamBackupArchive({ ...api, ...env, config, client, store: cluster }, hasVolumeData);
   const storeClusterId = () => formatHexId(cluster.status().clusterId);
-  const options = { ...env, client, nodeRpc, createArchive, storeClusterId, nodeName: config.nodeName, log };
+  const { nodeName, dataDir } = config;
+  const isOnDataDisk = async (to: string) => {
+    const { isOnDataDisk } = await import("../data/volumes/backup/data_disk.ts");
+    return isOnDataDisk({ client, files: env.podFiles, nodeName, dataDir }, to);
+  };
+  const options = { ...env, client, nodeRpc, createArchive, storeClusterId, isOnDataDisk, nodeName, log };
   const run = async (_term: number, signal: AbortSignal) => {
     // It starts at once, because a restored cluster must not show its original's periods as its own.
     const wal = new WalController(options);

@@ -120,6 +120,8 @@ export const BackupState = z.object({
   restored: z.literal("true").optional(),
   /** Set while the destination belongs to the cluster that this one was restored from (volumes/backup/adoption.ts). */
   paused: z.literal("true").optional(),
+  /** Set if the last backup found the destination on the same file system as the leader's data. */
+  onDataDisk: z.literal("true").optional(),
   /** When the attempt that is in progress began. */
   running: z.string().optional(),
   /** What that attempt is saving, such as "volume shop/data: 1 GiB of 4 GiB". */

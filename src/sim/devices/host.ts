@@ -125,8 +125,16 @@ export class SimPodFiles implements PodFiles {
   }
 
   /** The simulated runtime has no shims, which are all that this decides. */
-  async fileSystemsOf(): Promise<never> {
-    throw new Error("file systems are not simulated");
+  /** Undefined unless a test simulates file systems. Each path is on the one of its longest mount point. */
+  mountPoints: readonly string[] | undefined;
+
+  async fileSystemsOf(path: string): Promise<{ containing: string; below: string[] }> {
+    if (this.mountPoints === undefined) throw new Error("file systems are not simulated");
+    const above = this.mountPoints.filter((point) => `${path}/`.startsWith(`${point}/`));
+    return {
+      containing: above.sort((a, b) => b.length - a.length)[0] ?? "/",
+      below: this.mountPoints.filter((point) => point.startsWith(`${path}/`)),
+    };
   }
 
   async isMounted(path: string): Promise<boolean> {

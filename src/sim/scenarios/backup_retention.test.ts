@@ -185,3 +185,14 @@ test("a backup that leaves out a volume for lack of restic fails, and is listed 
     await sim.clock.advance(2000);
     await wherry("backup now --to /mnt/backups --no-volumes");
   }));
+
+test("a destination on the data's own file system does not count as off the server", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry, changeSchedule } = await startWithDatabase(sim);
+    node.files.mountPoints = ["/mnt/backups"];
+    await node.hostDisk.makeDirectory("/srv/backups");
+    await changeSchedule("@yearly --to /srv/backups");
+    expect(await wherry("status")).toContain("No copy is off this server");
+    await changeSchedule("--to /mnt/backups");
+    expect(await wherry("status")).not.toContain("No copy is off this server");
+  }));

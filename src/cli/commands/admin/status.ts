@@ -335,17 +335,21 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       report.diskProblems = diskFindings;
       isClusterHealthy = isClusterHealthy && !diskFindings.some(({ severity }) => severity === "high");
       if (backups !== undefined) {
+        const isOnDataDisk = backups.onDataDisk !== undefined && (membership?.members.length ?? 1) === 1;
         report.backups = {
           to: backups.to,
           last: backups.last,
           due: backups.due,
           checked: backups.checked,
+          onDataDisk: isOnDataDisk || undefined,
           problem: backupsProblem,
         };
         isClusterHealthy = isClusterHealthy && backupsProblem === undefined;
         lines.push(
           `Backups:\t${backupsProblem ?? `${backups.last === undefined ? (backups.running ? "the first is running" : "none taken yet by the schedule") : `last taken ${backups.last} by the schedule`}, destination ${backups.to}`}`,
         );
+        if (isOnDataDisk)
+          lines.push("\tNo copy is off this server: the destination is on the same file system as the data");
       }
       const continuousBackups = (backupObjects.namespaces ?? []).flatMap(walStatusesOf);
       const continuousBackupProblems = walFindings(backupObjects.namespaces);

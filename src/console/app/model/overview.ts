@@ -78,7 +78,7 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
   ];
   return onceForEachApp(findings, snapshot)
     .filter(({ id }) => !(id === "NoBackup" && hasNothingToLose))
-    .map((one) => ({ ...one, ...ownTexts[one.id] }))
+    .map((one) => (one.id === "NoBackup" && snapshot.backups !== "none" ? one : { ...one, ...ownTexts[one.id] }))
     .sort(bySeverity);
 }
 

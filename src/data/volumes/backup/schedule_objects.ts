@@ -133,10 +133,11 @@ export async function setSchedule(
   if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);
   if (acceptMissing === true) await updateDestinationRecord(client, settings.to, { acceptsMissing: true });
   // `kept` lists the backups that outlive the retention policy, and `due` is the time of the next backup.
-  const kept = sameDestinationSchedule && (await findBackupState(client))?.kept;
+  const { kept, onDataDisk } = (sameDestinationSchedule && (await findBackupState(client))) ?? {};
   const check = await lastIntegrityCheck(client, settings.to);
   const paused = (await findDestinationRecord(client, settings.to))?.isPaused ? "true" : undefined;
-  await writeBackupState(client, { ...publicSettingsOf(schedule), ...check, kept, paused, due: configuredAt });
+  const state = { ...publicSettingsOf(schedule), ...check, kept, onDataDisk, due: configuredAt };
+  await writeBackupState(client, { ...state, paused });
   await writeSchedule(client, schedule);
   return schedule;
 }

@@ -262,6 +262,18 @@ function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
         autoFixable: false,
       },
     ];
+  // With several servers, the directory is a share, which is off the disks of the others.
+  if (backups.problem === undefined && backups.state?.onDataDisk && (servers?.members.length ?? 1) === 1)
+    return [
+      {
+        id: "NoBackup",
+        severity: "high",
+        finding: `no backup is off this server: ${backups.state.to} is on the same file system as the data`,
+        risk: "a disk failure destroys the data together with its backups",
+        command: "wherry backup schedule --to s3://BUCKET   # or a directory on another disk, or a share",
+        autoFixable: false,
+      },
+    ];
   if (backups.problem === undefined) return [];
   if (backups.state?.paused)
     return [

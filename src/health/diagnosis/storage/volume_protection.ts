@@ -25,6 +25,8 @@ export interface ScheduleState {
   /** The file name of the last successful backup. */
   readonly file?: string | undefined;
   readonly paused?: "true" | undefined;
+  /** Set if the destination is on the same file system as the data. */
+  readonly onDataDisk?: "true" | undefined;
   readonly volumes?: "on" | "off" | undefined;
   readonly bindMounts?: "on" | "off" | undefined;
   readonly volumeProblem?: string | undefined;

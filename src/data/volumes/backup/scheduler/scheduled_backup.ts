@@ -25,6 +25,8 @@ export interface BackupDependencies extends Pick<Env, "clock" | "log" | "disk" |
   readonly createArchive: (hasVolumeData: boolean) => AsyncIterable<Uint8Array>;
   /** The store's cluster ID: the same on every server, and new after a restore. */
   readonly storeClusterId: () => string;
+  /** Whether a destination shares a file system with this server's data. */
+  readonly isOnDataDisk?: (to: string) => Promise<boolean>;
 }
 
 export interface BackupAttempt {
@@ -42,6 +44,7 @@ export interface BackupAttempt {
 
 export interface BackupResult {
   readonly name: string;
+  readonly isOnDataDisk?: boolean | undefined;
   readonly pruned?: PruneResult;
   /** The backups that are kept beyond the retention policy. */
   readonly kept?: readonly KeptBackup[];
@@ -87,6 +90,7 @@ export async function runScheduledBackup(
   // Read the schedule again before pruning, because --keep may have been raised during the upload.
   const currentSchedule = await attempt.rereadSchedule();
   if (currentSchedule === undefined) return { name };
+  const isOnDataDisk = await dependencies.isOnDataDisk?.(to).catch(() => undefined);
   const { maintainDestination } = await import("../maintenance.ts");
   // The state of the last integrity check of the volume data. Passing it as `previousCheck` enables further checks,
   // which are needed only if volumes are backed up or the last check failed.
@@ -102,5 +106,6 @@ export async function runScheduledBackup(
   void keepAliveUntil(maintaining.signal);
   const maintenance = maintainDestination(dependencies, maintenanceOptions, signal);
   const { check, pruned, kept, logs } = await maintenance.finally(() => maintaining.abort());
-  return { name, pruned, kept, logs, volumes: { volumeProblem: report && summariseProblems(report), ...check } };
+  const volumeState = { volumeProblem: report && summariseProblems(report), ...check };
+  return { name, isOnDataDisk, pruned, kept, logs, volumes: volumeState };
 }

@@ -267,7 +267,7 @@ class Scheduler {
   async #recordSuccess(
     schedule: BackupSchedule,
     startedAt: string,
-    { name, pruned, kept = [], volumes }: BackupResult,
+    { name, isOnDataDisk, pruned, kept = [], volumes }: BackupResult,
   ): Promise<void> {
     const { clock, log } = this.#options;
     const { to } = schedule;
@@ -277,6 +277,7 @@ class Scheduler {
       due: startedAt,
       last: startedAt,
       file: name,
+      onDataDisk: isOnDataDisk ? "true" : undefined,
     };
     const next = dueAt(schedule, state, clock.timeZone ?? "UTC");
     const stateConfigMap = await this.#writeState({
@@ -317,8 +318,8 @@ class Scheduler {
     // to the timestamp in the last archive's file name.
     const last = previousState?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
     // `checked`, `checkedPart` and `checkProblem` describe the last integrity check of the volume data.
-    const { file, kept, volumeProblem, checked, checkedPart, checkProblem } = previousState ?? {};
-    const carriedOverFields = { last, file, kept, volumeProblem, checked, checkedPart, checkProblem };
+    const { file, onDataDisk, kept, volumeProblem, checked, checkedPart, checkProblem } = previousState ?? {};
+    const carriedOverFields = { last, file, onDataDisk, kept, volumeProblem, checked, checkedPart, checkProblem };
     const stateConfigMap = await this.#writeState({
       ...publicSettingsOf(schedule),
       ...carriedOverFields,
