@@ -5,6 +5,7 @@ import { type Backup, readArchive } from "../../data/backup/archive.ts";
 import { BackupError } from "../../data/backup/backup_error.ts";
 import type { Destination } from "../../data/backup/destination.ts";
 import { type Decryption, decryptBackup, WrongKeyError } from "../../data/backup/encryption.ts";
+import { withoutFutureBackups } from "../../data/backup/future.ts";
 import { isExtraBackup, manifestFileName, parseBackupName } from "../../data/backup/names.ts";
 import { type ArchiveReader, chooseBackup } from "../../data/volumes/restore/choose.ts";
 import type { RestoreSource } from "../../data/volumes/restore/context.ts";
@@ -70,7 +71,8 @@ export async function openSource(
     throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
   const archives = await Archives.open(cli, files === undefined ? directoryOf(location) : location, flags);
   if (files === undefined) return { ...(await archives.readRestoreSource(baseName(location))), until: "backup" };
-  const finished = clusterUid === undefined ? files : await withoutRunningBackup(cli, location, files);
+  const dated = flags.at === undefined ? await withoutMisdated(cli, files) : files;
+  const finished = clusterUid === undefined ? dated : await withoutRunningBackup(cli, location, dated);
   // An extra backup has no dumps, and can have the mistake of the deploy that it follows.
   const skips = (file: string) =>
     isExtraBackup(file) && (flags.dump !== undefined || (flags.inPlace && flags.at === undefined));
@@ -108,13 +110,23 @@ export async function newestBackupIn(cli: Cli, pathOrUrl: string): Promise<strin
   const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
   if (files === undefined) return pathOrUrl;
   const isFull = (file: string) => parseBackupName(file) !== undefined && parseBackupName(file)?.fork === undefined;
-  const names = (await withoutRunningBackup(cli, location, files)).filter(isFull).sort();
+  const names = (await withoutRunningBackup(cli, location, await withoutMisdated(cli, files))).filter(isFull).sort();
   // An extra backup has only the volumes of some apps, which is better than none.
   const whole = names.findLast((one) => !isExtraBackup(one));
   const name = whole !== undefined && files.includes(manifestFileName(whole)) ? whole : names.at(-1);
   if (name === undefined) throw new BackupError(`there are no backups in ${location}`);
   await cli.warn(`Using ${name}, the backup of ${parseBackupName(name)?.created}`);
   return `${location}/${name}`;
+}
+
+async function withoutMisdated(cli: Cli, files: readonly string[]): Promise<string[]> {
+  const dated = withoutFutureBackups(files, cli.env.clock.now());
+  const ignored = files.filter((name) => !dated.includes(name));
+  if (ignored.length > 0)
+    await cli.warn(
+      `WARNING: ignoring backups that are dated in the future: ${ignored.join(", ")}. If this host's clock is behind, correct it. To use one, name its file`,
+    );
+  return dated;
 }
 
 async function withoutRunningBackup(cli: Cli, location: string, files: readonly string[]): Promise<string[]> {

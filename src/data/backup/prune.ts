@@ -1,6 +1,7 @@
 /** Decides which old backups a schedule may delete under its retention policy, and deletes them. */
 import { describeError } from "../../env/log.ts";
 import type { Destination } from "./destination.ts";
+import { isAfterLatest } from "./future.ts";
 import { archiveOfCompanionFile, isWrittenBy, type Owner, parseBackupName } from "./names.ts";
 import { retainedBySchedule } from "./retention.ts";
 import type { BackupSchedule } from "./schedule.ts";
@@ -47,7 +48,10 @@ export function planPrune(names: readonly string[], options: PruneOptions): Prun
   const { schedule, owner, latestBackup, neededBackups = [] } = options;
   const others = names.filter((name) => name !== latestBackup);
   const managed = others.filter((name) => isManagedBySchedule(name, options)).sort();
-  const retained = retainedBySchedule([latestBackup, ...managed.toReversed()], schedule);
+  // The age of a backup from the future is unknown, so it neither expires nor takes another's place.
+  const dated = managed.filter((name) => !isAfterLatest(name, latestBackup));
+  const retained = retainedBySchedule([latestBackup, ...dated.toReversed()], schedule);
+  for (const name of managed) if (!dated.includes(name) && !schedule.released?.includes(name)) retained.add(name);
   const clusterBackups = others.filter((name) => parseBackupName(name)?.owner?.cluster === owner.cluster);
   return {
     backupsToRemove: managed.filter((name) => !retained.has(name) && !neededBackups.includes(name)),

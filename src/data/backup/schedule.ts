@@ -177,7 +177,7 @@ const KeptBackup = z.object({
   backup: z.string(),
   reason: z.string(),
   namespace: z.string().optional(),
-  /** "LogBase", "GoodBackup", "LastCopy" or "ContentsUnknown". */
+  /** "LogBase", "GoodBackup", "LastCopy", "ContentsUnknown" or "Future". */
   code: z.string().optional(),
 });
 export type KeptBackup = z.infer<typeof KeptBackup>;

@@ -8,6 +8,7 @@ import type { Backup } from "../backup/archive.ts";
 import { BackupError } from "../backup/backup_error.ts";
 import type { Destination } from "../backup/destination.ts";
 import { withLowWorkFactor } from "../backup/encryption.ts";
+import { withoutFutureBackups } from "../backup/future.ts";
 import { backupOwnerOf, keyFileName, manifestFileName, parseBackupName } from "../backup/names.ts";
 import { type BackupSchedule, isRunningBackup } from "../backup/schedule.ts";
 import { hasRepository } from "../volumes/backup/destination_history.ts";
@@ -121,7 +122,7 @@ export async function chooseEarlierBackup(
       throw new BackupError(`${schedule.to} has no backup named ${data.backup}: see wherry backup list`);
     }
     let oldest: string | undefined;
-    for (const name of files.toSorted().reverse()) {
+    for (const name of withoutFutureBackups(files, context.clock.now()).sort().reverse()) {
       const { created, owner, fork, isExtra } = parseBackupName(name) ?? {};
       const isInterrupted = files.includes(keyFileName(name)) && !files.includes(manifestFileName(name));
       if (created === undefined || fork !== undefined || isInterrupted || isRunningBackup(name, state)) continue;

@@ -8,6 +8,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import { anyObject, readObject } from "../../client/rest/object.ts";
 import { workloadOfPod } from "../../cluster/inventory/workloads.ts";
 import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
+import { isInFuture } from "../../data/backup/future.ts";
 import type { BackupSchedule } from "../../data/backup/schedule.ts";
 import { runCheckCommand } from "../../data/forks/drills/check_command.ts";
 import type { DrillContext } from "../../data/forks/drills/context.ts";
@@ -121,13 +122,17 @@ export class DrillService {
     const nextAfter = (ms: number) =>
       nextScheduledTime(
         parsed.times,
-        Math.max(ms, Date.parse(drillSetAt)),
+        Math.max(ms, isInFuture(Date.parse(drillSetAt), clock.now()) ? 0 : Date.parse(drillSetAt)),
         parsed.timeZone ?? clock.timeZone ?? "UTC",
       ) ?? Number.POSITIVE_INFINITY;
     this.#isRunningScheduled = true;
     try {
       const context = this.#context(api, signal);
-      const [first] = await listDrillTargets(context);
+      const targets = await listDrillTargets(context);
+      const misdated = targets.find(({ sinceMs }) => isInFuture(sinceMs, clock.now()));
+      // A drill replaces a time that was stored while the clock was ahead.
+      if (misdated !== undefined) return void (await this.#drill(context, misdated));
+      const [first] = targets;
       const dueMs = nextAfter(first?.sinceMs ?? clock.now());
       if (first !== undefined && dueMs <= clock.now()) await this.#drill(context, first);
       else this.#idle = { version, untilMs: dueMs };

@@ -196,3 +196,22 @@ test("a destination on the data's own file system does not count as off the serv
     await changeSchedule("--to /mnt/backups");
     expect(await wherry("status")).not.toContain("No copy is off this server");
   }));
+
+test("a backup that is dated in the future is kept until it is released, and is not restored unasked", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry, changeSchedule, archives } = await startWithDatabase(sim);
+    await changeSchedule("@yearly --to /mnt/backups --keep 1 --keep-daily 0 --keep-weekly 0");
+    const [first = ""] = await archives();
+    const future = first.replace(/^wherry-\d{4}/, "wherry-2099");
+    await node.hostDisk.writeFileAtomic(
+      `/mnt/backups/${future}`,
+      await node.hostDisk.readFile(`/mnt/backups/${first}`),
+    );
+    await changeSchedule("--keep 2");
+    expect(await archives()).toEqual([first, expect.any(String), future]);
+    expect(await wherry("backup schedule")).toContain("it is dated in the future");
+    const plan = await wherry("restore /mnt/backups -n default --volume data --new-name copy --dry-run");
+    expect(plan).toContain((await archives())[1] ?? "");
+    await changeSchedule(`--release ${future}`);
+    expect(await archives()).not.toContain(future);
+  }));

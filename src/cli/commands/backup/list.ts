@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { readList } from "../../../client/rest/object.ts";
+import { isFutureBackup } from "../../../data/backup/future.ts";
 import { isExtraBackup, isIncompleteBackup, parseBackupName } from "../../../data/backup/names.ts";
 import { listBackups } from "../../../data/backup/save.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -67,6 +68,7 @@ export function define(cli: Cli) {
         const fork = parseBackupName(name)?.fork?.fork;
         if (fork !== undefined) return ` (not a full backup: taken for the fork ${fork})`;
         if (running.includes(name)) return " (running)";
+        if (isFutureBackup(name, now)) return " (dated in the future: restored only if you name it)";
         if (isIncomplete(name)) return " (INCOMPLETE: wherry backup verify shows what it lacks)";
         return isExtraBackup(name) ? " (extra: taken for continuous backups, without dumps)" : "";
       };

@@ -9,6 +9,7 @@ import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import type { Destination } from "../../backup/destination.ts";
+import { isInFuture } from "../../backup/future.ts";
 import { isExtraBackup, manifestFileName } from "../../backup/names.ts";
 import { isManagedBySchedule, type PruneOptions, type PruneResult, prune } from "../../backup/prune.ts";
 import type { BackupState, KeptBackup } from "../../backup/schedule.ts";
@@ -210,7 +211,9 @@ async function openRepository(
 }
 
 const isCheckDue = ({ checked = "", checkProblem }: CheckState, nowMs: number): boolean =>
-  !(nowMs - Date.parse(checked) < checkIntervalMs) || checkProblem !== undefined;
+  !(nowMs - Date.parse(checked) < checkIntervalMs) ||
+  isInFuture(Date.parse(checked), nowMs) ||
+  checkProblem !== undefined;
 
 async function checkNextPart(
   { nodeRpc, clock }: VolumeCluster,

@@ -10,6 +10,7 @@
 
 import { type DataCopy, whyKeep } from "../../../cluster/inventory/gate.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
+import { isAfterLatest } from "../../backup/future.ts";
 import { keyFileName, manifestFileName } from "../../backup/names.ts";
 import { isManagedBySchedule, type PruneOptions } from "../../backup/prune.ts";
 import { policyOf, type RetentionPolicy, retainedBackups, retainedBySchedule } from "../../backup/retention.ts";
@@ -77,7 +78,9 @@ export function backupsKeptBeyondPolicy(
 ): KeptBackup[] {
   const { schedule, latestBackup: latest } = retention;
   const policy = policyOf(schedule);
-  const olderNames = contents.files.filter((name) => name !== latest && isManagedBySchedule(name, retention));
+  const otherNames = contents.files.filter((name) => name !== latest && isManagedBySchedule(name, retention));
+  const futureNames = otherNames.filter((name) => isAfterLatest(name, latest));
+  const olderNames = otherNames.filter((name) => !futureNames.includes(name));
   const names = [latest, ...olderNames.sort().reverse()];
   const backups = readBackups(names, contents);
   const retainedNames = retainedBySchedule(names, schedule).add(latest);
@@ -102,7 +105,10 @@ export function backupsKeptBeyondPolicy(
     const unknownReason = whyContentsUnknown(backup, contents);
     if (unknownReason !== undefined) keep(backup.name, "ContentsUnknown", unknownReason);
   }
-  return backups.flatMap((backup) => {
+  const fromFuture = futureNames
+    .filter((name) => !released.has(name))
+    .map((backup) => ({ backup, code: "Future", reason: "it is dated in the future, so its age is unknown" }));
+  const keptForData = backups.flatMap((backup) => {
     const found = kept.get(backup.name);
     if (found === undefined) return [];
     // The user reads the reason before deciding to release the backup. It must therefore name every item whose last
@@ -117,6 +123,7 @@ export function backupsKeptBeyondPolicy(
     );
     return [{ ...found, reason: [...reasons].join("; "), namespace: isSingleNamespace ? found.namespace : undefined }];
   });
+  return [...fromFuture, ...keptForData];
 }
 
 /** Drops each series that shares an item with an earlier series in the list. */

@@ -5,6 +5,7 @@ import { nodeOfVolume } from "../../../cluster/inventory/volume_items.ts";
 import { BackupError } from "../../../data/backup/backup_error.ts";
 import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import { encryptBackup } from "../../../data/backup/encryption.ts";
+import { isFutureBackup } from "../../../data/backup/future.ts";
 import { keyFileName, parseBackupName } from "../../../data/backup/names.ts";
 import { policyOf } from "../../../data/backup/retention.ts";
 import { type BackupSchedule, releasableBackupsOf } from "../../../data/backup/schedule.ts";
@@ -93,7 +94,10 @@ export async function backupsOverview(context: BackupContext): Promise<BackupsOv
   const keepReasons = new Map(releasableBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
   const names = new Set(files.map(({ name }) => name));
   const unfinished = await findRunningBackups(context, [...names]);
-  const backups = files.toReversed().flatMap(({ name, bytes }) => {
+  // The console offers the first backup by default, which must not be one from a clock that was ahead.
+  const isMisdated = ({ name }: { name: string }) => Number(isFutureBackup(name, clock.now()));
+  const newestFirst = files.toReversed().sort((a, b) => isMisdated(a) - isMisdated(b));
+  const backups = newestFirst.flatMap(({ name, bytes }) => {
     const { created, owner, fork, isExtra } = parseBackupName(name) ?? {};
     if (created === undefined || unfinished.includes(name)) return [];
     const hasVolumeData = names.has(keyFileName(name));

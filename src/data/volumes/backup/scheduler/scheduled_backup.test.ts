@@ -164,10 +164,10 @@ describe.each(["directory", "bucket"])("pruning a %s", (destinationType) => {
     expect([await backUpAndGetName(3)]).toEqual(await files());
   });
 
-  test("keeps the new backup if the clock was set back", async () => {
+  test("keeps the new backup, and the one from the future, if the clock was set back", async () => {
     const { backUpAndGetName, files } = await setUp(destinationType);
-    await backUpAndGetName(9);
-    expect([await backUpAndGetName(1)]).toEqual(await files());
+    const fromFuture = await backUpAndGetName(9);
+    expect([await backUpAndGetName(1), fromFuture]).toEqual(await files());
   });
 });
 

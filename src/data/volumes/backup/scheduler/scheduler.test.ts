@@ -15,10 +15,12 @@ import { backupProblem } from "../../../backup/backup_problem.ts";
 import {
   type BackupSchedule,
   BackupState,
+  readSchedule,
   scheduleKey,
   scheduleObjectRef,
   serializeSchedule,
 } from "../../../backup/schedule.ts";
+import { writeBackupState } from "../schedule_objects.ts";
 import type { BackupAttempt, BackupResult } from "./scheduled_backup.ts";
 import { runBackupSchedule } from "./scheduler.ts";
 
@@ -122,6 +124,22 @@ describe("a backup schedule", () => {
       expect(await countAfter(5 * minuteMs)).toBe(1);
       expect(await countAfter(6 * minuteMs)).toBe(2);
       expect(await countAfter(51 * minuteMs)).toBe(3);
+    });
+  });
+
+  test.each(["last", "tried", "configuredAt"])("goes on if its stored time %s is in the future", async (field) => {
+    await withSchedule(async (cluster, savedBackupNames, _, startScheduler) => {
+      const { clock, client } = cluster;
+      const ahead = rfc3339(clock.now() + 400 * 1440 * minuteMs);
+      const schedule = { ...readSchedule((await client.get(secretKind, scheduleObjectRef)).data), configuredAt: ahead };
+      const data = { [scheduleKey]: btoa(serializeSchedule(schedule)) };
+      await client.update(secretKind, { metadata: scheduleObjectRef, data });
+      await writeBackupState(client, { set: ahead, to: "/backups", due: ahead, [field]: ahead });
+      startScheduler();
+      await clock.advance(minuteMs);
+      expect(savedBackupNames).toHaveLength(1);
+      await clock.advance(2 * 60 * minuteMs);
+      expect(savedBackupNames).toHaveLength(3);
     });
   });
 

@@ -18,6 +18,7 @@ import { mutableCopy, type Observed } from "../../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../../kinds/meta/status_error.ts";
 import { isMemoryShort, sandboxChangedAt } from "../../../../wherry_api/node/memory_short.ts";
 import { BackupError, OverridableError } from "../../../backup/backup_error.ts";
+import { isInFuture } from "../../../backup/future.ts";
 import { parseBackupName } from "../../../backup/names.ts";
 import {
   type BackupSchedule,
@@ -72,14 +73,23 @@ const maxDatabaseWaitMs = 10 * 60_000;
  *
  * A schedule is identified by its `configuredAt` time, which the state stores as `state.set`. If the two differ, the
  * state is left over from an earlier schedule and is ignored.
+ *
+ * A stored time in the future comes from a clock that was ahead. The backup is then due now, and replaces that time.
  */
-export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
+export function dueAt(
+  schedule: BackupSchedule,
+  state: BackupState | undefined,
+  timeZone: string,
+  nowMs: number,
+): number | undefined {
   if (state?.paused !== undefined) return undefined;
-  if (state?.set !== schedule.configuredAt) return Date.parse(schedule.configuredAt);
+  const configuredMs = Math.min(Date.parse(schedule.configuredAt), nowMs);
+  if (state?.set !== schedule.configuredAt) return configuredMs;
+  if (isInFuture(Date.parse(state.tried ?? state.last ?? ""), nowMs)) return nowMs;
   // `tried` is the time of the last attempt, and is set only if that attempt failed. `last` is the time of the last
   // successful backup. `restored` is set if the cluster has just been restored from a backup.
   if (state.tried !== undefined) return Date.parse(state.tried) + (state.vanished ? lostBackupsRetryMs : retryMs);
-  if (state.last === undefined || state.restored !== undefined) return Date.parse(schedule.configuredAt);
+  if (state.last === undefined || state.restored !== undefined) return configuredMs;
   const parsed = parseSchedule(schedule.schedule);
   if (typeof parsed === "string") return undefined;
   return nextScheduledTime(parsed.times, Date.parse(state.last), parsed.timeZone ?? timeZone);
@@ -124,7 +134,7 @@ class Scheduler {
     const schedule = await findSchedule(client);
     if (schedule === undefined) return;
     const { data: previousState } = BackupState.safeParse((await findState(client))?.data);
-    const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC");
+    const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC", clock.now());
     if (due === undefined || clock.now() < due) {
       const extraFor = this.#options.wal?.namespacesToBackUp() ?? [];
       if (schedule.volumes && previousState && !previousState.paused && extraFor.length > 0)
@@ -279,7 +289,7 @@ class Scheduler {
       file: name,
       onDataDisk: isOnDataDisk ? "true" : undefined,
     };
-    const next = dueAt(schedule, state, clock.timeZone ?? "UTC");
+    const next = dueAt(schedule, state, clock.timeZone ?? "UTC", clock.now());
     const stateConfigMap = await this.#writeState({
       ...state,
       // If the schedule has no next time, use a date in the far future, so that it is never reported as late.
