@@ -46,6 +46,7 @@ import { listMembers } from "./members/member_list.ts";
 import type { Datastore } from "./members/membership.ts";
 import { serverPortsOf } from "./process/server_ports.ts";
 import type { ServerEnv } from "./server_env.ts";
+import type { BuiltInBackups } from "./volumes/start_built_in_backups.ts";
 
 /** Re-encrypts the stored values that are in plain text or use an older key. */
 export function startReencryption(
@@ -78,6 +79,7 @@ export function startScheduledBackups(
   /** Resolves when any restore of this cluster has finished. The schedule starts only then. */
   backupsUnblocked: Promise<void>,
   startDrill: DrillStarter,
+  builtInBackups: BuiltInBackups,
 ): void {
   const { admin: client } = api;
   const log = env.log.with({ area: "backup" });
@@ -99,6 +101,7 @@ export function startScheduledBackups(
   const run = async (_term: number, signal: AbortSignal) => {
     // It starts at once, because a restored cluster must not show its original's periods as its own.
     const wal = new WalController(options);
+    builtInBackups.wal = wal;
     const runSchedule = () =>
       runBackupSchedule({ ...options, wal, startDrillIfDue: (schedule) => startDrill(schedule, signal) }, signal);
     await Promise.all([wal.run(signal), Promise.race([backupsUnblocked, untilAborted(signal)]).then(runSchedule)]);

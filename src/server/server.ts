@@ -58,6 +58,7 @@ import { drainNode, drainOperation } from "./shutdown/drain.ts";
 import { openSources } from "./sources/open_sources.ts";
 import { startAutomaticUpdates } from "./updates/start_updates.ts";
 import { startUpgrades } from "./upgrade/start_upgrades.ts";
+import { startBuiltInBackups } from "./volumes/start_built_in_backups.ts";
 import { conversionRoute, startConversions } from "./volumes/start_conversions.ts";
 import { startReplicaController } from "./volumes/start_replication.ts";
 import { resumeClusterRestore } from "./volumes/start_restore.ts";
@@ -130,6 +131,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   // Resume an unfinished restore from a backup before the API starts listening. Otherwise, a running agent (worker
   // node) could act on the restored objects before the restore has prepared them.
   const { backupsUnblocked } = await resumeClusterRestore(api, datastore, rpc.nodeRpc, config, env, lifecycle);
+  const builtInBackups = startBuiltInBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, backupsUnblocked);
   const gitSources = openSources(api, datastore, rpc, env, lifecycle);
   const { stopSignal } = lifecycle;
   const drills = openDrills({ env, authorizer: api.core.authorizer, kubelets, stopSignal });
@@ -217,6 +219,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
     lifecycle,
     backupsUnblocked,
     drills.starter(clientAs),
+    builtInBackups,
   );
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };

@@ -192,7 +192,8 @@ export class SimulatedNode {
     this.host = this.sharedNetwork.network.addHost(this.name, this.address);
     this.config = readConfig({
       argv: ["--node-name", this.name, "--node-ip", this.address, ...(options.flags ?? [])],
-      environment: {},
+      // A test of the built-in backups turns them on with their flag.
+      environment: options.flags?.some((flag) => flag.startsWith("--agent")) ? {} : { WHERRY_BUILT_IN_BACKUPS: "off" },
       readYaml: () => undefined,
       hostName: () => this.name,
       hostAddress: () => this.address,

@@ -81,6 +81,6 @@ export async function readBackup(
   const allChunks = async function* () {
     for (let chunk = first; chunk.done !== true; chunk = await content.next()) yield chunk.value;
   };
-  const decryption = await readDecryptionKey(cli, flags);
+  const decryption = await readDecryptionKey(cli, flags, directoryOf(path));
   return { ...(await readArchive(path, await decryptBackup(path, allChunks(), decryption), options)), decryption };
 }

@@ -6,6 +6,7 @@ import { BackupError } from "../../data/backup/backup_error.ts";
 import { type Decryption, type Encryption, identitiesIn, lowScryptWorkFactor } from "../../data/backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
 import { isSmallHost } from "../../lib/small_host.ts";
+import { builtInKeyFile } from "../../wherry_api/storage/built_in_backups.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
@@ -52,7 +53,12 @@ export async function lowerWorkFactorOnSmallHost(
   return { ...encryption, workFactor: lowScryptWorkFactor };
 }
 
-export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: DecryptionFlags): Promise<Decryption> {
+/** The built-in backups have their key beside them, in `directory`. It is used unless a flag names another. */
+export async function readDecryptionKey(cli: Cli, flags: DecryptionFlags, directory: string): Promise<Decryption> {
+  const { identity } = flags;
+  const ownKey = `${directory}/${builtInKeyFile}`;
+  const hasOwnKey = identity === undefined && directory.startsWith("/") && (await cli.env.disk.exists(ownKey));
+  const passphraseFile = flags.passphraseFile ?? (hasOwnKey ? ownKey : undefined);
   if (identity === undefined) return { passphrase: await readPassphrase(cli, passphraseFile, { confirm: false }) };
   if (passphraseFile !== undefined)
     throw new UsageError(

@@ -212,7 +212,7 @@ class Archives implements ArchiveReader {
     const path = this.#pathOf(name);
     // Fail on an unreadable file before prompting for a passphrase.
     if (this.#decryption === undefined) for await (const _ of this.#destination.read(name)) break;
-    this.#decryption ??= await readDecryptionKey(this.#cli, this.#flags);
+    this.#decryption ??= await readDecryptionKey(this.#cli, this.#flags, this.#location);
     const decryption = this.#decryption;
     const cached = this.#cache.find((each) => each.name === name);
     if (cached !== undefined) return { backup: cached.backup, decryption };

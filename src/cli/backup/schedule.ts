@@ -8,4 +8,6 @@ import * as scheduleStore from "../../data/volumes/backup/schedule_objects.ts";
 export const clientOf = (api: ApiConnection) => new Client(connectionTransport(api));
 
 export const findSchedule = (api: ApiConnection) => scheduleStore.findSchedule(clientOf(api));
+export const findScheduleInUse = (api: ApiConnection) => scheduleStore.findScheduleInUse(clientOf(api));
+export const findBuiltInState = (api: ApiConnection) => scheduleStore.findBuiltInState(clientOf(api));
 export const findBackupState = (api: ApiConnection) => scheduleStore.findBackupState(clientOf(api));

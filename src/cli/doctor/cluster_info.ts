@@ -17,7 +17,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { clientOf, findBackupState } from "../backup/schedule.ts";
+import { clientOf, findBackupState, findBuiltInState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { readMembers } from "../status/members.ts";
 import { readLastKnownVolumes, readNodeStorage, readNonExpiringTrash } from "./volume_info.ts";
@@ -67,7 +67,8 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
     readBackupObjects(clientOf(api)),
   ]);
   const objects = { nodes, leases, pods, claims, volumes, events, services };
-  return { nowMs, servers, ...objects, backups, backupObjects, certificates, nodeStorage, keptData };
+  const builtInBackups = backups === "none" ? await findBuiltInState(api).catch(() => undefined) : undefined;
+  return { nowMs, servers, ...objects, backups, builtInBackups, backupObjects, certificates, nodeStorage, keptData };
 }
 
 /** The certificates in TLS Secrets. The list response includes the private keys, but they are not used. */

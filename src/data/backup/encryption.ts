@@ -14,7 +14,7 @@ export type Encryption =
        * The scrypt cost, as a power of two. The default of 18 needs one second and 256 MiB of memory. Lowering the
        * value by 1 halves both.
        */
-      readonly workFactor?: number;
+      readonly workFactor?: number | undefined;
     }
   /** age public keys ("age1..."). The secret key of any one recipient decrypts the backup. */
   | { readonly recipients: readonly string[] };
@@ -27,7 +27,7 @@ export const lowScryptWorkFactor = 15;
 
 /** Returns a schedule's key with the cost at which a server can use it. */
 export const withLowWorkFactor = (key: Encryption): Encryption =>
-  "passphrase" in key ? { ...key, workFactor: lowScryptWorkFactor } : key;
+  "passphrase" in key ? { ...key, workFactor: key.workFactor ?? lowScryptWorkFactor } : key;
 
 /** The passphrase or the secret keys to decrypt a backup with. */
 export type Decryption = { readonly passphrase: string } | { readonly identities: readonly string[] };

@@ -42,6 +42,9 @@ export function backupOwnerOf(clusterUid: string, storeClusterId: string, schedu
   return { cluster: shortHash(clusterUid), writer: shortHash(`${storeClusterId}/${scheduleId}`) };
 }
 
+/** Every built-in backup has this writer tag, so the backups from before a restore expire too. */
+export const builtInWriter = "00000000";
+
 /**
  * Returns a backup's file name: "wherry-20261123T120000Z.tar.gz.age", or with an owner,
  * "wherry-20261123T120000Z-CLUSTER-WRITER.tar.gz.age". A fork's has "for-FORK" as its WRITER. The names sort by time.

@@ -8,6 +8,7 @@ import type { Disk } from "../../env/disk.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { jsonWithStoredKeys } from "../../lib/rename_keys.ts";
+import { builtInObjectRef } from "../../wherry_api/storage/built_in_backups.ts";
 import { BackupError } from "./backup_error.ts";
 import type { Destination } from "./destination.ts";
 import { directoryDestination } from "./directory.ts";
@@ -34,8 +35,21 @@ export const VolumeSettings = z.object({
 });
 export type VolumeSettings = z.infer<typeof VolumeSettings>;
 
+/** What sets the built-in schedule apart (volumes/backup/built_in/DESIGN.md). */
+export const BuiltInSettings = z.object({
+  /** The server that has the directory. */
+  node: z.string(),
+  /** Why nothing is written, as a clause that follows "because". */
+  obstacle: z.string().optional(),
+  /** Why no database's log is stored, in the same form. */
+  logObstacle: z.string().optional(),
+});
+export type BuiltInSettings = z.infer<typeof BuiltInSettings>;
+
 export const BackupSchedule = z.object({
   version: z.literal(1),
+  /** Absent in the owner's schedule. */
+  builtIn: BuiltInSettings.optional(),
   /** When the schedule was last set, in RFC 3339 format. Setting the schedule triggers an immediate backup. */
   configuredAt: z.string(),
   /** The schedule's ID, which stays the same when the schedule is changed. If absent, `configuredAt` is the ID. */
@@ -82,7 +96,10 @@ export const BackupSchedule = z.object({
     })
     .optional(),
   /** The passphrase or the age public keys to encrypt backups with. */
-  encryption: z.union([z.object({ passphrase: z.string() }), z.object({ recipients: z.array(z.string()).min(1) })]),
+  encryption: z.union([
+    z.object({ passphrase: z.string(), workFactor: z.int().optional() }),
+    z.object({ recipients: z.array(z.string()).min(1) }),
+  ]),
   s3: z
     .object({
       endpoint: z.string(),
@@ -96,6 +113,10 @@ export const BackupSchedule = z.object({
     .optional(),
 });
 export type BackupSchedule = z.infer<typeof BackupSchedule>;
+
+/** Returns the name of the schedule's Secret, which is also that of its state's ConfigMap. */
+export const objectRefOf = ({ builtIn }: Pick<BackupSchedule, "builtIn">) =>
+  builtIn ? builtInObjectRef : scheduleObjectRef;
 
 /** Returns the schedule's ID, or else the time at which the schedule was set. */
 export const scheduleIdOf = ({ id, configuredAt }: BackupSchedule) => id ?? configuredAt;
@@ -144,6 +165,10 @@ export const BackupState = z.object({
   bindMounts: z.enum(["on", "off"]).optional(),
   /** A copy of `BackupSchedule.drill`. */
   drill: z.string().optional(),
+  /** Copies of `BuiltInSettings`, in the state of the built-in backups. */
+  ...BuiltInSettings.partial().shape,
+  /** The time of the oldest backup that has all data of each namespace: a `Reach` as JSON. */
+  reach: z.string().optional(),
   /** The backups that are kept beyond the retention policy: a `KeptBackup[]` as JSON. */
   kept: z.string().optional(),
   /**
@@ -186,6 +211,12 @@ export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
   return (tryParseJsonAs(z.array(KeptBackup), state?.kept) ?? []).map((one) => ({ code: legacyCodeOf(one), ...one }));
 }
 
+/** How far back each namespace can go, in RFC 3339 format. */
+const Reach = z.record(z.string(), z.string());
+export type Reach = z.infer<typeof Reach>;
+
+export const reachOf = (state: BackupState | undefined): Reach => tryParseJsonAs(Reach, state?.reach) ?? {};
+
 /** Earlier releases stored no code. */
 const legacyCodeOf = ({ reason }: KeptBackup) => (reason.includes("it is a base for ") ? "LogBase" : undefined);
 
@@ -197,11 +228,12 @@ export const releasableBackupsOf = (state: BackupState | undefined): KeptBackup[
  * Returns the schedule's non-secret settings. They are copied into the ConfigMap, so that users can read them without
  * access to the Secret.
  */
-export function publicSettingsOf({ configuredAt, to, volumes, drill }: BackupSchedule) {
+export function publicSettingsOf({ configuredAt, to, volumes, drill, builtIn }: BackupSchedule) {
   const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));
   return {
     set: configuredAt,
     to,
+    ...builtIn,
     ...(drill === undefined ? {} : { drill }),
     ...(volumes === undefined ? {} : { volumes: onOrOff(volumes !== false) }),
     ...(volumes && volumes.bindMounts !== undefined ? { bindMounts: onOrOff(volumes.bindMounts) } : {}),

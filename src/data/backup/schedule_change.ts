@@ -6,7 +6,7 @@ import type { BackupSchedule, VolumeSettings } from "./schedule.ts";
 /** The settings that a user chooses. The omitted fields are bookkeeping. */
 export type ScheduleSettings = Omit<
   BackupSchedule,
-  "version" | "id" | "configuredAt" | "changedAt" | "drillSetAt" | "adopted" | "released"
+  "version" | "builtIn" | "id" | "configuredAt" | "changedAt" | "drillSetAt" | "adopted" | "released"
 >;
 
 type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined };

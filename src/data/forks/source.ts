@@ -10,7 +10,7 @@ import type { Destination } from "../backup/destination.ts";
 import { withLowWorkFactor } from "../backup/encryption.ts";
 import { withoutFutureBackups } from "../backup/future.ts";
 import { backupOwnerOf, keyFileName, manifestFileName, parseBackupName } from "../backup/names.ts";
-import { type BackupSchedule, isRunningBackup } from "../backup/schedule.ts";
+import { type BackupSchedule, isRunningBackup, objectRefOf } from "../backup/schedule.ts";
 import { hasRepository } from "../volumes/backup/destination_history.ts";
 import { type DataManifest, readManifest } from "../volumes/backup/manifest.ts";
 import { hasFailed } from "../volumes/backup/outcome.ts";
@@ -18,7 +18,7 @@ import { findPassword } from "../volumes/backup/password.ts";
 import { describeOutcome, describeProgress } from "../volumes/backup/report.ts";
 import { type Repository, repositoryName } from "../volumes/backup/repository.ts";
 import type { Snapshot } from "../volumes/backup/restic.ts";
-import { findBackupState, findSchedule } from "../volumes/backup/schedule_objects.ts";
+import { findBackupState, findScheduleInUse } from "../volumes/backup/schedule_objects.ts";
 import { takeBackup } from "../volumes/backup/take_backup.ts";
 import type { BackupProgress } from "../volumes/backup/volume_backup.ts";
 import type { ContentsSource, DataManifests } from "../volumes/restore/contents.ts";
@@ -47,7 +47,7 @@ export interface ForkSource extends ContentsSource {
 }
 
 export async function requireDestination({ client }: ForkContext): Promise<BackupSchedule> {
-  const schedule = await findSchedule(client);
+  const schedule = await findScheduleInUse(client);
   if (schedule !== undefined) return schedule;
   const message =
     'a fork gets its data from a backup, and the cluster has no backup destination. Set one with "wherry backup schedule --to DIRECTORY" or "--to s3://BUCKET"';
@@ -78,6 +78,7 @@ export async function backUpForFork(
   const work = async (destination: Destination) => {
     const { name, report } = await takeBackup({
       ...{ ...context, destination, encryption: withLowWorkFactor(schedule.encryption) },
+      builtIn: schedule.builtIn,
       owner: { cluster: await clusterTagOf(context), fork },
       volumes: { target, settings, only: new Set(items.map(({ id }) => id)), onProgress },
       onArchiveSaved() {
@@ -111,7 +112,7 @@ export async function chooseEarlierBackup(
   const [cluster, password, state] = [
     await clusterTagOf(context),
     await findPassword(client),
-    await findBackupState(client),
+    await findBackupState(client, objectRefOf(schedule)),
   ];
   const at = typeof data === "object" && "at" in data ? data.at : undefined;
   const choose = async (destination: Destination) => {

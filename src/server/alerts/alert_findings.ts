@@ -11,6 +11,7 @@ import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { backupProblem } from "../../data/backup/backup_problem.ts";
 import { BackupState, scheduleObjectRef } from "../../data/backup/schedule.ts";
 import { readBackupObjects } from "../../data/volumes/backup/read_protection.ts";
+import { findBuiltInState } from "../../data/volumes/backup/schedule_objects.ts";
 import { readNodeHealth } from "../../data/volumes/health/node_health.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -118,6 +119,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     events: events.items,
     services: [],
     backups,
+    builtInBackups: backups === "none" ? await findBuiltInState(client) : undefined,
     backupObjects: await readBackupObjects(client, { ...workloads, namespaces }),
     nodeStorage,
     certificates,

@@ -28,6 +28,7 @@ const serverOnlySettings = [
   "write-kubeconfig",
   "write-kubeconfig-mode",
   "recover",
+  "built-in-backups",
   "load-balancer-pool",
   "history-maxage",
   "history-maxsize",

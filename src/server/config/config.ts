@@ -67,6 +67,8 @@ export interface Config extends AddressSettings, NetworkSettings {
    * trash.
    */
   readonly trashRetentionMs: number;
+  /** Whether a single server without a schedule backs up to DATA-DIR-backups. */
+  readonly hasBuiltInBackups: boolean;
   /** The btrfs directory for this node's replicated volumes. */
   readonly volumePoolPath?: string | undefined;
   /** How reads are made linearizable (store/DESIGN.md). */

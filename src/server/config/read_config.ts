@@ -89,6 +89,7 @@ const Settings = z.strictObject({
       /^\d{1,5}d$/.test(text) ? Number.parseInt(text, 10) * 86_400_000 : parseNonNegativeDurationMs(text),
     )
     .pipe(z.number({ error: "must be a duration such as 12h or 7d, or 0 to turn the trash off" })),
+  "built-in-backups": z.enum(["on", "off"], { error: "must be on or off" }).default("on"),
   recover: z.enum(["snapshot", "majority"], { error: "must be snapshot or majority" }).optional(),
   ...restoreFlagShapes,
   "store-reads": z.enum(["quorum", "lease"], { error: "must be quorum or lease" }).optional(),
@@ -250,6 +251,7 @@ export function readConfig(sources: ConfigSources): Config {
     localStoragePath: values["default-local-storage-path"] ?? `${values["data-dir"]}/storage`,
     volumePoolPath: values["volume-pool-path"],
     trashRetentionMs: values["trash-retention"],
+    hasBuiltInBackups: values["built-in-backups"] === "on",
     storeReads: values["store-reads"] ?? "quorum",
     recover: values.recover,
     restoreArguments: restoreArgumentsOf(values, sourceOf),

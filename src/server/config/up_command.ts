@@ -78,6 +78,12 @@ export const upCommand: ServerCommand = {
           default: "7d",
         },
         {
+          name: "built-in-backups",
+          value: "MODE",
+          help: "Whether a single server without a backup schedule keeps a week of backups in DATA-DIR-backups: on or off",
+          default: "on",
+        },
+        {
           name: "write-kubeconfig",
           value: "FILE",
           help: "Path of the admin kubeconfig",

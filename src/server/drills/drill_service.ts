@@ -15,7 +15,7 @@ import type { DrillContext } from "../../data/forks/drills/context.ts";
 import { drill, listDrillTargets } from "../../data/forks/drills/drill.ts";
 import type { DrillTarget } from "../../data/forks/drills/targets.ts";
 import { findOriginal, objectsOfApp, readLiveNamespace } from "../../data/forks/original.ts";
-import { findSchedule } from "../../data/volumes/backup/schedule_objects.ts";
+import { findScheduleInUse } from "../../data/volumes/backup/schedule_objects.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
@@ -164,7 +164,7 @@ export class DrillService {
 async function chooseTargets(context: DrillContext, name?: string, within?: string): Promise<DrillTarget[]> {
   const { api, client } = context;
   const refusal = (message: string) => new StatusError(409, "Conflict", message);
-  if ((await findSchedule(client)) === undefined)
+  if ((await findScheduleInUse(client)) === undefined)
     throw refusal(
       "a drill restores a scheduled backup, and there is no schedule. Set one: wherry backup schedule @daily --to DIRECTORY",
     );

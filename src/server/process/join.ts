@@ -1,4 +1,5 @@
 /** `wherry join`: adds this host to a cluster, and hands the node over to systemd. See installation/DESIGN.md. */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -21,6 +22,7 @@ import { hostAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { realTerminal } from "../../env/real/terminal.ts";
 import { findWireguardProblem } from "../../node/network/real/wireguard_support.ts";
 import { wireguardAdvice } from "../../wherry_api/node/wireguard.ts";
+import { scheduleCommand } from "../../wherry_api/storage/built_in_backups.ts";
 import { joinPage } from "../config/join_command.ts";
 import { readConfig } from "../config/read_config.ts";
 import { ConfigError, flagAndEnvSettings, givenSettings } from "../config/settings.ts";
@@ -99,6 +101,8 @@ async function join(allArguments: readonly string[]): Promise<number> {
   await requireHandshake(kind, plan.dataDir);
   print(`This host has ${plan.hasJoined ? "already " : ""}joined, and ${kind.unit} starts at boot.`);
   if (role === "agent") print('To check its pod network, run "wherry doctor --nodes" on a server.');
+  if (role === "server" && !plan.hasJoined)
+    print(`Several servers take no built-in backups. Unless the cluster has a schedule, set one: ${scheduleCommand}`);
   return role === "server" ? checkNodes() : 0;
 }
 

@@ -48,6 +48,7 @@ import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import { manifestsDirectoryOf } from "../../wherry_api/cluster/manifests_report.ts";
+import { builtInDirectoryOf, builtInKeyFile } from "../../wherry_api/storage/built_in_backups.ts";
 import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory, runningNodeDataDir } from "./host.ts";
@@ -172,6 +173,10 @@ export async function removeNode(
     await print(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
   for (const path of customPaths.filter((path) => existsSync(path) && readdirSync(path).length > 0))
     await print(`Volume data was kept in ${path}. Delete it if you no longer need it.`);
+  if (existsSync(join(builtInDirectoryOf(dataDir), builtInKeyFile)))
+    await print(
+      `The built-in backups were kept in ${builtInDirectoryOf(dataDir)}. They hold the apps' data and the cluster's secrets, with their key beside them, and no longer expire. Delete that directory if you no longer need it.`,
+    );
   const preexistingEntries = (await preexistingEntriesIn(realDisk, dataDir)).filter((name) =>
     unrelatedEntries.includes(name),
   );

@@ -40,10 +40,18 @@ export function registerBackupHandlers(context: VolumeContext, { beginBase, with
     nodeBackup ??= createNodeBackup();
     return nodeBackup;
   };
-  handlers.handle(preflightOperation, async ({ images, file, exactImages }) =>
-    (await loadNodeBackup()).preflight(images, file, exactImages),
-  );
-  handlers.handle(saveOperation, async (request, context) => (await loadNodeBackup()).save(request, context));
+  const { thresholds } = config.node.eviction;
+  const roomSources = { diskStats: env.diskStats, dataDir: config.dataDir, pool, thresholds, files, runtime, clock };
+  const loadRoom = () => import("../../data/volumes/backup/built_in/room.ts");
+  handlers.handle(preflightOperation, async ({ images, file, exactImages, room }) => ({
+    ...(await (await loadNodeBackup()).preflight(images, file, exactImages)),
+    ...(room && { room: await (await loadRoom()).measureItems(roomSources, room) }),
+  }));
+  handlers.handle(saveOperation, async (request, context) => {
+    const save = async (signal: AbortSignal) => (await loadNodeBackup()).save(request, { ...context, signal });
+    if (!request.watchesRoom) return save(context.signal);
+    return (await loadRoom()).whileRoomLasts(roomSources, request.repository.to, context.signal, save);
+  });
   handlers.handle(legacyBackupOperation, async (request, context) =>
     (await loadNodeBackup()).saveLegacyRequest(request, context),
   );

@@ -93,3 +93,7 @@ export async function eventually<T>(
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
+
+/** The environment of `wherry up`. A test of the built-in backups turns them on with their flag. */
+export const nodeEnvironment = (flags: readonly string[]): NodeJS.ProcessEnv =>
+  flags.includes("--agent") ? process.env : { ...process.env, WHERRY_BUILT_IN_BACKUPS: "off" };

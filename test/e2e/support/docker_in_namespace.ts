@@ -11,7 +11,15 @@ import { join } from "node:path";
 import { dockerdCommand } from "../../../scripts/docker_releases.ts";
 import { guardDirectory } from "../../../src/data/volumes/fencing/real/guard_process.ts";
 import { markerDirectory } from "../../../src/node/docker/real/hidden_containers.ts";
-import { type CommandOptions, type CommandResult, capture, eventually, must, noDiskEviction } from "./command.ts";
+import {
+  type CommandOptions,
+  type CommandResult,
+  capture,
+  eventually,
+  must,
+  noDiskEviction,
+  nodeEnvironment,
+} from "./command.ts";
 import { killHost, processesInNamespace } from "./host_processes.ts";
 import { executable, stockKubectl } from "./node_under_test.ts";
 
@@ -167,6 +175,7 @@ export class DockerInNamespace {
       ...(options.flags ?? []),
     ];
     const node = spawn("nsenter", this.#enter(...(options.program ?? [executable]), "up", ...flags), {
+      env: nodeEnvironment(flags),
       stdio: ["ignore", "pipe", "pipe"],
     });
     this.#node = node;

@@ -9,7 +9,7 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePort } from "../../../src/env/real/real.test_support.ts";
-import { type CommandOptions, type CommandResult, capture, must, noDiskEviction } from "./command.ts";
+import { type CommandOptions, type CommandResult, capture, must, noDiskEviction, nodeEnvironment } from "./command.ts";
 
 export const root = join(import.meta.dirname, "..", "..", "..");
 export const executable = process.env.WHERRY_EXECUTABLE ?? join(root, "dist", "wherry");
@@ -65,6 +65,7 @@ export class NodeUnderTest {
     const startedAt = performance.now();
     const flags = ["--data-dir", this.dataDir, "--https-listen-port", String(this.port), "--node-name", this.nodeName];
     const child = spawn(executable, ["up", ...flags, ...noDiskEviction, ...this.flags], {
+      env: nodeEnvironment(this.flags),
       stdio: ["ignore", "pipe", "pipe"],
     });
     this.#process = child;

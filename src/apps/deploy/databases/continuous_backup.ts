@@ -193,7 +193,7 @@ export function planContinuousBackup({ observed, bundle, changes, allChanges }: 
     lastingNotes: isRequested ? lastingNotes : [],
     notes: switched.map((one) =>
       isOn(one)
-        ? noteOf`ContinuousBackupOn: ${one.next.name} restarts once, to get continuous backups. They need a backup schedule, and begin with its next backup`
+        ? noteOf`ContinuousBackupOn: ${one.next.name} restarts once, to get continuous backups. They begin with the next backup`
         : noteOf`ContinuousBackupOff: ${one.next.name} restarts without continuous backups, so later writes are only in the scheduled backups`,
     ),
     turnedOn: bundle.copyOf === undefined ? switched.filter(isOn).map(({ next }) => next.name) : [],

@@ -1,8 +1,10 @@
 /** What a rehearsal needs of its caller and of the cluster. */
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
+import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { builtInObjectRef } from "../../../wherry_api/storage/built_in_backups.ts";
 
 export async function isAdministrator(api: RestClient): Promise<boolean> {
   const spec = { resourceAttributes: { verb: "create", group: "wherry", resource: "backups" } };
@@ -12,5 +14,9 @@ export async function isAdministrator(api: RestClient): Promise<boolean> {
 }
 
 /** Needs an administrator's rights. */
-export const hasBackupDestination = async (api: RestClient): Promise<boolean> =>
-  (await findObject(api, resourcePath(secretKind, "kube-system", "wherry-backup"))) !== undefined;
+export async function hasBackupDestination(api: RestClient): Promise<boolean> {
+  const { namespace, name } = builtInObjectRef;
+  if (await findObject(api, resourcePath(secretKind, namespace, "wherry-backup"))) return true;
+  const builtInState = await findObject(api, resourcePath(configMapKind, namespace, name));
+  return builtInState !== undefined && fieldOf(builtInState, "data", "obstacle") === undefined;
+}

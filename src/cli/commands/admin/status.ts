@@ -32,7 +32,7 @@ import { walStatusesOf } from "../../../wherry_api/storage/continuous_backup.ts"
 import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { printAppStatus } from "../../apps/status.ts";
 import { drillStatus } from "../../backup/drill_report.ts";
-import { clientOf, findBackupState } from "../../backup/schedule.ts";
+import { clientOf, findBackupState, findBuiltInState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { readLastKnownVolumes, readNodeStorage } from "../../doctor/volume_info.ts";
@@ -43,6 +43,7 @@ import { sourceCounts } from "../../sources/source_details.ts";
 import { agentsText, inspectAgentIfNoKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
 import { appToJson, findingLines, formatApps, readApps, readNodeForecasts } from "../../status/apps.ts";
+import { appReaches, builtInLines, reachLines } from "../../status/backup_reach.ts";
 import { cloneReports } from "../../status/clones.ts";
 import { manifestCounts, readManifestsReports } from "../../status/manifests.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
@@ -195,10 +196,11 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       }
       const [nodes, allPods, services, deployments] = objects;
       // Ignore errors, so that a user who may not read one of these still sees the other status lines.
-      const [backupObjects, records, backups, volumes, claims, alerts] = await Promise.all([
+      const [backupObjects, records, backups, builtIn, volumes, claims, alerts] = await Promise.all([
         readBackupObjects(clientOf(api), { deployments }),
         readList(api, configMapKind, undefined, { labelSelector: recordLabel }).catch(() => []),
         findBackupState(api).catch(() => undefined),
+        findBuiltInState(api).catch(() => undefined),
         readList(api, persistentVolumeKind, undefined).catch(() => []),
         readList(api, persistentVolumeClaimKind, undefined).catch(() => []),
         alertsLine(api).catch(() => undefined),
@@ -351,6 +353,14 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         if (isOnDataDisk)
           lines.push("\tNo copy is off this server: the destination is on the same file system as the data");
       }
+      if (backups === undefined && builtIn !== undefined) {
+        const { to, last, due, obstacle, problem, volumeProblem } = builtIn;
+        Object.assign(report, { builtInBackups: { to, last, due, obstacle, problem: problem ?? volumeProblem } });
+        lines.push(...builtInLines(builtIn).map((line, index) => `${index === 0 ? "Backups:" : ""}\t${line}`));
+      }
+      const reaches = appReaches([backups, builtIn], namespaces?.map(({ metadata }) => metadata.name) ?? []);
+      if (reaches.length > 0) Object.assign(report, { backupReach: reaches });
+      lines.push(...reachLines(reaches, (backups ?? builtIn)?.to, now).map((line) => `\t${line}`));
       const continuousBackups = (backupObjects.namespaces ?? []).flatMap(walStatusesOf);
       const continuousBackupProblems = walFindings(backupObjects.namespaces);
       lines.push(...recoveryLines(continuousBackups), ...findingLines(continuousBackupProblems));

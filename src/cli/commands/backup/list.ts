@@ -9,7 +9,7 @@ import { ageOf } from "../../../lib/duration.ts";
 import { checkClientSees, openDestination } from "../../backup/destination.ts";
 import { drillTable } from "../../backup/drill_report.ts";
 import { runningBackupsAmong } from "../../backup/running_backups.ts";
-import { findBackupState, findSchedule } from "../../backup/schedule.ts";
+import { findBackupState, findScheduleInUse } from "../../backup/schedule.ts";
 import { keptBackupsText } from "../../backup/schedule_report.ts";
 import { backupAgeTable, readVolumeAges } from "../../backup/volume_ages.ts";
 import type { Cli } from "../../cli.ts";
@@ -35,7 +35,8 @@ export function define(cli: Cli) {
         throw new UsageError("--volumes lists the cluster's volumes, in any destination: omit the destination");
       if (volumes && cli.events) return cli.events.setResult({ volumes: await readVolumes() });
       if (volumes) return cli.print((await volumeTable()) ?? "The cluster has no volumes.");
-      const schedule = destinationArgument === undefined ? await findSchedule((await cli.session()).api) : undefined;
+      const schedule =
+        destinationArgument === undefined ? await findScheduleInUse((await cli.session()).api) : undefined;
       const location = destinationArgument ?? schedule?.to;
       if (location === undefined)
         throw new UsageError(

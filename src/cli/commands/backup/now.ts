@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { backupApiPath } from "../../../data/backup/archive.ts";
 import { type Encryption, withLowWorkFactor } from "../../../data/backup/encryption.ts";
 import { isSameDestination } from "../../../data/backup/schedule.ts";
-import { findScheduleToReplace } from "../../../data/volumes/backup/schedule_objects.ts";
+import { findBuiltInSchedule, findScheduleToReplace } from "../../../data/volumes/backup/schedule_objects.ts";
 import { takeBackup } from "../../../data/volumes/backup/take_backup.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
@@ -57,7 +57,19 @@ export function define(cli: Cli) {
       const cluster = await connectVolumeCluster(cli);
       const hasKey =
         (flags.passphraseFile ?? flags.recipient) !== undefined || Boolean(cli.env.environment[passphraseVariable]);
-      const schedule = await findScheduleToReplace(cluster.client);
+      const builtInSchedule = await findBuiltInSchedule(cluster.client);
+      const isBuiltIn = ({ to }: { to: string }) =>
+        flags.to !== undefined && isSameDestination(to, resolveLocation(cli, flags.to));
+      const named = builtInSchedule && isBuiltIn(builtInSchedule) ? builtInSchedule : undefined;
+      const schedule =
+        named ??
+        (await findScheduleToReplace(cluster.client)) ??
+        (flags.to === undefined ? builtInSchedule : undefined);
+      const { builtIn } = schedule ?? {};
+      if (builtIn && (flags.passphraseFile ?? flags.recipient) !== undefined)
+        throw new UsageError(
+          "the built-in backups have their own key: to use yours, name another destination with --to",
+        );
       const location = flags.to ?? schedule?.to;
       if (location === undefined)
         throw new UsageError("--to is required without a backup schedule: specify a directory or s3://BUCKET/PREFIX");
@@ -72,8 +84,9 @@ export function define(cli: Cli) {
       // Fail early if the destination is inaccessible.
       await destination.list();
       const scheduleKey = schedule && isSameDestination(schedule.to, to) ? schedule.encryption : undefined;
-      const key = hasKey ? undefined : scheduleKey;
-      if (key !== undefined) await cli.warn(`Backing up to ${to}, with the key of the schedule`);
+      const key = hasKey && !builtIn ? undefined : scheduleKey;
+      if (key !== undefined)
+        await cli.warn(`Backing up to ${to}, with the key ${builtIn ? "in that directory" : "of the schedule"}`);
       const chosen = key ?? (await readEncryptionKey(cli, flags));
       const isOfSchedule = scheduleKey !== undefined && keyText(scheduleKey) === keyText(chosen);
       // The schedule's own archives have the lighter key derivation, and the server can open no other.
@@ -97,7 +110,7 @@ export function define(cli: Cli) {
         await cli.warn("warning: like the schedule, this backup has no volume data. To save it, add --volumes");
       const output = new VolumeDataOutput(cli);
       const { report } = await takeBackup({
-        ...{ ...cluster, destination, encryption, acceptMissing, random: cli.env.random },
+        ...{ ...cluster, destination, encryption, builtIn, acceptMissing, random: cli.env.random },
         signal: new AbortController().signal,
         volumes: skipsVolumes ? undefined : { target, settings, onProgress: (progress) => output.show(progress) },
         createArchive: (hasVolumeData) =>

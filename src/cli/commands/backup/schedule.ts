@@ -11,6 +11,7 @@ import {
 import type { ScheduleChange } from "../../../data/backup/schedule_change.ts";
 import {
   findBackupState,
+  findBuiltInState,
   findSchedule,
   findScheduleToReplace,
   plannedSettings,
@@ -28,6 +29,7 @@ import { commandLimitOption, dumpLimitOption, memoryLimitOption } from "../../ba
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, parseInteger } from "../../flags.ts";
+import { builtInLines } from "../../status/backup_reach.ts";
 
 const help = `
 A setting that you do not mention stays as it is. The defaults apply to a new schedule. Each change starts a backup,
@@ -231,7 +233,11 @@ function backupNameToRelease(cli: Cli, to: string, state: BackupState | undefine
 
 async function printSchedule(cli: Cli, client: Client): Promise<void> {
   const schedule = await findSchedule(client);
-  if (schedule === undefined) return cli.print("No backups are scheduled: see wherry backup schedule --help");
+  if (schedule === undefined) {
+    await cli.print("No backups are scheduled: see wherry backup schedule --help");
+    const builtIn = await findBuiltInState(client);
+    return builtIn && cli.print(`Backups: ${builtInLines(builtIn).join("\n")}`);
+  }
   const state = await findBackupState(client);
   await printSettings(cli, client, schedule);
   await printResult(cli, state);

@@ -62,6 +62,8 @@ const DestinationRecord = z.object({
    * of that cluster's archives when this one began to use it.
    */
   isPaused: z.boolean().optional(),
+  /** True for the directory of the built-in backups, which may be deleted at any time. */
+  isBuiltIn: z.boolean().optional(),
   /** The retention policy of the last schedule that wrote to this destination. */
   retention: BackupSchedule.shape.retention,
   /** The volume settings of that schedule. */
@@ -216,7 +218,8 @@ async function inspectDestination(client: Client, destination: Destination) {
   const names = (await destination.list()).map(({ name }) => name);
   const lacksArchive = archive !== undefined && !names.some((name) => isSameOrLaterArchive(name, archive));
   const lacksRepository = repository !== undefined && !(await hasRepository(destination, repository));
-  return { names, archive, repository, lacksArchive, lacksRepository, isLossAccepted: record?.acceptsMissing === true };
+  const isLossAccepted = record?.acceptsMissing === true || record?.isBuiltIn === true;
+  return { names, archive, repository, lacksArchive, lacksRepository, isLossAccepted };
 }
 
 function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspectDestination>>): string | undefined {

@@ -257,6 +257,11 @@ export class GroupBackup {
       );
       return this.#finishMembers(new Map(), "snapshot");
     }
+    const { maxFreezeMs = Number.POSITIVE_INFINITY } = this.#group;
+    if (maxFreezeMs === 0) {
+      await this.#tryEachMember(this.#members, (member) => this.#livePass(member));
+      throw new BackupError("it was only read ahead, while its pods ran");
+    }
     const unfreezablePod = pods.find(({ freezeLimitMs }) => freezeLimitMs === 0);
     if (unfreezablePod !== undefined) {
       await this.#withPreAndPostCommands(pods, () =>
@@ -278,7 +283,7 @@ export class GroupBackup {
     // The live pass can take hours, during which the pods may have been replaced.
     const currentPods = (await this.#listContainers()).runningPods.map(parsePodSettings);
     const limits = currentPods.map(({ freezeLimitMs }) => freezeLimitMs);
-    const limitMs = limits.length === 0 ? defaultFreezeLimitMs : Math.min(...limits);
+    const limitMs = Math.min(maxFreezeMs, limits.length === 0 ? defaultFreezeLimitMs : Math.min(...limits));
     const maxStartMs =
       maxResticStartMs[currentPods.some(({ commands }) => commands.pre) ? "afterCommand" : "otherwise"];
     const summaries = await this.#withPreAndPostCommands(currentPods, () => this.#frozenPass(limitMs, maxStartMs));
@@ -344,6 +349,10 @@ export class GroupBackup {
   }
 
   #freezeLimitError(limitMs: number): BackupError {
+    if (limitMs === this.#group.maxFreezeMs)
+      return new BackupError(
+        `the second pass did not finish within ${limitMs / 1000}s. The next backup allows more time`,
+      );
     const hasPaths = this.#members.some(({ job }) => job.kind === "path");
     const alternative = hasPaths ? `leave mounts out with ${skipMountsAnnotation}` : 'use the class "replicated"';
     const advice = `raise the pod's annotation ${podAnnotations.freezeLimit}, or ${alternative}`;

@@ -10,9 +10,9 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { isInFuture } from "../../backup/future.ts";
-import { isExtraBackup, manifestFileName } from "../../backup/names.ts";
+import { isExtraBackup, manifestFileName, parseBackupName } from "../../backup/names.ts";
 import { isManagedBySchedule, type PruneOptions, type PruneResult, prune } from "../../backup/prune.ts";
-import type { BackupState, KeptBackup } from "../../backup/schedule.ts";
+import type { BackupState, KeptBackup, Reach } from "../../backup/schedule.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { listSnapshots } from "../restore/operations.ts";
@@ -22,12 +22,14 @@ import { type Base, basesIn, isAmong } from "../wal/periods.ts";
 import { type DatabaseLog, databaseLogs, expiredSegments, keptBases } from "../wal/retention.ts";
 import { forgetDamagedSegments, readStateObject } from "../wal/state_object.ts";
 import { descriptionFromLabel } from "./backup_contents.ts";
+import { segmentsWithoutBase } from "./built_in/expiry.ts";
 import { hasRepository } from "./destination_history.ts";
 import { backupsOfReleases, isExpiredForkBackup, removeExpiredForkBackups } from "./fork_backups.ts";
 import { clearLastGoodBackups } from "./last_good.ts";
 import { type DataManifest, readManifest } from "./manifest.ts";
 import { maintenanceOperation, preflightOperation } from "./operations.ts";
 import { findPassword } from "./password.ts";
+import { reachOfManifests } from "./reach.ts";
 import { type Repository, repositoryName } from "./repository.ts";
 import type { Snapshot } from "./restic.ts";
 import { backupsKeptBeyondPolicy, expiredSnapshots } from "./retention.ts";
@@ -63,6 +65,10 @@ export interface MaintenanceOptions {
    * undefined if the schedule saves no volumes and no earlier check has failed.
    */
   readonly previousCheck: CheckState | undefined;
+  /** True for the built-in backups. Whatever has lost its archive then goes too, even if it is the last copy. */
+  readonly isBuiltIn?: boolean | undefined;
+  /** True to run `restic prune` even if no snapshot is removed. */
+  readonly alwaysPrunes?: boolean | undefined;
 }
 
 export interface MaintenanceResult {
@@ -70,6 +76,7 @@ export interface MaintenanceResult {
   readonly pruned: PruneResult;
   /** The backups that are kept although the retention policy alone would delete them. */
   readonly kept: readonly KeptBackup[];
+  readonly reach?: Reach | undefined;
   /** Undefined if the destination could not be read. */
   readonly logs: readonly DatabaseLog[] | undefined;
 }
@@ -90,7 +97,7 @@ export async function maintainDestination(
   options: MaintenanceOptions,
   signal: AbortSignal,
 ): Promise<MaintenanceResult> {
-  const { destination, target, retention, previousCheck } = options;
+  const { destination, target, retention, previousCheck, isBuiltIn = false } = options;
   const problems: string[] = [];
   const recordProblem = (error: unknown) => void problems.push(describeError(error));
   let check: CheckState = { ...previousCheck };
@@ -98,6 +105,7 @@ export async function maintainDestination(
   // until the user runs `wherry backup adopt`.
   let [unadoptedCount, kept] = [0, [] as KeptBackup[]];
   let logs: DatabaseLog[] | undefined;
+  let reach: Reach | undefined;
   try {
     const password = await findPassword(cluster.client);
     const repositoryExists = password !== undefined && (await hasRepository(destination, repositoryName(password)));
@@ -142,29 +150,34 @@ export async function maintainDestination(
       const remaining = { ...wal, bases: wal.bases.filter(remains) };
       // A manifest that cannot be read may name a base.
       const expired = new Set(contents.hasAllManifests ? expiredSegments(remaining) : []);
+      if (isBuiltIn && contents.hasAllManifests)
+        for (const segment of segmentsWithoutBase(remaining, [...remainingFiles])) expired.add(segment);
+      reach = reachOfManifests([...contents.manifests.values()].filter(({ backup }) => remainingFiles.has(backup)));
       logs = databaseLogs({ ...wal, segments: wal.segments.filter((segment) => !expired.has(segment)) }, remains);
       await archive?.remove(expired, signal).catch(recordProblem);
       const isListed = isAmong(wal.segments);
       const gone = damaged.filter((segment) => !isListed(segment));
       await forgetDamagedSegments(cluster.client, gone).catch(recordProblem);
       await clearLastGoodBackups(cluster.client, target.to, (backup) => !remainingFiles.has(backup));
+      const isExpiredFork = (backup: string) =>
+        isBuiltIn ? parseBackupName(backup)?.fork !== undefined : isExpiredForkBackup(backup, forkRule);
       const isExpired = (backup: string) =>
-        !remainingFiles.has(backup) &&
-        (isManagedBySchedule(backup, retention) || isExpiredForkBackup(backup, forkRule));
+        !remainingFiles.has(backup) && (isManagedBySchedule(backup, retention) || isExpiredFork(backup));
       // `restic prune` is expensive because it rewrites data, so it normally runs once a day, after the integrity
       // check. If integrity checks are off, it runs whenever a snapshot is removed.
       // An extra backup that is no base may have filled the destination with data that nothing refers to.
       const { latestBackup } = retention;
       const isMiss = isExtraBackup(latestBackup) && !wal.bases.some(({ backup }) => backup === latestBackup);
-      const pruneMode = shouldCheck || isMiss ? "always" : previousCheck === undefined ? "if-changed" : "never";
+      const pruneMode =
+        shouldCheck || isMiss || options.alwaysPrunes ? "always" : previousCheck === undefined ? "if-changed" : "never";
       // The node knows no manifests, and would keep the last snapshot of an ephemeral item.
       const withEphemeralItems = [...contents.manifests].flatMap(([name, { items }]) =>
         contents.files.includes(name) && isExpired(name) && items.some(({ isEphemeral }) => isEphemeral) ? name : [],
       );
-      const ofForks = parseSnapshotLabels(intactRepository?.snapshots ?? [])
+      const givenUp = parseSnapshotLabels(intactRepository?.snapshots ?? [])
         .map(({ label }) => label.backup)
-        .filter((backup) => isExpiredForkBackup(backup, forkRule));
-      const released = [...(retention.schedule.released ?? []), ...withEphemeralItems, ...new Set(ofForks)];
+        .filter(isBuiltIn ? isExpired : isExpiredFork);
+      const released = [...(retention.schedule.released ?? []), ...withEphemeralItems, ...new Set(givenUp)];
       if (intactRepository !== undefined) {
         const shared = await sharedImages(destination, intactRepository, remainingFiles, contents.manifests, retention);
         const rules = { isExpired, released, shared, pruneMode } as const;
@@ -175,7 +188,7 @@ export async function maintainDestination(
     recordProblem(error);
   }
   const [problem] = problems;
-  return { check, kept, logs, pruned: problem === undefined ? { unadoptedCount } : { unadoptedCount, problem } };
+  return { check, kept, logs, reach, pruned: problem === undefined ? { unadoptedCount } : { unadoptedCount, problem } };
 }
 
 /** Lists the snapshots through the first node that can open the repository, trying ready nodes first. */

@@ -21,7 +21,35 @@ export const LocalImage = z.object({
 });
 export type LocalImage = z.infer<typeof LocalImage>;
 
+/** Asks what the built-in backups in the directory `to` have room for. */
+const RoomRequest = z.object({
+  to: z.string().startsWith("/"),
+  items: z.array(
+    z.object({
+      id: z.string(),
+      path: z.string().optional(),
+      volume: z.string().optional(),
+      imageId: z.string().optional(),
+      excludes: z.array(z.string()),
+    }),
+  ),
+});
+export type RoomRequest = z.infer<typeof RoomRequest>;
+
+const RoomResult = z.object({
+  /** The most that the directory may hold. */
+  quotaBytes: z.number(),
+  /** The most that may be written now. */
+  writableBytes: z.number(),
+  /** The items' sizes by ID. An item whose data is missing has none. */
+  sizes: z.record(z.string(), z.number()),
+  /** The bind mounts that share a file system with neither the data directory nor the backups. They have no size. */
+  elsewhere: z.array(z.string()),
+});
+export type RoomResult = z.infer<typeof RoomResult>;
+
 const PreflightRequest = z.object({
+  room: RoomRequest.optional(),
   images: z.array(z.string()),
   /** If absent, as from an earlier release, the node leaves out the images that it can pull again. */
   exactImages: z.array(ExactImage).optional(),
@@ -36,6 +64,7 @@ const PreflightResult = z.object({
   /** The requested images for which Docker returned an error. */
   imageProblems: z.array(z.object({ image: z.string(), problem: z.string(), isInvalidName: z.boolean() })).optional(),
   hasFile: z.boolean(),
+  room: RoomResult.optional(),
   /** The archives whose data the node is saving. Absent if it runs an earlier release. */
   runningBackups: z.array(z.string()).optional(),
 });
@@ -91,7 +120,13 @@ const PathJob = z.object({
 const StorageJob = z.discriminatedUnion("kind", [VolumeJob, PathJob]);
 export type StorageJob = z.infer<typeof StorageJob>;
 
-const GroupJob = z.object({ id: z.string(), namespace: z.string(), members: z.array(StorageJob) });
+const GroupJob = z.object({
+  id: z.string(),
+  namespace: z.string(),
+  members: z.array(StorageJob),
+  /** Lowers the pods' own freeze limit. With 0, the group is only read while its pods run. */
+  maxFreezeMs: z.int().nonnegative().optional(),
+});
 export type GroupJob = z.infer<typeof GroupJob>;
 
 /**
@@ -114,6 +149,8 @@ const SaveRequest = Jobs.extend({
   // The maximum duration of a pod's backup command, such as pg_dump.
   commandLimitMs: z.int().positive().optional(),
   dumpLimitBytes: z.int().positive().optional(),
+  /** True for a built-in backup, which the node stops before it fills the disk. */
+  watchesRoom: z.boolean().optional(),
 });
 export type SaveRequest = z.infer<typeof SaveRequest>;
 

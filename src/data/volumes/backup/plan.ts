@@ -21,6 +21,8 @@ export interface BackupSettings {
   readonly publicImages?: boolean | undefined;
   readonly commandLimitMs?: number | undefined;
   readonly dumpLimitBytes?: number | undefined;
+  /** The longest freeze of a group whose last backup was not inconsistent. */
+  readonly maxFreezeMs?: number | undefined;
 }
 
 /** Returns why the backup will not contain the item, or undefined if a node should save it. */
@@ -48,13 +50,15 @@ export function reasonToLeaveOut(
  * Builds the jobs for `items`, which must all be on one node. Volumes and paths that are used by the same pods form a
  * group, and are saved together.
  */
-export function jobsOf(items: readonly Item[], statuses: ItemStatuses): Jobs {
+export function jobsOf(items: readonly Item[], statuses: ItemStatuses, maxFreezeMs?: number): Jobs {
+  const wasInconsistent = (item: Item) => backupStatusOfItem(item, statuses)?.lastAttempt.result === "inconsistent";
   const storageItems = items.filter(({ kind }) => kind !== "dump" && kind !== "image");
   return {
     groups: [...Map.groupBy(storageItems, ({ group }) => group)].map(([id, members]) => ({
       id,
       namespace: members[0]?.namespace ?? "",
       members: members.map((item) => storageJob(item, statuses)),
+      ...(maxFreezeMs !== undefined && (maxFreezeMs === 0 || !members.some(wasInconsistent)) && { maxFreezeMs }),
     })),
     dumps: items.flatMap(({ kind, id, title, namespace = "", workloads: [workload] }) =>
       kind === "dump" && workload?.pod !== undefined

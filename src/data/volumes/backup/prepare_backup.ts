@@ -18,8 +18,10 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { normalizedTag } from "../../../node/images/exchange.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Encryption } from "../../backup/encryption.ts";
+import type { BuiltInSettings } from "../../backup/schedule.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { groupsOfExtraBackup } from "../wal/extra_backup.ts";
+import { selectBuiltInItems } from "./built_in/selection.ts";
 import { hasRepository, lastIntegrityCheck } from "./destination_history.ts";
 import { readImagesInUse, type UsedImage } from "./images_in_use.ts";
 import type { LocalImage } from "./operations.ts";
@@ -42,6 +44,8 @@ export interface VolumeBackupOptions extends PreflightOptions {
   readonly only?: ReadonlySet<string> | undefined;
   /** For an extra backup: the namespaces whose databases have asked for it. */
   readonly extraFor?: readonly string[] | undefined;
+  /** Set if the destination is the directory of the built-in backups. */
+  readonly builtIn?: BuiltInSettings | undefined;
 }
 
 export interface PreparedBackup {
@@ -65,7 +69,7 @@ const newCopyMs = 7 * 86_400_000;
  * repository's password.
  */
 export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise<PreparedBackup> {
-  const { client, random, destination, settings, only, extraFor } = options;
+  const { client, random, destination, settings, only, extraFor, builtIn } = options;
   const inventoryInput = await readInventoryInput(client);
   const statuses = await readItemStatuses(client);
   const itemsToSave = (items: readonly Item[]) =>
@@ -84,7 +88,8 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const isPlanned = ({ id, kind, group }: Item) =>
     extraGroups === undefined || (kind !== "dump" && (extraGroups.has(group) || !data.some((one) => one.id === id)));
   const nodes = await checkNodes(options, wanted.filter(isPlanned), images);
-  const items = itemsOf({ ...inventoryInput, localImages: localImagesOf(nodes, images, statuses) });
+  const allItems = itemsOf({ ...inventoryInput, localImages: localImagesOf(nodes, images, statuses) });
+  const items = builtIn ? await selectBuiltInItems({ ...options, ...builtIn, statuses }, allItems) : allItems;
   const nodeProblems = new Map(nodes.flatMap(({ name, nodeProblem }) => (nodeProblem ? [[name, nodeProblem]] : [])));
   const canSaveAnyItem = itemsToSave(items).some(({ node = "" }) => !nodeProblems.has(node));
   const password = canSaveAnyItem ? await ensurePassword(client, random) : await findPassword(client);
@@ -148,6 +153,7 @@ async function checkNodes(options: VolumeBackupOptions, items: readonly Item[], 
   const allNodes = images.length === 0 ? [] : (await options.client.listAll(nodeKind)).items;
   const nodesWithItems = new Set(items.flatMap(({ node }) => node ?? []));
   const names = new Set([...allNodes.map(({ metadata }) => metadata.name), ...nodesWithItems]);
+  for (const name of names) if (options.builtIn && name !== options.builtIn.node) names.delete(name);
   const nodes = await Promise.all([...names].map((name) => checkNode(options, name, images)));
   const savingNodeNames = nodes
     .filter(

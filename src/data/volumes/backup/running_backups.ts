@@ -2,7 +2,7 @@
 
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
-import { backupOwnerOf, keyFileName, manifestFileName, parseBackupName } from "../../backup/names.ts";
+import { backupOwnerOf, builtInWriter, keyFileName, manifestFileName, parseBackupName } from "../../backup/names.ts";
 import { isRunningBackup } from "../../backup/schedule.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { preflightOperation } from "./operations.ts";
@@ -24,14 +24,13 @@ async function runningScheduled({ client }: VolumeCluster, files: readonly strin
   return recent.filter((name) => parseBackupName(name)?.owner?.cluster === cluster);
 }
 
-/** The nodes are asked, because a stored mark would outlive a command that is killed. */
+/** Also finds built-in backups. The nodes are asked, because a stored mark would outlive a command that is killed. */
 async function runningManual({ client, nodeRpc }: VolumeCluster, files: readonly string[]): Promise<string[]> {
   const names = new Set(files);
   const unfinished = files
     .filter(parseBackupName)
-    .filter(
-      (name) => !parseBackupName(name)?.owner && names.has(keyFileName(name)) && !names.has(manifestFileName(name)),
-    );
+    .filter((name) => (parseBackupName(name)?.owner?.writer ?? builtInWriter) === builtInWriter)
+    .filter((name) => names.has(keyFileName(name)) && !names.has(manifestFileName(name)));
   if (unfinished.length === 0) return [];
   const replies = await Promise.all(
     (await client.listAll(nodeKind)).items.map(({ metadata: { name } }) =>

@@ -7,12 +7,14 @@ import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Kind, KubeObject } from "../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
+import { builtInObjectRef } from "../../../wherry_api/storage/built_in_backups.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { policyOf } from "../../backup/retention.ts";
 import {
   BackupSchedule,
   BackupState,
   isSameDestination,
+  objectRefOf,
   publicSettingsOf,
   readSchedule,
   scheduleIdOf,
@@ -36,6 +38,16 @@ export async function findSchedule(client: Client): Promise<BackupSchedule | und
   return secret && readSchedule(secret.data);
 }
 
+/** Returns the schedule of the built-in backups, which exists while they run and while any are left. */
+export async function findBuiltInSchedule(client: Client): Promise<BackupSchedule | undefined> {
+  const secret = await client.get(secretKind, builtInObjectRef).catch(ignoreNotFound);
+  return secret && readSchedule(secret.data);
+}
+
+/** Returns the schedule whose destination the cluster uses: the owner's, or else the built-in one. */
+export const findScheduleInUse = async (client: Client): Promise<BackupSchedule | undefined> =>
+  (await findSchedule(client)) ?? findBuiltInSchedule(client);
+
 /**
  * Returns the current schedule, for a caller that is about to replace it. An unparsable schedule is treated as missing.
  */
@@ -47,20 +59,23 @@ export function findScheduleToReplace(client: Client): Promise<BackupSchedule | 
 }
 
 /** The results of scheduled backups. Undefined if there is no schedule. */
-export async function findBackupState(client: Client): Promise<BackupState | undefined> {
-  const found = await client.get(configMapKind, scheduleObjectRef).catch(ignoreNotFound);
+export async function findBackupState(client: Client, ref = scheduleObjectRef): Promise<BackupState | undefined> {
+  const found = await client.get(configMapKind, ref).catch(ignoreNotFound);
   return found && BackupState.safeParse(found.data).data;
 }
 
-export function writeBackupState(client: Client, state: BackupState): Promise<void> {
+export const findBuiltInState = (client: Client) => findBackupState(client, builtInObjectRef);
+
+export function writeBackupState(client: Client, state: BackupState, ref = scheduleObjectRef): Promise<void> {
   const data: Record<string, string> = {};
   for (const [name, value] of Object.entries(state)) if (value !== undefined) data[name] = value;
-  return createOrReplace(client, configMapKind, { metadata: scheduleObjectRef, data });
+  return createOrReplace(client, configMapKind, ref, { metadata: ref, data });
 }
 
 export function writeSchedule(client: Client, schedule: BackupSchedule): Promise<void> {
-  return createOrReplace(client, secretKind, {
-    metadata: scheduleObjectRef,
+  const ref = objectRefOf(schedule);
+  return createOrReplace(client, secretKind, ref, {
+    metadata: ref,
     stringData: { [scheduleKey]: serializeSchedule(schedule) },
   });
 }
@@ -71,11 +86,12 @@ export async function plannedSettings(
   oldSchedule: BackupSchedule | undefined,
   change: ScheduleChange,
 ): Promise<ScheduleSettings> {
-  return applyChange(
-    oldSchedule,
-    change,
-    change.to === undefined ? undefined : await findDestinationRecord(client, change.to),
-  );
+  const record = change.to === undefined ? undefined : await findDestinationRecord(client, change.to);
+  if (record?.isBuiltIn)
+    throw new BackupError(
+      `${record.to} has the built-in backups and their key, and is lost with this server. Choose another disk, a share or a bucket`,
+    );
+  return applyChange(oldSchedule, change, record);
 }
 
 export interface ScheduleActions {
@@ -133,10 +149,10 @@ export async function setSchedule(
   if (oldSchedule !== undefined) await saveToHistory(client, oldSchedule);
   if (acceptMissing === true) await updateDestinationRecord(client, settings.to, { acceptsMissing: true });
   // `kept` lists the backups that outlive the retention policy, and `due` is the time of the next backup.
-  const { kept, onDataDisk } = (sameDestinationSchedule && (await findBackupState(client))) ?? {};
+  const { kept, onDataDisk, reach } = (sameDestinationSchedule && (await findBackupState(client))) ?? {};
   const check = await lastIntegrityCheck(client, settings.to);
   const paused = (await findDestinationRecord(client, settings.to))?.isPaused ? "true" : undefined;
-  const state = { ...publicSettingsOf(schedule), ...check, kept, onDataDisk, due: configuredAt };
+  const state = { ...publicSettingsOf(schedule), ...check, kept, onDataDisk, reach, due: configuredAt };
   await writeBackupState(client, { ...state, paused });
   await writeSchedule(client, schedule);
   return schedule;
@@ -174,8 +190,12 @@ async function saveToHistory(client: Client, schedule: BackupSchedule): Promise<
 }
 
 /** Replaces the object in one write, so that an interruption cannot leave the cluster without a schedule. */
-async function createOrReplace<T extends KubeObject>(client: Client, kind: Kind<T>, object: NoInfer<T>): Promise<void> {
-  if ((await client.get(kind, scheduleObjectRef).catch(ignoreNotFound)) !== undefined)
-    await client.update(kind, object);
+async function createOrReplace<T extends KubeObject>(
+  client: Client,
+  kind: Kind<T>,
+  ref: typeof scheduleObjectRef,
+  object: NoInfer<T>,
+): Promise<void> {
+  if ((await client.get(kind, ref).catch(ignoreNotFound)) !== undefined) await client.update(kind, object);
   else await client.create(kind, object);
 }

@@ -2,11 +2,13 @@
 
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
+import { scheduleCommand } from "../../../wherry_api/storage/built_in_backups.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
-import { type ForkOwner, incompleteMarkName, type Owner } from "../../backup/names.ts";
+import { builtInWriter, type ForkOwner, incompleteMarkName, type Owner } from "../../backup/names.ts";
 import { type SavedBackup, saveBackup } from "../../backup/save.ts";
 import { WalArchive } from "../wal/archive.ts";
+import { readClusterTag } from "./cluster_tag.ts";
 import { addBackupToHistory, checkDestination } from "./destination_history.ts";
 import { findPassword } from "./password.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "./prepare_backup.ts";
@@ -41,7 +43,13 @@ export interface TakenBackup {
  * instead, because it must not cost the backup of the cluster's objects.
  */
 export async function takeBackup(options: TakeBackupOptions): Promise<TakenBackup> {
-  const { client, clock, signal, encryption, owner, volumes } = options;
+  const { client, clock, signal, encryption, volumes, builtIn } = options;
+  if (builtIn?.obstacle !== undefined)
+    throw new BackupError(
+      `the built-in backups do not run, because ${builtIn.obstacle}. To set a destination, run: ${scheduleCommand}`,
+    );
+  // A manual backup among the built-in ones has their owner, so that it expires with them.
+  const owner = options.owner ?? (builtIn && { cluster: await readClusterTag(client), writer: builtInWriter });
   const { withTimeLimit = (step) => step(options.destination) } = options;
   await withTimeLimit((destination) => checkDestination(client, destination, options));
 

@@ -13,6 +13,7 @@ import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { keyFileName } from "../../backup/names.ts";
+import type { BuiltInSettings } from "../../backup/schedule.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { saveOnLegacyNode } from "./legacy_rpc.ts";
@@ -70,6 +71,7 @@ interface Options extends VolumeCluster {
   readonly signal: AbortSignal;
   readonly onProgress?: (progress: BackupProgress) => void;
   readonly only?: ReadonlySet<string> | undefined;
+  readonly builtIn?: BuiltInSettings | undefined;
 }
 
 export class VolumeBackup {
@@ -166,8 +168,9 @@ export class VolumeBackup {
     const { commandLimitMs, dumpLimitBytes } = settings;
     const pendingSaves: Promise<boolean>[] = [];
     const requests = [...itemsByNode].map(([node, items]) => {
-      const jobs = jobsOf(items, this.#plan.statuses);
-      return { node, items, request: { repository, backup, commandLimitMs, dumpLimitBytes, ...jobs } };
+      const jobs = jobsOf(items, this.#plan.statuses, settings.maxFreezeMs);
+      const limits = { commandLimitMs, dumpLimitBytes, ...(this.#options.builtIn && { watchesRoom: true }) };
+      return { node, items, request: { repository, backup, ...limits, ...jobs } };
     });
     for (const { node, items, request } of requests) {
       // Start the next node only after this one has opened the repository, so that two nodes never both create it.

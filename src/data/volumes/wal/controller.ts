@@ -21,7 +21,7 @@ import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import { isSameDestination } from "../../backup/schedule.ts";
 import { listDestinationRecords } from "../backup/destination_history.ts";
 import { findPassword } from "../backup/password.ts";
-import { findScheduleToReplace } from "../backup/schedule_objects.ts";
+import { findBuiltInSchedule, findScheduleToReplace } from "../backup/schedule_objects.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { DatabaseState, type FinishedBackup } from "./database_state.ts";
@@ -57,6 +57,8 @@ export class WalController {
   #idleAt: string | undefined;
   /** True until a restored cluster adopts the destination. Its periods are those of its archive, and out of date. */
   #isPaused = false;
+  /** Why the built-in backups take no log. */
+  #builtInObstacle: string | undefined;
 
   constructor(options: WalControllerOptions) {
     this.#options = options;
@@ -117,8 +119,12 @@ export class WalController {
     const copies = (input.namespaces ?? []).filter((one) => isFork(one) || isMarkedAsCopy(one));
     const isCopy = (one: Observed<Deployment>) =>
       copies.some(({ metadata }) => metadata.name === one.metadata.namespace);
+    // Only the server that has the built-in backups can write to them.
+    const isOutOfReach = (one: Observed<Deployment>) =>
+      target?.builtIn !== undefined &&
+      (runningPodOf(one, input)?.spec.nodeName ?? target.builtIn.node) !== target.builtIn.node;
     const isShipped = (one: Observed<Deployment>) =>
-      target !== undefined && hasContinuousBackupMark(one) && !isCopy(one);
+      target !== undefined && hasContinuousBackupMark(one) && !isCopy(one) && !isOutOfReach(one);
     const requests = new Map<string, SyncRequest>();
     for (const deployment of databases) {
       const [database, pod] = [databaseIdOf(deployment), runningPodOf(deployment, input)];
@@ -139,6 +145,7 @@ export class WalController {
           series,
           isEnded,
           mounts,
+          ...(target.builtIn && { needsSmallSegments: true }),
         });
       }
     }
@@ -175,15 +182,21 @@ export class WalController {
       if (!hasContinuousBackupMark(deployment) && state.stored.periods.length === 0) continue;
       states.set(database, state);
       let waitsFor = state.waitsFor();
-      if (target === undefined && hasContinuousBackupMark(deployment))
-        waitsFor = this.#isPaused ? 'you run "wherry backup adopt"' : '"wherry backup schedule" saves its volume';
+      if (!isShipped(deployment) && hasContinuousBackupMark(deployment)) {
+        const cause = this.#builtInObstacle === undefined ? "" : `, because ${this.#builtInObstacle}`;
+        waitsFor = this.#isPaused
+          ? 'you run "wherry backup adopt"'
+          : `"wherry backup schedule" saves its volume${cause}`;
+      }
+      const isBuiltIn = target?.builtIn !== undefined || this.#builtInObstacle !== undefined;
       statuses.push({
         namespace,
         app,
         service,
         periods: this.#isPaused ? [] : state.periods(nowMs),
         waitsFor,
-        problem: state.problem(nowMs),
+        // Nobody has chosen the built-in backups, so they raise no finding.
+        problem: isBuiltIn ? undefined : state.problem(nowMs),
       });
     }
     this.#states = states;
@@ -196,9 +209,11 @@ export class WalController {
   /** Undefined if no log may be stored. `repository` is undefined until a backup has created it. */
   async #findTarget() {
     const { client } = this.#options;
-    const schedule = await findScheduleToReplace(client);
+    const schedule = (await findScheduleToReplace(client)) ?? (await findBuiltInSchedule(client));
     this.#isPaused = false;
-    if (!schedule?.volumes) return undefined;
+    const { builtIn } = schedule ?? {};
+    this.#builtInObstacle = builtIn?.obstacle ?? builtIn?.logObstacle;
+    if (!schedule?.volumes || this.#builtInObstacle !== undefined) return undefined;
     const records = await listDestinationRecords(client);
     const record = records.find(({ to }) => isSameDestination(to, schedule.to));
     // Until a backup has checked it, another name may lead to the original's destination.
@@ -206,7 +221,8 @@ export class WalController {
     if (this.#isPaused) return undefined;
     const password = record?.repository === undefined ? undefined : await findPassword(client);
     const to = schedule.to.replace(/(?<=.)\/+$/, "");
-    return { settings: schedule.volumes, repository: password ? { to, s3: schedule.s3, password } : undefined };
+    const repository = password ? { to, s3: schedule.s3, password } : undefined;
+    return { settings: schedule.volumes, repository, builtIn };
   }
 
   async #syncNodes(requests: ReadonlyMap<string, SyncRequest>, signal: AbortSignal) {

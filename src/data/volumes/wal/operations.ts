@@ -47,6 +47,8 @@ const Assignment = PodContainer.extend({
   series: Series.optional(),
   /** True if that series must not continue. */
   isEnded: z.boolean(),
+  /** True for the built-in backups, which store no log whose segments are larger than 1 MB. */
+  needsSmallSegments: z.boolean().optional(),
   /** The node finds the mount that has the data directory. `saved` is absent if the schedule does not save it. */
   mounts: z.array(
     z.object({

@@ -75,6 +75,7 @@ while read -r command a b; do
   answer=
   case $command in
     used) answer=$(size wherry_wal) ;;
+    segment) files=(pg_wal/????????????????????????) && answer=$(stat -c %s "\${files[0]}") ;;
     allow)
       allowance=$a segments=(wherry_wal/[0-9]*) used=$(size wherry_wal)
       [ ! -e wherry_wal/allowance ] || [ "$(<wherry_wal/allowance)" = "$a" ] || put allowance "$a"

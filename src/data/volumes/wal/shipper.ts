@@ -35,6 +35,7 @@ const readingIntervalMs = 50_000;
 /** While memory is short, a log that has not changed is read only after this time. It is behind after five minutes. */
 const restMs = 180_000;
 const maxSegmentBytes = 80e6;
+const smallSegmentBytes = 2 ** 20;
 /** PostgreSQL archives a closed segment at once, so after this time the script is missing. */
 const archiveLimitMs = 120_000;
 const blankLimitS = 90;
@@ -154,6 +155,8 @@ export class Shipper {
       .sort((a, b) => b.mountPath.length - a.mountPath.length);
     if (mount?.saved === undefined || !isWithin(directory, mount.mountPath))
       throw new BackupError(`the schedule does not save ${directory} and its log as one volume`);
+    if (this.assignment.needsSmallSegments && Number(await feeder.ask("segment")) > smallSegmentBytes)
+      throw new BackupError("built-in backups store no log with 16 MB segments: set a backup schedule");
     const { item, location, formerPlace } = mount.saved;
     const dataPath = `${mount.subPath}/${directory.slice(mount.mountPath.length)}`.split("/").filter(Boolean).join("/");
     const place = hashOf(`${mount.saved.place} ${dataPath} ${identity}`);

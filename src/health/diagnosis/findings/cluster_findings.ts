@@ -12,6 +12,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { legacyNetworkFix } from "../../../wherry_api/node/legacy_text.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { networkFixAnnotation } from "../../../wherry_api/node/pod_network.ts";
+import { type BuiltInSummary, scheduleCommand } from "../../../wherry_api/storage/built_in_backups.ts";
 import { quoted, wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import { outsideForks } from "../outside_forks.ts";
@@ -55,6 +56,7 @@ export interface ClusterSnapshot {
   readonly events?: readonly Observed<Event>[];
   readonly services: readonly Observed<Service>[];
   readonly backups: BackupScheduleStatus;
+  readonly builtInBackups?: BuiltInSummary | undefined;
   readonly backupObjects?: BackupObjects | undefined;
   /** The storage reports from the nodes that have volumes. Nodes that did not respond are omitted. */
   readonly nodeStorage?: readonly NodeStorage[];
@@ -249,16 +251,29 @@ function clockFindings({ leases, nodes, nowMs }: ClusterSnapshot): Finding[] {
   });
 }
 
-function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
+function noBackupText(builtIn: BuiltInSummary | undefined): Pick<Finding, "finding" | "risk"> {
+  const risk = "a disk failure or a wrong command can destroy everything in the cluster";
+  const finding = "the cluster is not backed up";
+  if (builtIn?.obstacle !== undefined)
+    return { finding: `${finding}, and the built-in backups do not run, because ${builtIn.obstacle}`, risk };
+  if (builtIn?.problem !== undefined)
+    return { finding: `${finding}, and the last built-in backup failed: ${builtIn.problem}`, risk };
+  if (builtIn?.last === undefined) return { finding, risk };
+  return {
+    finding: `no backup is off this server: it has only the built-in backups in ${builtIn.to}`,
+    risk: "a disk failure destroys the data together with its backups",
+  };
+}
+
+function backupFindings({ backups, builtInBackups, servers }: ClusterSnapshot): Finding[] {
   if (backups === undefined) return [];
   if (backups === "none")
     return [
       {
         id: "NoBackup",
         severity: (servers?.members.length ?? 1) > 1 ? "medium" : "high",
-        finding: "the cluster is not backed up",
-        risk: "a disk failure or a wrong command can destroy everything in the cluster",
-        command: 'wherry backup schedule "0 3 * * *" --to /mnt/backups',
+        ...noBackupText(builtInBackups),
+        command: scheduleCommand,
         autoFixable: false,
       },
     ];

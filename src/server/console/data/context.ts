@@ -1,6 +1,6 @@
 import { BackupError } from "../../../data/backup/backup_error.ts";
 import type { BackupSchedule } from "../../../data/backup/schedule.ts";
-import { findSchedule } from "../../../data/volumes/backup/schedule_objects.ts";
+import { findScheduleInUse } from "../../../data/volumes/backup/schedule_objects.ts";
 import type { VolumeCluster } from "../../../data/volumes/cluster.ts";
 import type { Disk } from "../../../env/disk.ts";
 import type { Random } from "../../../env/random.ts";
@@ -22,7 +22,7 @@ export interface BackupContext extends VolumeCluster {
 }
 
 export async function requireSchedule({ client }: BackupContext): Promise<BackupSchedule> {
-  const schedule = await findSchedule(client);
+  const schedule = await findScheduleInUse(client);
   if (schedule !== undefined) return schedule;
   throw new BackupError("the cluster has no backup destination, because no backups are scheduled. Set them up first");
 }

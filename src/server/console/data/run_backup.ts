@@ -35,6 +35,7 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
     const { report } = await takeBackup({
       ...{ ...context, signal, destination: destinations.open(schedule, signal) },
       encryption: withLowWorkFactor(schedule.encryption),
+      builtIn: schedule.builtIn,
       volumes: volumes
         ? { target: { to, s3, memoryLimitBytes: volumes.memoryLimitBytes }, settings: volumes, onProgress }
         : undefined,

@@ -56,10 +56,11 @@ function shopObjects(storage: object, claimName = "data") {
   });
 }
 
-function createHost(sim: Simulation, name: string, previous?: SimulatedNode) {
+function createHost(sim: Simulation, name: string, previous?: SimulatedNode, flags: readonly string[] = []) {
   const { clock } = sim;
   const node = new SimulatedNode(sim, {
     name,
+    flags,
     ...(previous && { backups: previous.backups, address: "198.51.100.9" }),
   });
   const { postgres } = node;
@@ -154,6 +155,20 @@ async function startShop(sim: Simulation, storage: object = onClaim("data"), fla
   await host.untilPeriods(1);
   return host;
 }
+
+test("without a schedule, the built-in backups restore a database to a second", () =>
+  simulate(1, async (sim) => {
+    const shop = createHost(sim, "n1", undefined, ["--built-in-backups", "on"]);
+    shop.node.files.mountPoints = [];
+    await shop.start();
+    await shop.wherry("apply -f -", 0, shopObjects(onClaim("data")));
+    await shop.insert("first");
+    await shop.untilPeriods(1);
+    const at = await shop.insert("order");
+    await shop.insert("mistake");
+    await shop.wherry(`restore /var/lib/wherry-backups -n shop --in-place --at ${at} --timeout 0`);
+    expect(await shop.rows()).toEqual(["first", "order"]);
+  }));
 
 test.each([
   ["a volume", undefined],

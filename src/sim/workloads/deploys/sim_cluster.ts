@@ -53,9 +53,10 @@ export class SimCluster implements DeployCluster {
   /** The paths that were last written to each checkout. */
   readonly #writtenPaths = new Map<string, string[]>();
 
-  constructor(sim: Simulation) {
+  constructor(sim: Simulation, serverFlags: readonly string[] = []) {
     this.#sim = sim;
-    const node = new SimulatedNode(sim, { images: [], registry: images.map(imageName), flags: ["--disable", "dns"] });
+    const flags = ["--disable", "dns", ...serverFlags];
+    const node = new SimulatedNode(sim, { images: [], registry: images.map(imageName), flags });
     const declaresVolume = (image: string) =>
       node.docker.images().some(({ id, tags }) => [id, ...tags].includes(image) && /store/.test(tags.join()));
     this.#volumes = new SimDockerVolumes(node.docker, node.files, (image) =>

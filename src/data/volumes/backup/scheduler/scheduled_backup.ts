@@ -6,12 +6,13 @@ import { sleep } from "../../../../env/clock.ts";
 import type { Env } from "../../../../env/env.ts";
 import { namespaceKind } from "../../../../kinds/core/namespace.ts";
 import { withLowWorkFactor } from "../../../backup/encryption.ts";
-import { backupOwnerOf } from "../../../backup/names.ts";
+import { backupOwnerOf, builtInWriter } from "../../../backup/names.ts";
 import type { PruneResult } from "../../../backup/prune.ts";
 import {
   type BackupSchedule,
   destinationAt,
   type KeptBackup,
+  type Reach,
   scheduleIdOf,
   type VolumeState,
 } from "../../../backup/schedule.ts";
@@ -49,11 +50,13 @@ export interface BackupResult {
   /** The backups that are kept beyond the retention policy. */
   readonly kept?: readonly KeptBackup[];
   readonly volumes?: VolumeState;
+  readonly reach?: Reach | undefined;
   readonly logs?: readonly DatabaseLog[] | undefined;
 }
 
 /** After a power failure, a missed backup starts at once, possibly before the nodes are running. */
 const nodeWaitMs = 120_000;
+const builtInFreezeMs = 2000;
 
 export async function runScheduledBackup(
   dependencies: BackupDependencies,
@@ -61,14 +64,18 @@ export async function runScheduledBackup(
 ): Promise<BackupResult> {
   const { client, clock } = dependencies;
   const { schedule, signal, reportProgress, extraFor } = attempt;
-  const { to, s3, volumes } = schedule;
+  const { to, s3, volumes, builtIn } = schedule;
   // A server without a schedule never needs this code.
   const { takeBackup } = await import("../take_backup.ts");
   const { describeProgress, summariseProblems } = await import("../report.ts");
   const storeClusterId = dependencies.storeClusterId();
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   // The owner ID goes into the backup's file name, so that a schedule prunes only its own backups.
-  const owner = backupOwnerOf(metadata.uid, storeClusterId, scheduleIdOf(schedule));
+  const owner = {
+    ...backupOwnerOf(metadata.uid, storeClusterId, scheduleIdOf(schedule)),
+    ...(builtIn && { writer: builtInWriter }),
+  };
+  const settings = volumes && { ...volumes, ...(builtIn && { maxFreezeMs: builtInFreezeMs }) };
   const destination = destinationAt(to, s3, dependencies, signal);
   // While volume backups are turned off, `pausedVolumes` holds their previous settings.
   const target = { to, s3, memoryLimitBytes: (volumes || schedule.pausedVolumes)?.memoryLimitBytes };
@@ -83,7 +90,8 @@ export async function runScheduledBackup(
   const { name, report } = await takeBackup({
     ...{ ...dependencies, destination, owner: { ...owner, isExtra: extraFor !== undefined }, signal },
     encryption: withLowWorkFactor(schedule.encryption),
-    volumes: volumes ? { target, settings: volumes, onProgress, ...timing } : undefined,
+    builtIn,
+    volumes: settings ? { target, settings, onProgress, ...timing } : undefined,
     onArchiveProgress: reportProgress,
     onArchiveSaved: () => void keepAliveUntil(saving.signal),
   }).finally(() => saving.abort());
@@ -98,6 +106,7 @@ export async function runScheduledBackup(
   const maintenanceOptions = {
     destination,
     target,
+    isBuiltIn: builtIn !== undefined,
     retention: { schedule: currentSchedule, owner, storeClusterId, latestBackup: name },
     previousCheck:
       report !== undefined || checkProblem !== undefined ? { checked, checkedPart, checkProblem } : undefined,
@@ -105,7 +114,7 @@ export async function runScheduledBackup(
   const maintaining = new AbortController();
   void keepAliveUntil(maintaining.signal);
   const maintenance = maintainDestination(dependencies, maintenanceOptions, signal);
-  const { check, pruned, kept, logs } = await maintenance.finally(() => maintaining.abort());
+  const { check, pruned, kept, logs, reach } = await maintenance.finally(() => maintaining.abort());
   const volumeState = { volumeProblem: report && summariseProblems(report), ...check };
-  return { name, isOnDataDisk, pruned, kept, logs, volumes: volumeState };
+  return { name, isOnDataDisk, pruned, kept, logs, reach, volumes: volumeState };
 }

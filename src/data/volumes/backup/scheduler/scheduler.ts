@@ -24,12 +24,12 @@ import {
   type BackupSchedule,
   BackupState,
   type KeptBackup,
+  objectRefOf,
   publicSettingsOf,
-  scheduleObjectRef,
 } from "../../../backup/schedule.ts";
 import type { WalController } from "../../wal/controller.ts";
 import { lastArchive } from "../destination_history.ts";
-import { findSchedule } from "../schedule_objects.ts";
+import { findScheduleInUse } from "../schedule_objects.ts";
 import {
   type BackupAttempt,
   type BackupDependencies,
@@ -49,6 +49,9 @@ export interface ScheduledBackupsOptions extends BackupDependencies {
 
 const pollMs = 15_000;
 const retryMs = 10 * 60_000;
+const builtInRetryMs = 60 * 60_000;
+/** The built-in backups begin during an app's first deploy, which their first one should not disturb. */
+const builtInDelayMs = 90_000;
 /**
  * The retry delay if an attempt failed because earlier backups are missing from the destination. Such an attempt writes
  * nothing, so it is cheap to retry often.
@@ -83,11 +86,15 @@ export function dueAt(
   nowMs: number,
 ): number | undefined {
   if (state?.paused !== undefined) return undefined;
-  const configuredMs = Math.min(Date.parse(schedule.configuredAt), nowMs);
+  const setMs = Date.parse(schedule.configuredAt);
+  const configuredMs = isInFuture(setMs, nowMs)
+    ? nowMs
+    : Math.min(setMs, nowMs) + (schedule.builtIn ? builtInDelayMs : 0);
   if (state?.set !== schedule.configuredAt) return configuredMs;
   if (isInFuture(Date.parse(state.tried ?? state.last ?? ""), nowMs)) return nowMs;
   // `tried` is the time of the last attempt, and is set only if that attempt failed. `last` is the time of the last
   // successful backup. `restored` is set if the cluster has just been restored from a backup.
+  if (state.tried !== undefined && schedule.builtIn) return Date.parse(state.tried) + builtInRetryMs;
   if (state.tried !== undefined) return Date.parse(state.tried) + (state.vanished ? lostBackupsRetryMs : retryMs);
   if (state.last === undefined || state.restored !== undefined) return configuredMs;
   const parsed = parseSchedule(schedule.schedule);
@@ -131,9 +138,9 @@ class Scheduler {
 
   async backUpIfDue(): Promise<void> {
     const { client, clock } = this.#options;
-    const schedule = await findSchedule(client);
-    if (schedule === undefined) return;
-    const { data: previousState } = BackupState.safeParse((await findState(client))?.data);
+    const schedule = await findScheduleInUse(client);
+    if (schedule === undefined || schedule.builtIn?.obstacle !== undefined) return;
+    const { data: previousState } = BackupState.safeParse((await findState(client, schedule))?.data);
     const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC", clock.now());
     if (due === undefined || clock.now() < due) {
       const extraFor = this.#options.wal?.namespacesToBackUp() ?? [];
@@ -166,12 +173,13 @@ class Scheduler {
     const { to } = schedule;
     let changes: Partial<BackupState> = { running: undefined, progress: undefined, active: undefined };
     if ("result" in outcome) {
-      const { name, pruned, kept = [], volumes: { checked, checkedPart, checkProblem } = {} } = outcome.result;
+      const { name, pruned, kept = [], reach, volumes: { checked, checkedPart, checkProblem } = {} } = outcome.result;
       changes = { ...changes, checked, checkedPart, checkProblem, kept: keptText(kept), pruneProblem: pruned?.problem };
+      if (reach !== undefined) changes.reach = JSON.stringify(reach);
       log.info("took an extra backup for continuous backups", { to, file: name });
     } else log.warn("cannot take an extra backup; retrying", { to, error: describeError(outcome.error) });
     const data = Object.fromEntries(Object.entries(changes).map(([key, value]) => [key, value ?? null]));
-    await client.patch(configMapKind, scheduleObjectRef, "application/merge-patch+json", { data });
+    await client.patch(configMapKind, objectRefOf(schedule), "application/merge-patch+json", { data });
   }
 
   /**
@@ -196,7 +204,7 @@ class Scheduler {
    * which lists the older backups that this schedule may prune, and the drills.
    */
   async #rereadSchedule(schedule: BackupSchedule): Promise<BackupSchedule | undefined> {
-    const current = await findSchedule(this.#options.client);
+    const current = await findScheduleInUse(this.#options.client);
     const settingsJson = (candidate: BackupSchedule) =>
       JSON.stringify({
         ...candidate,
@@ -224,7 +232,7 @@ class Scheduler {
     // Recording the outcome replaces the whole state, which removes these keys.
     const recordActivity = (data: Readonly<Record<string, string | null>>) =>
       options.client
-        .patch(configMapKind, scheduleObjectRef, "application/merge-patch+json", { data })
+        .patch(configMapKind, objectRefOf(schedule), "application/merge-patch+json", { data })
         .catch(() => undefined);
     await recordActivity({ running: startedAt, progress: null });
     const attemptAbort = new AbortController();
@@ -277,7 +285,7 @@ class Scheduler {
   async #recordSuccess(
     schedule: BackupSchedule,
     startedAt: string,
-    { name, isOnDataDisk, pruned, kept = [], volumes }: BackupResult,
+    { name, isOnDataDisk, pruned, kept = [], reach, volumes }: BackupResult,
   ): Promise<void> {
     const { clock, log } = this.#options;
     const { to } = schedule;
@@ -290,8 +298,9 @@ class Scheduler {
       onDataDisk: isOnDataDisk ? "true" : undefined,
     };
     const next = dueAt(schedule, state, clock.timeZone ?? "UTC", clock.now());
-    const stateConfigMap = await this.#writeState({
+    const stateConfigMap = await this.#writeState(schedule, {
       ...state,
+      reach: reach && JSON.stringify(reach),
       // If the schedule has no next time, use a date in the far future, so that it is never reported as late.
       due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next),
       pruneProblem: pruned?.problem,
@@ -328,9 +337,19 @@ class Scheduler {
     // to the timestamp in the last archive's file name.
     const last = previousState?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
     // `checked`, `checkedPart` and `checkProblem` describe the last integrity check of the volume data.
-    const { file, onDataDisk, kept, volumeProblem, checked, checkedPart, checkProblem } = previousState ?? {};
-    const carriedOverFields = { last, file, onDataDisk, kept, volumeProblem, checked, checkedPart, checkProblem };
-    const stateConfigMap = await this.#writeState({
+    const { file, onDataDisk, reach, kept, volumeProblem, checked, checkedPart, checkProblem } = previousState ?? {};
+    const carriedOverFields = {
+      last,
+      file,
+      onDataDisk,
+      reach,
+      kept,
+      volumeProblem,
+      checked,
+      checkedPart,
+      checkProblem,
+    };
+    const stateConfigMap = await this.#writeState(schedule, {
       ...publicSettingsOf(schedule),
       ...carriedOverFields,
       due,
@@ -342,13 +361,13 @@ class Scheduler {
     this.#events.report(stateConfigMap, "Warning", "BackupFailed", problem);
   }
 
-  async #writeState(state: BackupState) {
+  async #writeState(schedule: BackupSchedule, state: BackupState) {
     const { client } = this.#options;
     const data: Record<string, string> = {};
     for (const [name, value] of Object.entries(state)) if (value !== undefined) data[name] = value;
-    const existing = await findState(client);
+    const existing = await findState(client, schedule);
     const object = await (existing === undefined
-      ? client.create(configMapKind, { metadata: scheduleObjectRef, data })
+      ? client.create(configMapKind, { metadata: objectRefOf(schedule), data })
       : client.update(configMapKind, { ...mutableCopy(existing), data }));
     return { ...object, apiVersion: "v1", kind: "ConfigMap" };
   }
@@ -357,4 +376,5 @@ class Scheduler {
 const keptText = (kept: readonly KeptBackup[]) =>
   kept.length === 0 ? undefined : JSON.stringify(kept.slice(-maxListedKeptBackups));
 
-const findState = (client: Client) => client.get(configMapKind, scheduleObjectRef).catch(ignoreNotFound);
+const findState = (client: Client, schedule: BackupSchedule) =>
+  client.get(configMapKind, objectRefOf(schedule)).catch(ignoreNotFound);
