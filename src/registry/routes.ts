@@ -85,6 +85,7 @@ export const routes: readonly Route[] = [
 
     ["GET /wherry/v1/survival", "users", "`list` on `nodes`, `pods`, `persistentvolumes` and `ingresses`", "Returns whether each app survives the loss of a server"],
     ["POST /wherry/v1/holds", "users", "`patch` on `deployments` and `services` in the namespace", "Holds the requests to Services while a Deployment's pods are swapped"],
+    ["POST /wherry/v1/release-backups", "users", "`patch` on `deployments` in the namespace", "Backs up an app's volumes before a deploy, and returns only the backup's name"],
     ["POST /wherry/v1/conversions", "users", "`patch` on `persistentvolumeclaims` in the namespace, and `delete` on `pods` to convert", "Checks the servers for failover, and converts local volumes to replicated ones"],
     ["GET /wherry/v1/conversions", "users", "`get` on `persistentvolumeclaims` in the namespace", "Reports the progress of a conversion"],
     ["POST /wherry/v1/deploy/inspect", "users", "Nothing", "Parses the uploaded files"],

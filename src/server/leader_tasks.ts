@@ -94,7 +94,7 @@ export function startScheduledBackups(
   const storeClusterId = () => formatHexId(cluster.status().clusterId);
   const { nodeName, dataDir } = config;
   const isOnDataDisk = async (to: string) => {
-    const { isOnDataDisk } = await import("../data/volumes/backup/data_disk.ts");
+    const { isOnDataDisk } = await import("../data/volumes/backup/scheduler/data_disk.ts");
     return isOnDataDisk({ client, files: env.podFiles, nodeName, dataDir }, to);
   };
   const options = { ...env, client, nodeRpc, createArchive, storeClusterId, isOnDataDisk, nodeName, log };

@@ -58,6 +58,7 @@ import { drainNode, drainOperation } from "./shutdown/drain.ts";
 import { openSources } from "./sources/open_sources.ts";
 import { startAutomaticUpdates } from "./updates/start_updates.ts";
 import { startUpgrades } from "./upgrade/start_upgrades.ts";
+import { releaseBackupRoute } from "./volumes/release_backup_route.ts";
 import { startBuiltInBackups } from "./volumes/start_built_in_backups.ts";
 import { conversionRoute, startConversions } from "./volumes/start_conversions.ts";
 import { startReplicaController } from "./volumes/start_replication.ts";
@@ -159,6 +160,14 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
         ...accountRoutes({ ...env, api, config, servers: datastore.servers, nodeRpc: rpc.nodeRpc, stopSignal }),
         ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
         forkRoute(api, env, lifecycle),
+        releaseBackupRoute({
+          env,
+          authorizer: api.core.authorizer,
+          serverApi,
+          keeper: builtInBackups.keeper,
+          hasBuiltInBackups: config.hasBuiltInBackups,
+          stopSignal,
+        }),
         ...drills.routes,
         databaseRoute({ core: api.core, client: api.admin, kubelets, nodeRpc: rpc.nodeRpc, env, stopSignal }),
         filesRoute({

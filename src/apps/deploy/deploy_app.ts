@@ -31,6 +31,7 @@ import { readWorkloads, workloadKindOf } from "./readiness/workloads.ts";
 import { requireNoDataRollback } from "./record/marks.ts";
 import type { DeploymentId } from "./record/record.ts";
 import { RehearsalError, rehearse } from "./rehearsal/rehearse.ts";
+import { backUpFirst, readAhead } from "./releases/backup_first.ts";
 import { updateRelease } from "./releases/ledger.ts";
 import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
 import { maxTrialWorkloads } from "./releases/release.ts";
@@ -77,39 +78,48 @@ export interface DeployResult extends ApplyResult {
 }
 
 /** Throws, and changes no workload, if the plan is rejected, or a build or a rehearsal fails. */
-export async function deployApp(given: DeployContext, app: App): Promise<DeployResult> {
+export async function deployApp(context: DeployContext, app: App): Promise<DeployResult> {
+  const ended = new AbortController();
+  return runSteps(context, app, ended.signal).finally(() => ended.abort());
+}
+
+/** `ended` stops the first pass of the backup, which runs beside the other steps. */
+async function runSteps(given: DeployContext, app: App, ended: AbortSignal): Promise<DeployResult> {
   // The apply cannot wait for a slow look at the containers, so one starts now.
   const data = askForData(given.api, appOf(app.bundle), 2000);
   const context = withEarlyRiskNote(given, data);
   const policy = await resolvePolicy(context, app.bundle, app.policy, app.options.only);
-  const rehearsed = await prepare(context, app, policy).catch(async (error: unknown) => {
+  const rehearsed = await prepare(context, app, policy, ended).catch(async (error: unknown) => {
     // The owner fixes the app and deploys again, perhaps without the flags.
     if (isFaultOfApp(error)) await policy.save();
     throw error;
   });
   const converted = await convertPlannedVolumes(context, rehearsed.plan);
   await app.options.onPreviewed?.(converted.preview);
+  const { plan, undoCommand = rehearsed.undoCommand } = await backUpFirst(context, converted);
   const applied: ObjectEvent[] = [];
-  const trial = prepareTrial(context, app, converted, applied);
+  const trial = prepareTrial(context, app, plan, applied);
   try {
-    const result = await apply(context, app, converted, trial, applied, data);
+    const result = await apply(context, app, plan, trial, applied, data);
     await policy.save();
     const verdict = await trial.conclude(result);
     const conclusion = await withUnreplaced(context, deploymentIdOf(app.bundle), verdict, result, applied);
-    return { ...result, bundle: converted.inputs.bundle, conclusion: withUndo(conclusion, rehearsed.undoCommand) };
+    return { ...result, bundle: converted.inputs.bundle, conclusion: withUndo(conclusion, undoCommand) };
   } finally {
     trial.detach();
   }
 }
 
 /** The steps that change nothing in the app. */
-async function prepare(context: DeployContext, given: App, policy: Policy) {
+async function prepare(context: DeployContext, given: App, policy: Policy, ended: AbortSignal) {
   const requireSameSettings = await watchSettings(context.api, given.bundle);
   const onChecked = (checked: Preview) => requireSameSettings().then(() => given.options.onChecked?.(checked));
   const app = { ...given, options: { ...given.options, onChecked } };
   const reviewed = await planFiles(context, app);
   await app.review?.(reviewed.preview);
-  const built = await build(context, app);
+  const building = build(context, app);
+  void readAhead(context, reviewed, building, ended);
+  const built = await building;
   // The plan would take such a change for a hazard, and offer to undo it. A preview's digest catches it first.
   if (app.options.digest === undefined) await requireSameSettings();
   const resolved = await resolveImages(context, built.bundle, built.options, app.images);

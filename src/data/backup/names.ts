@@ -65,6 +65,13 @@ export function parseBackupName(name: string): BackupName | undefined {
   return { created, owner: { cluster, writer }, ...(extra !== undefined && { isExtra: true }) };
 }
 
+/** A backup that is taken before a release is named like one for this fork. */
+export const releaseForkName = (namespace: string): string => `release-of-${namespace}`;
+
+/** Returns the namespace whose data was saved before a release, or undefined for any other backup. */
+export const releaseNamespaceOf = (name: string): string | undefined =>
+  /^release-of-(.+)$/.exec(parseBackupName(name)?.fork?.fork ?? "")?.[1];
+
 export const isExtraBackup = (name: string): boolean => parseBackupName(name)?.isExtra === true;
 
 export function isWrittenBy(name: string, owner: Owner): boolean {

@@ -9,13 +9,14 @@ import type { DataRollback, RestoreData } from "../../apps/deploy/releases/data_
 import { rollbackCommand } from "../../apps/deploy/releases/release.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Item } from "../../cluster/inventory/item.ts";
-import type { Workload } from "../../cluster/inventory/workloads.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { backupApiPath, readArchive } from "../backup/archive.ts";
 import { BackupError } from "../backup/backup_error.ts";
-import { parseBackupName } from "../backup/names.ts";
+import { parseBackupName, releaseNamespaceOf } from "../backup/names.ts";
+import { belongsTo, runs } from "./app_items.ts";
+import { preflightOperation } from "./backup/operations.ts";
 import { findPassword } from "./backup/password.ts";
-import { findSchedule } from "./backup/schedule_objects.ts";
+import { findBuiltInSchedule, findSchedule } from "./backup/schedule_objects.ts";
 import { isConsistent } from "./backup/tags.ts";
 import type { RestoreContext } from "./restore/context.ts";
 import { isRestorableItem } from "./restore/members.ts";
@@ -60,8 +61,10 @@ export async function planReleaseData(
     const existed = item.volume
       ? item.volume.metadata.creationTimestamp < time || missing.get(item.id)?.isInOtherBackup
       : paths.includes(item.path ?? "");
+    // A release names its own backup only if nothing has failed, so a bind mount that it lacks was left out on purpose.
+    const isLeftOut = releaseNamespaceOf(backup) !== undefined && item.volume === undefined && data?.backup !== backup;
     if (data?.backup === backup && isConsistent(data.snapshot)) replaced.push(item);
-    else if (item.coverage.action !== "save" || !(data || existed)) kept.push(item);
+    else if (item.coverage.action !== "save" || isLeftOut || !(data || existed)) kept.push(item);
     else throw refusal(`${reader.source.path} is gone, or has no good copy of the ${item.title}`);
   }
   if (replaced.length === 0 && code.length > 0)
@@ -93,7 +96,8 @@ export async function planReleaseData(
 }
 
 async function openWithLiveObjects(context: RestoreContext, api: RestClient, name: string) {
-  const [schedule, password] = [await findSchedule(context.client), await findPassword(context.client)];
+  const password = await findPassword(context.client);
+  const schedule = await findScheduleWith(context, name);
   if (schedule === undefined || password === undefined) return undefined;
   const { to, s3 } = schedule;
   const request = { method: "GET", path: backupApiPath(false), accept: "*/*" } as const;
@@ -102,17 +106,13 @@ async function openWithLiveObjects(context: RestoreContext, api: RestClient, nam
   return BackupDataReader.open(context, source, {});
 }
 
-type App = Pick<DeploymentRecord, "objects"> & { readonly project: string | undefined };
-
-function runs({ project, objects }: App, workload: Workload): boolean {
-  if (project !== undefined) return workload.composeService?.project === project;
-  return objects.some(({ kind, name }) =>
-    kind === "StatefulSet"
-      ? workload.name.replace(/-\d+$/, "") === `pod/${name}`
-      : workload.name === `${kind.toLowerCase()}/${name}`,
-  );
+/** A built-in backup stays usable after the owner's schedule has replaced the built-in one. */
+async function findScheduleWith({ client, nodeRpc }: RestoreContext, backup: string) {
+  const [own, builtIn] = [await findSchedule(client), await findBuiltInSchedule(client)];
+  if (own === undefined || builtIn?.builtIn === undefined) return own ?? builtIn;
+  const request = { images: [], file: `${builtIn.to}/${backup}` };
+  const found = await nodeRpc
+    .call(builtIn.builtIn.node, preflightOperation, request, { timeoutMs: 30_000 })
+    .catch(() => undefined);
+  return found?.hasFile ? builtIn : own;
 }
-
-const belongsTo = (app: App, { claim, workloads }: Item): boolean =>
-  workloads.some((one) => runs(app, one)) ||
-  app.objects.some(({ kind, name }) => kind === "PersistentVolumeClaim" && name === claim?.metadata.name);

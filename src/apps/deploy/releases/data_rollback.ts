@@ -69,7 +69,7 @@ export function chooseDataRollback(releases: readonly Release[], id: DeploymentI
       ? "To leave the data as it is, omit --with-data"
       : `These releases have one: ${usable.map(({ backupOf }) => backupOf).join(", ")}`;
   throw new DeployError(
-    `nothing was changed, because ${subject} has no backup of its data. Only a rehearsed deploy of an app with data takes one. ${hint}`,
+    `nothing was changed, because ${subject} has no backup of its data. A deploy takes one before a release command, a one-shot step, a new image on a volume, or a rehearsal. ${hint}`,
   );
 }
 

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { readList } from "../../../client/rest/object.ts";
 import { isFutureBackup } from "../../../data/backup/future.ts";
-import { isExtraBackup, isIncompleteBackup, parseBackupName } from "../../../data/backup/names.ts";
+import { isExtraBackup, isIncompleteBackup, parseBackupName, releaseNamespaceOf } from "../../../data/backup/names.ts";
 import { listBackups } from "../../../data/backup/save.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
@@ -67,6 +67,8 @@ export function define(cli: Cli) {
       }
       const remarkOn = (name: string) => {
         const fork = parseBackupName(name)?.fork?.fork;
+        const released = releaseNamespaceOf(name);
+        if (released !== undefined) return ` (not a full backup: taken before a deploy in ${released})`;
         if (fork !== undefined) return ` (not a full backup: taken for the fork ${fork})`;
         if (running.includes(name)) return " (running)";
         if (isFutureBackup(name, now)) return " (dated in the future: restored only if you name it)";

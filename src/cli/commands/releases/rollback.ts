@@ -33,7 +33,10 @@ export function define(cli: Cli) {
     .description("Restore the images, variables and files of an earlier release. Data is left as it is by default")
     .argument("<app>", appArgumentHelp)
     .argument("[number]", "Release to restore (default: the previous one that worked)", parseReleaseNumber)
-    .option("--with-data", "Also restore the data, from the backup of a rehearsed deploy; newer data goes to the trash")
+    .option(
+      "--with-data",
+      "Also restore the data, from the backup that the deploy took first; newer data goes to the trash",
+    )
     .option("--remove-orphans", "Remove the services that the release does not have, but not their volumes")
     .option("--run-jobs", "Also restore the release's Jobs, such as a migration, which runs them if they differ")
     .option("--by-tag", "Use the images that the tags name now, instead of those that the release ran")

@@ -160,7 +160,8 @@ scenario("an interrupted rehearsal leaves no fork, and an editor never deploys u
   expect(await state(shop)).toBe("version 1 on old rows");
   expect(await asEditor(" --no-rehearse")).toEqual({ code: 0, output: expect.stringContaining("no longer rehearsed") });
   expect(await asEditor(" --rehearse")).toEqual({ code: 1, output: expect.stringContaining("only administrators") });
-  expect((await shop.run("rollback shop --with-data")).stderr).toContain("has no backup of its data");
+  // The server has saved the data for the editor's deploy too.
+  expect(await shop.mustRun("rollback shop --with-data")).toContain("goes back to release 1");
 });
 
 scenario("one rehearsal can be skipped, and later ones reach what was allowed", async (shop, cluster) => {

@@ -1,9 +1,9 @@
 /** Finds out whether a destination would be lost together with the data that it is to protect. */
 
-import type { Client } from "../../../client/client.ts";
-import { takeInventory } from "../../../cluster/inventory/inventory.ts";
-import type { PodFiles } from "../../../node/host.ts";
-import { readInventoryInput } from "../groups/read_inventory.ts";
+import type { Client } from "../../../../client/client.ts";
+import { takeInventory } from "../../../../cluster/inventory/inventory.ts";
+import type { PodFiles } from "../../../../node/host.ts";
+import { readInventoryInput } from "../../groups/read_inventory.ts";
 
 export interface DataDiskSources {
   readonly client: Client;

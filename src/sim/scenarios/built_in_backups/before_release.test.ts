@@ -1,0 +1,49 @@
+/** Tests the backup that a server takes before a deploy that may migrate the app's data. */
+import { expect } from "bun:test";
+import { imageName } from "../../workloads/deploys/project.ts";
+import { type Shop, service } from "../shop.test_support.ts";
+import { archives, builtInScenario, deployWeb, web } from "./shop.test_support.ts";
+
+const migration = (version: number) =>
+  service("migrate", { restart: "no", command: `sim print ${version} exit 0`, volumes: ["data:/data"] });
+const depends_on = { migrate: { condition: "service_completed_successfully" } };
+const newImage = { image: imageName("plain:2") };
+const releaseBackups = async (shop: Shop) => (await archives(shop)).filter((name) => name.includes("for-release"));
+
+async function expectUndone(shop: Shop): Promise<void> {
+  await (await web(shop)).write("/data/rows", "migrated");
+  await shop.mustRun("rollback shop --with-data --yes");
+  expect(await (await web(shop)).read("/data/rows")).toBe("orders");
+}
+
+builtInScenario("a one-shot step is undone with its data, right after the first deploy", async (shop) => {
+  expect(await deployWeb(shop, { depends_on }, migration(1))).not.toContain("Saved the data");
+  await (await web(shop)).write("/data/rows", "orders");
+  expect(await deployWeb(shop, { depends_on }, migration(2))).toContain("wherry rollback shop --with-data");
+  await expectUndone(shop);
+});
+
+builtInScenario(
+  "a new image takes a backup, which outlasts a new schedule, and other changes take none",
+  async (shop) => {
+    await deployWeb(shop);
+    await (await web(shop)).write("/data/rows", "orders");
+    await deployWeb(shop);
+    await deployWeb(shop, { stop_grace_period: "3s" });
+    expect(await releaseBackups(shop)).toEqual([]);
+    await deployWeb(shop, newImage);
+    expect(await releaseBackups(shop)).toHaveLength(1);
+    await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+    await shop.cluster.sleep(30_000);
+    await expectUndone(shop);
+  },
+);
+
+builtInScenario("a deploy whose data does not fit says so, goes on, and leaves no backup", async (shop, cluster) => {
+  await deployWeb(shop);
+  const data = [...cluster.node.files.directories.keys()].find((path) => path.endsWith("_shop_data")) ?? "";
+  cluster.node.diskStats.usedBytesByPath.set(data, 17 * 2 ** 30);
+  expect(await deployWeb(shop, newImage)).toMatch(/cannot be undone with its data.*do not fit/);
+  expect(await releaseBackups(shop)).toEqual([]);
+  expect((await shop.run("rollback shop --with-data --yes")).stderr).toContain("has no backup of its data");
+});
