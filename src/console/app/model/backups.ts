@@ -22,6 +22,10 @@ export function clusterRestoreCommand({ to, recipients }: ScheduleSummary, keyFi
   return wherryCommand(["up", "--restore", to, ...(recipients === undefined ? [] : ["--restore-identity", keyFile])]);
 }
 
+/** Each key gets a file name of its own, so that its download does not replace an earlier key. */
+export const keyFileNameFor = (baseName: string, recipient = ""): string =>
+  baseName.replace(/\.txt$/, recipient === "" ? "$&" : `-${recipient.slice(-8)}$&`);
+
 /** The time in the name of a backup, as RFC 3339. */
 export function timeOfBackup(name: string): string | undefined {
   const [, year, month, day, hour, minute, second] = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z/.exec(name) ?? [];

@@ -62,6 +62,7 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
   const { snapshot, apps, objects, closedRoutes, sources, forecast } = input;
   const health = apps ? healthFindings(apps, objects, snapshot.nowMs, input.domainChecks) : [];
   const hasNothingToLose = apps?.length === 0 && snapshot.claims.length === 0 && !snapshot.volumes?.length;
+  const hasLocalBackups = snapshot.backups !== "none" || snapshot.builtInBackups?.last !== undefined;
   const findings: OverviewFinding[] = [
     ...outsideForks(
       [
@@ -78,7 +79,7 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
   ];
   return onceForEachApp(findings, snapshot)
     .filter(({ id }) => !(id === "NoBackup" && hasNothingToLose))
-    .map((one) => (one.id === "NoBackup" && snapshot.backups !== "none" ? one : { ...one, ...ownTexts[one.id] }))
+    .map((one) => (one.id === "NoBackup" && hasLocalBackups ? one : { ...one, ...ownTexts[one.id] }))
     .sort(bySeverity);
 }
 

@@ -16,6 +16,8 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { type AlertSetup, alertsPath } from "../../../wherry_api/cluster/alerts.ts";
 import { type Forecast, legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
+import type { BackupListing } from "../../../wherry_api/storage/backup_listing.ts";
+import { dataPath } from "../../../wherry_api/storage/data_api.ts";
 import { Age, Failure, Stat } from "../components.tsx";
 import { useNamespaces } from "../fork_badge.tsx";
 import { linkTo, useLiveObjects, usePolled } from "../hooks.ts";
@@ -43,6 +45,10 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const volumes = useLiveObjects<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
   const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(mountFailuresPath, 30_000);
   const backupPoll = usePolled<{ readonly data?: BackupStatusSummary & ScheduleState }>(backupStatePath, 60_000);
+  // Only the server can see the destination, and with it a manual backup, or that the backups are gone.
+  const mayHaveBackups =
+    backupPoll.value !== undefined || (backupPoll.failure?.status === 404 && volumes.items.length > 0);
+  const listing = usePolled<BackupListing>(mayHaveBackups ? `${dataPath}/backups` : undefined, 60_000).value;
   const backsUpVolumes = backupPoll.value?.data?.volumes === "on";
   const itemStatusPoll = usePolled<Observed<ConfigMap>>(backsUpVolumes ? itemStatusPath : undefined, 60_000);
   const namespaces = useNamespaces();
@@ -58,6 +64,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   if (!nodes.loaded || !cluster.loaded || (members.value ?? members.failure) === undefined)
     return nodes.failure ? <Failure failure={nodes.failure} /> : <HealthBanner findings={[]} isComplete={false} />;
   const backupState = backupPoll.value?.data;
+  const lastBackup = listing ? listing.backups.find(({ fork }) => fork === undefined)?.created : backupState?.last;
+  const lostBackups = listing?.destinationProblem && `destination has a problem: ${listing.destinationProblem}`;
   const hasNoBackupSchedule = backupPoll.failure?.status === 404;
   const snapshot: ClusterSnapshot = {
     nowMs,
@@ -72,10 +80,11 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     events: mountFailures.value?.items ?? [],
     services: cluster.objects.services,
     backups: backupState
-      ? { problem: backupProblem(backupState, nowMs), state: backupState }
+      ? { problem: backupProblem(backupState, nowMs) ?? lostBackups, state: backupState }
       : hasNoBackupSchedule
         ? "none"
         : undefined,
+    builtInBackups: listing?.builtInDirectory ? { to: listing.builtInDirectory, last: lastBackup } : undefined,
     backupObjects: {
       ...cluster.objects,
       namespaces: namespaces.items,
@@ -143,9 +152,9 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
         {nodes.items.length > 1 && <Stat name={texts.failuresTolerated}>{members.value?.tolerates ?? "?"}</Stat>}
         {forecast && forecastView && <forecastView.RoomStat nodes={forecast.nodes} />}
         <Stat name={texts.lastBackup}>
-          {backupState?.last !== undefined ? (
+          {lastBackup !== undefined ? (
             <>
-              <Age since={backupState.last} nowMs={nowMs} /> {strings.ago}
+              <Age since={lastBackup} nowMs={nowMs} /> {strings.ago}
             </>
           ) : hasNoBackupSchedule ? (
             <a href={linkTo("data", "backups", "schedule")}>{texts.setUpBackups}</a>

@@ -4,21 +4,25 @@ import type { Client } from "../../../client/client.ts";
 import { nodeOfVolume } from "../../../cluster/inventory/volume_items.ts";
 import { BackupError } from "../../../data/backup/backup_error.ts";
 import { backupProblem } from "../../../data/backup/backup_problem.ts";
+import type { StoredFile } from "../../../data/backup/destination.ts";
 import { encryptBackup } from "../../../data/backup/encryption.ts";
 import { isFutureBackup } from "../../../data/backup/future.ts";
-import { keyFileName, parseBackupName } from "../../../data/backup/names.ts";
+import { isIncompleteBackup, keyFileName, parseBackupName } from "../../../data/backup/names.ts";
 import { policyOf } from "../../../data/backup/retention.ts";
-import { type BackupSchedule, releasableBackupsOf } from "../../../data/backup/schedule.ts";
+import { type BackupSchedule, type BackupState, releasableBackupsOf } from "../../../data/backup/schedule.ts";
 import {
   checkDestination,
   describeLostBackups,
   findDestinationRecord,
+  listDestinationRecords,
 } from "../../../data/volumes/backup/destination_history.ts";
 import { preflightOperation } from "../../../data/volumes/backup/operations.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
 import { findRunningBackups } from "../../../data/volumes/backup/running_backups.ts";
 import {
   findBackupState,
+  findBuiltInSchedule,
+  findBuiltInState,
   findSchedule,
   findScheduleToReplace,
   plannedSettings,
@@ -39,14 +43,15 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import type { BackupsOverview, ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
+import type { BackupListing, ListedBackup } from "../../../wherry_api/storage/backup_listing.ts";
+import type { ScheduleSummary } from "../../../wherry_api/storage/data_api.ts";
 import { drillsOf, summarizeDrills } from "../../../wherry_api/storage/drills.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
 
 const preflightTimeoutMs = 15_000;
 
-export async function backupsOverview(context: BackupContext): Promise<BackupsOverview> {
+export async function backupsOverview(context: BackupContext): Promise<BackupListing> {
   const { client, clock, destinations } = context;
   const problems: string[] = [];
   const schedule = await findSchedule(client).catch((error: unknown) => {
@@ -54,7 +59,7 @@ export async function backupsOverview(context: BackupContext): Promise<BackupsOv
     problems.push(error.message);
     return undefined;
   });
-  if (schedule === undefined) return { problems, warnings: [], backups: [] };
+  if (schedule === undefined) return overviewWithoutSchedule(context, problems);
   const state = await findBackupState(client);
   // `lossMessage` is set if backups have disappeared from the destination.
   const [files, lossMessage] = await destinations
@@ -65,6 +70,7 @@ export async function backupsOverview(context: BackupContext): Promise<BackupsOv
       problems.push(`The backups cannot be listed: ${describeError(error)}`);
       return [[], undefined] as const;
     });
+  const destinationProblem = problems[0] ?? lossMessage;
   const lastRunReportedLoss = state?.vanished !== undefined;
   if (lossMessage !== undefined && !lastRunReportedLoss) problems.push(`The ${lossMessage}`);
   const scheduleProblem = state && backupProblem(state, clock.now());
@@ -91,31 +97,7 @@ export async function backupsOverview(context: BackupContext): Promise<BackupsOv
       .map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
     ...(state?.pruneProblem ? [`Old backups cannot be deleted: ${state.pruneProblem}`] : []),
   ];
-  const keepReasons = new Map(releasableBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
-  const names = new Set(files.map(({ name }) => name));
-  const unfinished = await findRunningBackups(context, [...names]);
-  // The console offers the first backup by default, which must not be one from a clock that was ahead.
-  const isMisdated = ({ name }: { name: string }) => Number(isFutureBackup(name, clock.now()));
-  const newestFirst = files.toReversed().sort((a, b) => isMisdated(a) - isMisdated(b));
-  const backups = newestFirst.flatMap(({ name, bytes }) => {
-    const { created, owner, fork, isExtra } = parseBackupName(name) ?? {};
-    if (created === undefined || unfinished.includes(name)) return [];
-    const hasVolumeData = names.has(keyFileName(name));
-    return [
-      // A backup's name contains an `owner` ID only if a schedule created the backup. `keptBecause` is set if the
-      // backup is kept although the retention policy would delete it.
-      {
-        name,
-        bytes,
-        created,
-        isScheduled: owner !== undefined,
-        hasVolumeData,
-        keptBecause: keepReasons.get(name),
-        fork: fork?.fork,
-        isExtra,
-      },
-    ];
-  });
+  const backups = await listedBackups(context, files, state);
   const hasLostBackups = lastRunReportedLoss || lossMessage !== undefined;
   const { due, last } = state ?? {};
   const running = state?.running === undefined ? undefined : { since: state.running, progress: state.progress };
@@ -128,8 +110,58 @@ export async function backupsOverview(context: BackupContext): Promise<BackupsOv
     warnings,
     failedDrills,
     hasVanished: hasLostBackups,
+    destinationProblem,
     backups,
   };
+}
+
+/** Lists the built-in backups, if there are any. */
+async function overviewWithoutSchedule(context: BackupContext, problems: readonly string[]): Promise<BackupListing> {
+  const { client, destinations } = context;
+  const hadSchedule = (await listDestinationRecords(client)).some(({ retention }) => retention !== undefined);
+  const state = await findBuiltInState(client);
+  if (state === undefined) return { problems, warnings: [], backups: [], hadSchedule };
+  const { to, obstacle, problem, volumeProblem } = state;
+  const schedule = await findBuiltInSchedule(client);
+  const files = schedule ? await destinations.runWithTimeout(schedule, (one) => one.list()).catch(() => []) : [];
+  const warnings = [
+    obstacle === undefined
+      ? `The built-in backups in ${to} keep a week, but no copy is off this server. They are lost with its disk.`
+      : `The built-in backups do not run, because ${obstacle}.`,
+    ...(problem === undefined ? [] : [`The last built-in backup failed: ${problem}`]),
+    ...(volumeProblem === undefined ? [] : [`The last built-in backup is incomplete: ${volumeProblem}`]),
+  ];
+  const backups = await listedBackups(context, files, state);
+  return { problems, warnings, backups, hadSchedule, builtInDirectory: schedule?.to };
+}
+
+/** Lists the backups that have ended, newest first. */
+async function listedBackups(
+  context: BackupContext,
+  files: readonly StoredFile[],
+  state: BackupState | undefined,
+): Promise<ListedBackup[]> {
+  const keepReasons = new Map(releasableBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
+  const names = files.map(({ name }) => name);
+  const unfinished = await findRunningBackups(context, names);
+  // The console offers the first backup by default, which must not be one from a clock that was ahead.
+  const isMisdated = ({ name }: StoredFile) => Number(isFutureBackup(name, context.clock.now()));
+  const newestFirst = files.toReversed().sort((a, b) => isMisdated(a) - isMisdated(b));
+  return newestFirst.flatMap(({ name, bytes }) => {
+    const { created, owner, fork, isExtra } = parseBackupName(name) ?? {};
+    if (created === undefined || unfinished.includes(name)) return [];
+    return {
+      name,
+      bytes,
+      created,
+      isScheduled: owner !== undefined,
+      hasVolumeData: names.includes(keyFileName(name)),
+      keptBecause: keepReasons.get(name),
+      fork: fork?.fork,
+      isExtra,
+      isIncomplete: isIncompleteBackup(name, names) || undefined,
+    };
+  });
 }
 
 /**

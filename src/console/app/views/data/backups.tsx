@@ -1,9 +1,10 @@
 import { formatFileSize } from "../../../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../../../lib/duration.ts";
+import type { BackupListing } from "../../../../wherry_api/storage/backup_listing.ts";
 import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Command, Failure, Stat, TableHead, useShowMore } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
-import { backupsTone, clusterRestoreCommand } from "../../model/backups.ts";
+import { backupsTone, clusterRestoreCommand, keyFileNameFor } from "../../model/backups.ts";
 import { Empty, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AllDrillsCard } from "../forks/fork_cards.tsx";
@@ -14,7 +15,7 @@ import { strings } from "./strings.ts";
 const text = strings.backups;
 const scheduleLink = linkTo("data", "backups", "schedule");
 
-export const useBackups = (everyMs: number) => usePolled<BackupsOverview>(`${dataPath}/backups`, everyMs);
+export const useBackups = (everyMs: number) => usePolled<BackupListing>(`${dataPath}/backups`, everyMs);
 
 export const localTime = (time: string) =>
   new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
@@ -37,6 +38,32 @@ export function Backups({ nowMs }: ViewProps) {
       <JobCards jobs={jobsState.jobs} nowMs={nowMs} />
     </>
   );
+  const isBusy = action.isBusy || jobsState.jobs.some(({ kind, state }) => kind === "backup" && state === "running");
+  const backUpButton = (
+    <button
+      type="button"
+      class="primary"
+      disabled={isBusy}
+      onClick={() => action.run(() => sendDataRequest("POST", "backups").then(jobsState.refresh))}
+    >
+      <Icon name="backup" />
+      {text.backUpNow}
+    </button>
+  );
+  if (schedule === undefined && overview.builtInDirectory !== undefined)
+    return (
+      <>
+        <div class="bar">
+          {backUpButton}
+          <a class="button" href={scheduleLink}>
+            {text.setUp}
+          </a>
+        </div>
+        <Failure failure={action.failure} />
+        {notices}
+        {backups.length > 0 && <BackupTable backups={backups} />}
+      </>
+    );
   if (schedule === undefined)
     return (
       <>
@@ -52,7 +79,6 @@ export function Backups({ nowMs }: ViewProps) {
   const tone = backupsTone(overview);
   const lastBackupTime = backups.find(({ fork }) => fork === undefined)?.created ?? overview.last;
   const msUntilNextBackup = Date.parse(due ?? "") - nowMs;
-  const isBusy = action.isBusy || jobsState.jobs.some(({ kind, state }) => kind === "backup" && state === "running");
   return (
     <>
       <dl class="facts">
@@ -69,15 +95,7 @@ export function Backups({ nowMs }: ViewProps) {
         </Stat>
       </dl>
       <div class="bar">
-        <button
-          type="button"
-          class="primary"
-          disabled={isBusy}
-          onClick={() => action.run(() => sendDataRequest("POST", "backups").then(jobsState.refresh))}
-        >
-          <Icon name="backup" />
-          {text.backUpNow}
-        </button>
+        {backUpButton}
         <a class="button" href={scheduleLink}>
           {text.changeSchedule}
         </a>
@@ -146,7 +164,7 @@ function ClusterRestore({ schedule }: { readonly schedule: ScheduleSummary }) {
         {schedule.s3 && `${text.clusterRestoreS3Hint} `}
         {text.clusterRestoreText}
       </p>
-      <Command line={clusterRestoreCommand(schedule, strings.key.fileName)} />
+      <Command line={clusterRestoreCommand(schedule, keyFileNameFor(strings.key.fileName, schedule.recipients?.[0]))} />
     </Card>
   );
 }

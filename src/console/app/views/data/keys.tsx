@@ -2,9 +2,11 @@
  * Lets the user download a new private key for backup encryption, and enter it later to read a backup. The browser
  * holds the key only in component state.
  */
+
 import { useState } from "preact/hooks";
 import type { ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure } from "../../components.tsx";
+import { keyFileNameFor } from "../../model/backups.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import { Choice } from "./choice.tsx";
 import { sendDataRequest } from "./requests.ts";
@@ -25,11 +27,13 @@ export interface NewKey {
 
 interface KeyCardProps {
   readonly schedule: ScheduleSummary | undefined;
+  /** Whether a schedule that was turned off has written backups with another key. */
+  readonly hadSchedule: boolean;
   readonly newKey: NewKey | undefined;
   readonly onChange: (key: NewKey) => void;
 }
 
-export function KeyCard({ schedule, newKey, onChange }: KeyCardProps) {
+export function KeyCard({ schedule, hadSchedule, newKey, onChange }: KeyCardProps) {
   const { run, isBusy, failure } = useAction();
   if (newKey === undefined)
     return (
@@ -52,14 +56,17 @@ export function KeyCard({ schedule, newKey, onChange }: KeyCardProps) {
   const download = () => {
     const content = `# public key: ${newKey.recipient}\n${newKey.identity}\n`;
     const href = URL.createObjectURL(new Blob([content], { type: "text/plain" }));
-    Object.assign(document.createElement("a"), { href, download: text.fileName }).click();
+    Object.assign(document.createElement("a"), {
+      href,
+      download: keyFileNameFor(text.fileName, newKey.recipient),
+    }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60_000);
     onChange({ ...newKey, isDownloaded: true });
   };
   return (
     <Card title={text.title}>
       <Notice tone="warning">
-        {text.warning} {schedule !== undefined && text.oldKeyNote}
+        {text.warning} {(schedule !== undefined || hadSchedule) && text.oldKeyNote}
       </Notice>
       <p>
         <button type="button" onClick={download}>

@@ -25,7 +25,13 @@ export function SchedulePage() {
     <>
       <PageHeader title={text.title} back={{ title: strings.backups.title, href: backupsLink }} />
       <Failure failure={failure} />
-      {value !== undefined && <ScheduleForm schedule={value.schedule} hasLostBackups={value.hasVanished === true} />}
+      {value !== undefined && (
+        <ScheduleForm
+          schedule={value.schedule}
+          hasLostBackups={value.hasVanished === true}
+          hadSchedule={value.hadSchedule === true}
+        />
+      )}
     </>
   );
 }
@@ -49,9 +55,10 @@ interface ScheduleFormProps {
   readonly schedule: ScheduleSummary | undefined;
   /** True if the last backup failed because the earlier backups have vanished from the destination. */
   readonly hasLostBackups: boolean;
+  readonly hadSchedule: boolean;
 }
 
-function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
+function ScheduleForm({ schedule: polled, hasLostBackups, hadSchedule }: ScheduleFormProps) {
   // Remember the schedule as it was when the form opened. Edits are detected by comparing the form with this copy, so
   // polling must not update it.
   const [scheduleAtOpen] = useState(polled);
@@ -224,7 +231,12 @@ function ScheduleForm({ schedule: polled, hasLostBackups }: ScheduleFormProps) {
           </select>
         </Field>
       </Card>
-      <KeyCard schedule={scheduleAtOpen} newKey={newEncryptionKey} onChange={setNewEncryptionKey} />
+      <KeyCard
+        schedule={scheduleAtOpen}
+        hadSchedule={hadSchedule}
+        newKey={newEncryptionKey}
+        onChange={setNewEncryptionKey}
+      />
       <div class="buttons">
         <button type="submit" class="primary" disabled={isBusy || !hasEncryptionKey}>
           {text.save}

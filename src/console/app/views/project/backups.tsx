@@ -59,7 +59,9 @@ export function NoBackupNotice({
 
 export function BackupsCard({ project: { namespace, name }, overview: { value, failure } }: BackupProps) {
   // A backup for a fork may have another app's data, and an extra one the mistake that a restore should undo.
-  const fullBackups = (value?.backups ?? []).filter(({ fork, isExtra }) => fork === undefined && !isExtra);
+  const ofAllApps = (value?.backups ?? []).filter(({ fork }) => fork === undefined);
+  const regular = ofAllApps.filter(({ isExtra }) => !isExtra);
+  const fullBackups = regular.length > 0 ? regular : ofAllApps;
   const [backups, showMoreButton] = useShowMore(fullBackups, 3);
   const drills = (value?.failedDrills ?? []).filter((one) => one.namespace === namespace && (one.app ?? name) === name);
   return (
@@ -70,7 +72,7 @@ export function BackupsCard({ project: { namespace, name }, overview: { value, f
           {problem}
         </Notice>
       ))}
-      {value !== undefined && fullBackups.length === 0 && <p>{texts.none}</p>}
+      {value?.problems.length === 0 && fullBackups.length === 0 && <p>{texts.none}</p>}
       <ul class="entries">
         {backups.map(({ name: backup, created, hasVolumeData }) => (
           <li key={backup}>

@@ -1,0 +1,17 @@
+/** The response of `GET /wherry/v1/data/backups`, as the console and a laptop's commands read it. */
+import type { BackupsOverview } from "./data_api.ts";
+
+export type ListedBackup = BackupsOverview["backups"][number] & {
+  /** True if it lacks data that it was meant to save. */
+  readonly isIncomplete?: boolean | undefined;
+};
+
+export interface BackupListing extends BackupsOverview {
+  readonly backups: readonly ListedBackup[];
+  /** Without a schedule: the directory of the built-in backups, which `backups` then lists. */
+  readonly builtInDirectory?: string | undefined;
+  /** Without a schedule: whether an earlier one has written backups, which need its key. */
+  readonly hadSchedule?: boolean | undefined;
+  /** Why the destination cannot be listed, or has lost backups. It is also among `problems`. */
+  readonly destinationProblem?: string | undefined;
+}
