@@ -50,6 +50,8 @@ interface HostOptions {
   readonly clockOffsetMs?: number;
   readonly httpRelay?: CliEnv["httpRelay"] | undefined;
   readonly isCodingAgent?: boolean;
+  /** True to run as the client's executable, which has no access to a server's files. */
+  readonly isClient?: boolean;
   readonly commandRunner?: CliEnv["commandRunner"] | undefined;
 }
 
@@ -94,6 +96,7 @@ export async function runWherry(
     httpRelay,
     commandRunner,
     isCodingAgent = false,
+    isClient = false,
     ...options
   }: CommandOptions & HostOptions = {},
 ): Promise<CommandResult> {
@@ -116,6 +119,7 @@ export async function runWherry(
     ...(httpRelay && { httpRelay }),
     ...(commandRunner && { commandRunner }),
     isCodingAgent,
+    isClient,
     hostRoutes: async () => node.routes,
     restic: node.restic,
     restoreFiles: node.restoreFiles,

@@ -7,6 +7,7 @@ import type { Destination } from "../../data/backup/destination.ts";
 import { type Decryption, decryptBackup, WrongKeyError } from "../../data/backup/encryption.ts";
 import { withoutFutureBackups } from "../../data/backup/future.ts";
 import { isExtraBackup, manifestFileName, parseBackupName } from "../../data/backup/names.ts";
+import type { BackupSchedule } from "../../data/backup/schedule.ts";
 import { type ArchiveReader, chooseBackup } from "../../data/volumes/restore/choose.ts";
 import type { RestoreSource } from "../../data/volumes/restore/context.ts";
 import { readSource, resticPasswordIn, tryReadManifest } from "../../data/volumes/restore/source.ts";
@@ -28,6 +29,8 @@ export interface SourceFlags extends DecryptionFlags {
   readonly recoverKey?: boolean | undefined;
   readonly inPlace?: boolean | undefined;
   readonly dump?: string | undefined;
+  /** Set if the source is this schedule's destination. Its credentials and its passphrase are then the defaults. */
+  readonly schedule?: BackupSchedule | undefined;
 }
 
 /** Parses a time, a date (meaning the end of that day) or an age. A time without a zone is UTC, as in backup names. */
@@ -66,7 +69,7 @@ export async function openSource(
   await checkClientSees(cli, pathOrUrl);
   const location = resolveLocation(cli, pathOrUrl).replace(/(?<=.)\/+$/, "");
   // An archive's file name ends with ".age", after its encryption format.
-  const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
+  const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location, flags.schedule?.s3);
   if (files === undefined && flags.at !== undefined)
     throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
   const archives = await Archives.open(cli, files === undefined ? directoryOf(location) : location, flags);
@@ -162,7 +165,7 @@ class Archives implements ArchiveReader {
   }
 
   static async open(cli: Cli, location: string, flags: SourceFlags): Promise<Archives> {
-    return new Archives(cli, location, await openDestination(cli, location), flags);
+    return new Archives(cli, location, await openDestination(cli, location, flags.schedule?.s3), flags);
   }
 
   clusterUidOf(name: string): Promise<string | undefined> {
@@ -199,7 +202,7 @@ class Archives implements ArchiveReader {
     const [cli, to, destination] = [this.#cli, this.#location, this.#destination];
     const { backup, decryption } = await this.#read(name);
     if (!this.#flags.volumes) return { path: this.#pathOf(name), backup, repository: undefined };
-    const s3 = isBucket(to) ? await s3AccessOf(cli) : undefined;
+    const s3 = isBucket(to) ? (this.#flags.schedule?.s3 ?? (await s3AccessOf(cli))) : undefined;
     const { recoverKey } = this.#flags;
     return readSource({ destination, to, s3, name, backup, decryption, random: cli.env.random, recoverKey });
   }
@@ -212,6 +215,7 @@ class Archives implements ArchiveReader {
     const path = this.#pathOf(name);
     // Fail on an unreadable file before prompting for a passphrase.
     if (this.#decryption === undefined) for await (const _ of this.#destination.read(name)) break;
+    this.#decryption ??= scheduleKeyOf(this.#flags);
     this.#decryption ??= await readDecryptionKey(this.#cli, this.#flags, this.#location);
     const decryption = this.#decryption;
     const cached = this.#cache.find((each) => each.name === name);
@@ -222,13 +226,19 @@ class Archives implements ArchiveReader {
   }
 }
 
-async function listIfDestination(cli: Cli, location: string): Promise<string[] | undefined> {
+/** Returns the schedule's passphrase, if it has one and no flag names a key. */
+function scheduleKeyOf({ schedule, passphraseFile, identity }: SourceFlags): Decryption | undefined {
+  const hasFlag = passphraseFile !== undefined || identity !== undefined;
+  return schedule && !hasFlag && "passphrase" in schedule.encryption ? schedule.encryption : undefined;
+}
+
+async function listIfDestination(cli: Cli, location: string, s3?: BackupSchedule["s3"]): Promise<string[] | undefined> {
   if (!isBucket(location))
     return cli.env.disk.list(location).catch((error: unknown) => {
       if (error instanceof DiskError && (error.code === "ENOTDIR" || error.code === "ENOENT")) return undefined;
       throw error;
     });
-  const files = await (await openDestination(cli, location)).list();
+  const files = await (await openDestination(cli, location, s3)).list();
   if (files.length > 0) return files.map(({ name }) => name);
   if (/^s3:\/\/[^/]+$/.test(location)) throw new BackupError(`there are no backups in ${location}`);
   return undefined;

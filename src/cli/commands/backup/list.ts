@@ -1,11 +1,14 @@
 import { Command } from "@commander-js/extra-typings";
 import { readList } from "../../../client/rest/object.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
 import { isFutureBackup } from "../../../data/backup/future.ts";
 import { isExtraBackup, isIncompleteBackup, parseBackupName, releaseNamespaceOf } from "../../../data/backup/names.ts";
-import { listBackups } from "../../../data/backup/save.ts";
+import { listBackups, type StoredBackup } from "../../../data/backup/save.ts";
+import type { BackupSchedule } from "../../../data/backup/schedule.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";
+import { listOnServer, needsServer } from "../../backup/default_source.ts";
 import { checkClientSees, openDestination } from "../../backup/destination.ts";
 import { drillTable } from "../../backup/drill_report.ts";
 import { runningBackupsAmong } from "../../backup/running_backups.ts";
@@ -21,10 +24,56 @@ import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 const kindOf = (name: string): "fork" | "extra" | "full" =>
   parseBackupName(name)?.fork ? "fork" : isExtraBackup(name) ? "extra" : "full";
 
+interface ListedItem extends StoredBackup {
+  readonly kind: ReturnType<typeof kindOf>;
+  readonly running: boolean;
+  readonly incomplete: boolean;
+}
+
+async function listHere(cli: Cli, location: string, s3: BackupSchedule["s3"]) {
+  await checkClientSees(cli, location);
+  const destination = await openDestination(cli, location, s3);
+  const backups = await listBackups(destination);
+  const files = (await destination.list()).map(({ name }) => name);
+  const unfinished = backups.length === 0 ? [] : await runningBackupsAmong(cli, files);
+  const items = backups.map(({ name, created, bytes }): ListedItem => {
+    const running = unfinished.includes(name);
+    return {
+      name,
+      created,
+      bytes,
+      kind: kindOf(name),
+      running,
+      incomplete: !running && isIncompleteBackup(name, files),
+    };
+  });
+  return { destination: destination.name, items };
+}
+
+/** The server leaves out the backups that are still running. */
+async function listRemotely(cli: Cli, destination: string) {
+  const { backups, destinationProblem } = await listOnServer(cli);
+  if (destinationProblem !== undefined && backups.length === 0) throw new BackupError(destinationProblem);
+  const items = backups.map(
+    ({ name, created, bytes, isIncomplete = false }): ListedItem => ({
+      name,
+      created,
+      bytes,
+      kind: kindOf(name),
+      running: false,
+      incomplete: isIncomplete,
+    }),
+  );
+  return { destination, items };
+}
+
 export function define(cli: Cli) {
   return new Command()
     .description("List the backups in a directory or S3 bucket, newest first")
-    .argument("[destination]", "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination)")
+    .argument(
+      "[destination]",
+      "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination, or the built-in backups)",
+    )
     .option("--volumes", "List only the cluster's volumes, with the age of each one's last good backup")
     .addOption(eventsOption("listed"))
     .addHelpText("after", "\nExample:\n  wherry backup list /mnt/backups")
@@ -42,41 +91,26 @@ export function define(cli: Cli) {
         throw new UsageError(
           "no destination given, and the cluster has no backup schedule: use wherry backup list DIRECTORY",
         );
-      await checkClientSees(cli, location);
-      const destination = await openDestination(cli, location, schedule?.s3);
-      const backups = await listBackups(destination);
-      if (backups.length === 0 && !cli.events) return cli.print(`There are no backups in ${destination.name}.`);
+      const isRemote = schedule !== undefined && (await needsServer(cli, schedule));
+      const { destination, items } = isRemote
+        ? await listRemotely(cli, location)
+        : await listHere(cli, location, schedule?.s3);
+      if (cli.events)
+        return cli.events.setResult({ destination, items, ...(schedule && { volumes: await readVolumes() }) });
+      if (items.length === 0) return cli.print(`There are no backups in ${destination}.`);
       const now = cli.env.clock.now();
-      const files = (await destination.list()).map(({ name }) => name);
-      const running = await runningBackupsAmong(cli, files);
-      const isIncomplete = (name: string) => !running.includes(name) && isIncompleteBackup(name, files);
-      if (cli.events) {
-        const items = backups.map(({ name, created, bytes }) => ({
-          name,
-          created,
-          bytes,
-          kind: kindOf(name),
-          running: running.includes(name),
-          incomplete: isIncomplete(name),
-        }));
-        return cli.events.setResult({
-          destination: destination.name,
-          items,
-          ...(schedule && { volumes: await readVolumes() }),
-        });
-      }
-      const remarkOn = (name: string) => {
+      const remarkOn = ({ name, running, incomplete }: ListedItem) => {
         const fork = parseBackupName(name)?.fork?.fork;
         const released = releaseNamespaceOf(name);
         if (released !== undefined) return ` (not a full backup: taken before a deploy in ${released})`;
         if (fork !== undefined) return ` (not a full backup: taken for the fork ${fork})`;
-        if (running.includes(name)) return " (running)";
+        if (running) return " (running)";
         if (isFutureBackup(name, now)) return " (dated in the future: restored only if you name it)";
-        if (isIncomplete(name)) return " (INCOMPLETE: wherry backup verify shows what it lacks)";
+        if (incomplete) return " (INCOMPLETE: wherry backup verify shows what it lacks)";
         return isExtraBackup(name) ? " (extra: taken for continuous backups, without dumps)" : "";
       };
-      const lines = backups.map(
-        ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}${remarkOn(name)}`,
+      const lines = items.map(
+        (item) => `${item.name}\t${formatFileSize(item.bytes)}\t${ageOf(item.created, now)}${remarkOn(item)}`,
       );
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), kubectlDescribeTabStops));
       const keptBackupsNote = schedule && keptBackupsText(await findBackupState((await cli.session()).api));

@@ -1,5 +1,7 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { needsServer, scheduleToRestoreFrom } from "../../backup/default_source.ts";
 import { checkedScopeOf } from "../../backup/restore_flags.ts";
+import { restoreOnServer } from "../../backup/restore_on_server.ts";
 import {
   openRestore,
   restoreDump,
@@ -9,14 +11,14 @@ import {
 } from "../../backup/restore_scopes.ts";
 import { parsePointInTime } from "../../backup/restore_source.ts";
 import type { Cli } from "../../cli.ts";
-import { ExitError } from "../../errors.ts";
+import { ExitError, UsageError } from "../../errors.ts";
 import { commaSeparated, parseDurationMs, parseInteger } from "../../flags.ts";
 
 const examples = `
 Examples:
   wherry restore /mnt/backups --data-dir /var/lib/wherry
   wherry restore /mnt/backups/wherry-20261123T120000Z.tar.gz.age --namespace shop
-  wherry restore /mnt/backups -n shop --in-place --dry-run
+  wherry restore -n shop --in-place --dry-run
   wherry restore /mnt/backups --at 2d -n shop --volume data --new-name data-old
   wherry restore /mnt/backups -n shop --volume uploads --path images/logo.png --in-place
   wherry restore /mnt/backups -n shop --dump db-0 > shop.sql`;
@@ -26,7 +28,10 @@ export function define(cli: Cli) {
     .description(
       "Restore an app (--namespace) or a volume (--volume) from a backup into the running cluster. On a server, without these flags, restore the whole cluster into a new data directory, from which wherry up starts; wherry up --restore does both",
     )
-    .argument("<source>", "Backup file, or the directory or s3://BUCKET/PREFIX that contains the backups")
+    .argument(
+      "[source]",
+      "Backup file, or the directory or s3://BUCKET/PREFIX that contains the backups (default: the schedule's destination, or the built-in backups)",
+    )
     .option(
       "--at <time>",
       "Use the last backup up to this time, date or age, such as 2026-11-23T12:00:00Z or 2d. A database with continuous backups gets that very second (default: the newest)",
@@ -75,9 +80,18 @@ export function define(cli: Cli) {
     .addHelpText("after", examples)
     .action(async (source, flags) => {
       const scope = checkedScopeOf(cli, flags);
-      if (scope === "cluster") return restoreIntoDataDirectory(cli, source, flags);
+      if (scope === "cluster") {
+        if (source !== undefined) return restoreIntoDataDirectory(cli, source, flags);
+        throw new UsageError("name the app to restore with -n, or the backups from which to restore a whole cluster");
+      }
       const restore = { namespace: restoreNamespace, volume: restoreVolumes, dump: restoreDump }[scope];
-      if (!(await restore(await openRestore(cli, source, flags)))) throw new ExitError(1);
+      const run = async () => {
+        if (source !== undefined) return restore(await openRestore(cli, source, flags));
+        const schedule = await scheduleToRestoreFrom(cli, flags.at);
+        if (await needsServer(cli, schedule)) return restoreOnServer(cli, schedule.to, flags);
+        return restore(await openRestore(cli, schedule.to, { ...flags, schedule }));
+      };
+      if (!(await run())) throw new ExitError(1);
     });
 }
 

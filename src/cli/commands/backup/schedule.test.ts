@@ -174,7 +174,7 @@ test("the stored schedule still uses the JSON field names that earlier releases 
   );
 });
 
-test.each(["restore /backups -n shop --in-place", "backup verify /backups", "backup list /backups", "backup list"])(
+test.each(["restore /backups -n shop --in-place", "backup verify /backups", "backup list /backups"])(
   "in the client, %s says where to run it if the backups are on the server",
   async (command) => {
     const secret = { data: { [scheduleKey]: btoa(serializeSchedule(legacySchedule)) } };

@@ -79,6 +79,8 @@ export const RestoreRequest = BackupReference.extend({
   newName: ObjectName.optional(),
   /** Databases with continuous backups are recovered to this time. Everything else comes from `backup`. */
   at: z.iso.datetime().optional(),
+  /** Without `at`: recovers those databases to the end of their logs, as the command line does. */
+  replaysLog: z.boolean().default(false),
   // Replace existing data.
   inPlace: z.boolean().default(false),
   // Continue even if a workload's volumes would be from different points in time.

@@ -30,7 +30,7 @@ const originFieldsOf = ({ text, otherClusterUid }: Awaited<ReturnType<typeof rea
 
 const openSource = async (context: BackupContext, request: RestoreRequest): Promise<RestoreSource> => ({
   ...(await openBackup(context, request)),
-  until: request.at === undefined ? "backup" : Date.parse(request.at),
+  until: request.at !== undefined ? Date.parse(request.at) : request.replaysLog ? "end" : "backup",
 });
 
 export async function previewRestore(context: BackupContext, request: RestoreRequest): Promise<RestorePreview> {

@@ -1,5 +1,6 @@
 /** Tests the backups that a single server takes without a schedule. */
 import { expect } from "bun:test";
+import { rfc3339 } from "../../../env/clock.ts";
 import { type Shop, service } from "../shop.test_support.ts";
 import { archives, builtInScenario, deployWeb, directory, web } from "./shop.test_support.ts";
 
@@ -36,7 +37,7 @@ builtInScenario(
       /Backups: +built-in.*\n +No copy is off this server.*\n +shop can go back to/,
     );
     await (await web(shop)).write("/data/rows", "mistake");
-    await shop.mustRun(`restore ${directory} -n shop --in-place`);
+    await shop.mustRun("restore -n shop --in-place");
     expect(await (await web(shop)).read("/data/rows")).toBe("orders");
     expect(Buffer.from(await hostDisk.readFile(keyFile)).toString()).toBe("an earlier key\n");
     await shop.mustRun("fork shop copy --timeout 0");
@@ -68,13 +69,15 @@ builtInScenario(
   "the owner's schedule replaces them with its own settings, until it is turned off",
   async (shop, cluster) => {
     await deployWithFirstBackup(shop);
+    const before = rfc3339(cluster.nowMs());
+    await cluster.sleep(2000);
     expect((await shop.run(`backup schedule @daily --to ${directory}`)).stderr).toContain("has the built-in backups");
     expect((await shop.run("backup schedule --keep 3")).stderr).toContain("has no backup schedule");
     expect(await shop.mustRun("backup schedule @daily --to /mnt/backups")).toContain("7 daily and 4 weekly");
     await passDays(shop, 1);
     expect(await archives(shop)).toHaveLength(1);
     expect(await shop.mustRun("status")).toMatch(/shop can go back to .*, in \/var\/lib\/wherry-backups/);
-    await shop.mustRun(`restore ${directory} -n shop --volume data --new-name earlier`);
+    await shop.mustRun(`restore -n shop --volume data --new-name earlier --at ${before}`);
     await shop.mustRun("backup schedule --off");
     await cluster.sleep(140_000);
     expect(await archives(shop)).toHaveLength(2);

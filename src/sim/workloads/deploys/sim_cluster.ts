@@ -45,6 +45,8 @@ export class SimCluster implements DeployCluster {
   interruptAt: string | undefined;
   /** If set, commands run as the tools of `wherry mcp` run them. */
   isCodingAgent = false;
+  /** If set, commands run as the client's executable. */
+  isClient = false;
   #clientsStalledUntilMs = 0;
   readonly #sim: Simulation;
   readonly #laptopFiles = new SimPodFiles();
@@ -118,6 +120,7 @@ export class SimCluster implements DeployCluster {
       ...(this.typedInput !== undefined && { input: this.typedInput, isTerminal: true }),
       environment,
       isCodingAgent: this.isCodingAgent,
+      isClient: this.isClient,
       clockOffsetMs: this.clientClockOffsetMs,
       httpRelay: this.clientRelay,
       commandRunner: this.clientPrograms,
