@@ -73,6 +73,19 @@ async function withCronJob(
 }
 
 describe("a CronJob", () => {
+  test.each(["* * * * *", "@every 1m"])("with the schedule %s goes on after the clock was ahead", async (schedule) => {
+    await withCronJob({ schedule, successfulJobsHistoryLimit: 100 }, 1000, async (cluster) => {
+      const monthMs = 30 * 1440 * minuteMs;
+      cluster.clock.jumpWallClock(monthMs);
+      await cluster.clock.advance(2.5 * minuteMs);
+      cluster.clock.jumpWallClock(-monthMs);
+      const whileAhead = jobNames(cluster).length;
+      expect(whileAhead).toBeGreaterThan(0);
+      await cluster.clock.advance(3 * minuteMs);
+      expect(jobNames(cluster).length - whileAhead).toBeWithin(3, 5);
+    });
+  });
+
   test("starts a Job every minute and retains the last three", async () => {
     await withCronJob({}, 5000, async (cluster) => {
       await cluster.clock.advance(5 * minuteMs + 10_000);

@@ -1,6 +1,6 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import type { CronJob, CronJobStatus } from "../../../kinds/batch/cron_job.ts";
-import { isTimeZone, parseSchedule } from "../../../kinds/batch/cron_schedule.ts";
+import { isTimeZone, parseSchedule, type Schedule } from "../../../kinds/batch/cron_schedule.ts";
 import type { Job } from "../../../kinds/batch/job.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
@@ -12,6 +12,8 @@ import { formatZonedTime, latestScheduledTime, nextScheduledTime } from "./sched
 const startDelayMs = 100;
 /** The wall clock is checked at least this often, because timers do not notice when it jumps. */
 const maxWaitMs = 60_000;
+/** A clock that is set back by less than this repeats no run. */
+const maxSkewMs = 2 * 3_600_000;
 
 export interface CronJobView {
   /**
@@ -84,7 +86,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
     return planWithoutStart();
   }
   const untilNextMs = nextRunMs + startDelayMs - nowMs;
-  const dueRun = latestScheduledTime(schedule.times, catchUpWindowStartMs(cronJob, nowMs), nowMs, timeZone);
+  const dueRun = latestScheduledTime(schedule.times, catchUpWindowStartMs(cronJob, schedule, nowMs), nowMs, timeZone);
   if (dueRun === undefined) return planWithoutStart(untilNextMs);
   if (dueRun.hasTooManyMissed)
     report(
@@ -107,9 +109,16 @@ export function planCronJob(view: CronJobView): CronJobPlan {
 
 /**
  * Returns the time from which to look for missed runs: the last run, but no earlier than `startingDeadlineSeconds` ago.
+ * A stored time in the future comes from a clock that was ahead. Only a run that is due now is then started.
  */
-function catchUpWindowStartMs({ metadata, spec, status }: Observed<CronJob>, nowMs: number): number {
-  const sinceMs = timeMs(status.lastScheduleTime) ?? timeMs(metadata.creationTimestamp) ?? nowMs;
+function catchUpWindowStartMs(
+  { metadata, spec, status }: Observed<CronJob>,
+  { times }: Schedule,
+  nowMs: number,
+): number {
+  const storedMs = timeMs(status.lastScheduleTime) ?? timeMs(metadata.creationTimestamp) ?? nowMs;
+  const periodMs = "everyMs" in times ? times.everyMs : maxWaitMs;
+  const sinceMs = storedMs > nowMs + maxSkewMs ? nowMs - periodMs : storedMs;
   const { startingDeadlineSeconds } = spec;
   return startingDeadlineSeconds === undefined
     ? sinceMs
