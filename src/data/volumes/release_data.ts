@@ -61,8 +61,8 @@ export async function planReleaseData(
     const existed = item.volume
       ? item.volume.metadata.creationTimestamp < time || missing.get(item.id)?.isInOtherBackup
       : paths.includes(item.path ?? "");
-    // A release names its own backup only if nothing has failed, so a bind mount that it lacks was left out on purpose.
-    const isLeftOut = releaseNamespaceOf(backup) !== undefined && item.volume === undefined && data?.backup !== backup;
+    // A release names its own backup only if nothing has failed, so what it lacks was left out on purpose.
+    const isLeftOut = releaseNamespaceOf(backup) !== undefined && data?.backup !== backup;
     if (data?.backup === backup && isConsistent(data.snapshot)) replaced.push(item);
     else if (item.coverage.action !== "save" || isLeftOut || !(data || existed)) kept.push(item);
     else throw refusal(`${reader.source.path} is gone, or has no good copy of the ${item.title}`);

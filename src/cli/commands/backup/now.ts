@@ -2,7 +2,11 @@ import { Command } from "@commander-js/extra-typings";
 import { backupApiPath } from "../../../data/backup/archive.ts";
 import { type Encryption, withLowWorkFactor } from "../../../data/backup/encryption.ts";
 import { isSameDestination } from "../../../data/backup/schedule.ts";
-import { findBuiltInSchedule, findScheduleToReplace } from "../../../data/volumes/backup/schedule_objects.ts";
+import {
+  findBuiltInSchedule,
+  findBuiltInState,
+  findScheduleToReplace,
+} from "../../../data/volumes/backup/schedule_objects.ts";
 import { takeBackup } from "../../../data/volumes/backup/take_backup.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
@@ -23,7 +27,7 @@ export function define(cli: Cli) {
     )
     .option(
       "--to <destination>",
-      "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination, with its settings)",
+      "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination, with its settings, or the built-in backups)",
     )
     .option(
       "--passphrase-file <file>",
@@ -71,8 +75,13 @@ export function define(cli: Cli) {
           "the built-in backups have their own key: to use yours, name another destination with --to",
         );
       const location = flags.to ?? schedule?.to;
-      if (location === undefined)
-        throw new UsageError("--to is required without a backup schedule: specify a directory or s3://BUCKET/PREFIX");
+      if (location === undefined) {
+        const obstacle = (await findBuiltInState(cluster.client))?.obstacle;
+        const builtInNote = obstacle === undefined ? "" : `. The built-in backups do not run, because ${obstacle}`;
+        throw new UsageError(
+          `--to is required without a backup schedule: specify a directory or s3://BUCKET/PREFIX${builtInNote}`,
+        );
+      }
       const to = resolveLocation(cli, location);
       const defaults = flags.to === undefined ? schedule : undefined;
       const s3 = isBucket(to) ? (defaults?.s3 ?? (await s3AccessOf(cli))) : undefined;

@@ -73,7 +73,7 @@ export function define(cli: Cli) {
     .option("-r, --recipient <key>", "Encrypt to this age public key (age1...); may be repeated", collect)
     .option("--release <file>", "Delete a backup that is kept beyond the policy; may be repeated", collect)
     .option("--accept-missing", "Continue although earlier backups have vanished from the destination")
-    .option("--off", "Turn off scheduled backups; existing backups are not deleted")
+    .option("--off", "Turn off the schedule, and keep its backups; a single server returns to its built-in backups")
     .addHelpText("after", help)
     .action(async (schedule, flags) => {
       const client = clientOf((await cli.session()).api);
