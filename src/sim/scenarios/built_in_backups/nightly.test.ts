@@ -133,3 +133,26 @@ builtInScenario(
     expect(await archives(shop)).toHaveLength(1);
   },
 );
+
+builtInScenario(
+  "they stop when a second server joins, and status gives the command for a destination",
+  async (shop, cluster) => {
+    await deployWithFirstBackup(shop);
+    await cluster.addServer();
+    await cluster.sleep(20_000);
+    await passDays(shop, 1);
+    expect(await archives(shop)).toHaveLength(1);
+    expect((await shop.run("status")).stdout).toMatch(
+      /because the cluster has several servers\n.*wherry backup schedule/,
+    );
+  },
+);
+
+builtInScenario("with an agent, they cover the server's own data, and name the rest", async (shop, cluster) => {
+  await cluster.addAgent();
+  const on = (node: string) => ({ deploy: { placement: { constraints: [`node.hostname == ${node}`] } } });
+  await deployWeb(shop, on("boat"), service("store", { volumes: ["large:/data"], ...on("a1") }));
+  const output = await shop.mustRun(`backup now --to ${directory}`);
+  expect(output).toContain("volume shop/data: ");
+  expect(output).toContain("shop/large is left out, because built-in backups cover only the data on boat");
+});

@@ -83,6 +83,14 @@ export class SimCluster implements DeployCluster {
     return agent;
   }
 
+  /** Joins the server s2. */
+  async addServer(): Promise<void> {
+    const { address, sharedNetwork } = this.node;
+    const token = (await runWherry(this.#sim, this.node, ["token", "create"])).stdout.trim();
+    const flags = ["--disable", "dns", "--server", `https://${address}:6443`, "--token", token];
+    await new SimulatedNode(this.#sim, { name: "s2", address: "192.0.2.8", sharedNetwork, flags }).start();
+  }
+
   restartServer(): Promise<void> {
     this.node.kill();
     return this.start();

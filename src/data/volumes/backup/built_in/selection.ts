@@ -39,7 +39,11 @@ export async function selectBuiltInItems(options: SelectionOptions, all: readonl
   const request = { images: [], room: { to: target.to, items: measured } };
   const { room } = await nodeRpc.call(node, preflightOperation, request, { signal, timeoutMs: measureTimeoutMs });
   if (room === undefined) throw new BackupError(`node ${node} runs a release without built-in backups`);
-  const isStored = (item: Item) => isSameDestination(backupStatusOfItem(item, statuses)?.lastGood?.to ?? "", target.to);
+  // Changes that have not fitted last time would fill the disk again, so a failed item counts as new.
+  const isStored = (item: Item) => {
+    const { lastGood, lastAttempt } = backupStatusOfItem(item, statuses) ?? {};
+    return lastAttempt?.result !== "failed" && isSameDestination(lastGood?.to ?? "", target.to);
+  };
   return withinRoom(items, room, isStored);
 }
 

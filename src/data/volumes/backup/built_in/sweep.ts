@@ -12,7 +12,13 @@ import { BackupError } from "../../../backup/backup_error.ts";
 import type { Destination } from "../../../backup/destination.ts";
 import { directoryDestination } from "../../../backup/directory.ts";
 import { isFutureBackup } from "../../../backup/future.ts";
-import { archiveOfCompanionFile, builtInWriter, manifestFileName, parseBackupName } from "../../../backup/names.ts";
+import {
+  archiveOfCompanionFile,
+  builtInWriter,
+  isIncompleteBackup,
+  manifestFileName,
+  parseBackupName,
+} from "../../../backup/names.ts";
 import { type BackupSchedule, isSameDestination } from "../../../backup/schedule.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import { readInventoryInput } from "../../groups/read_inventory.ts";
@@ -69,7 +75,9 @@ export class Sweep {
     const expired = trustsClock ? expiredBackups(this.#backups, await this.#lastGoodBackups(), clock.now()) : [];
     const isShort = () => usage.usedBytes > usage.quotaBytes || isBelow(usage, marginsAt.deleteOld);
     // Data that a stopped backup has left goes before any backup does.
-    if (expired.length > 0 || (isShort() && usage.usedBytes > 0)) {
+    const mayHaveLeftovers =
+      isBelow(usage, marginsAt.resume) && this.#backups.some((name) => isIncompleteBackup(name, this.#files));
+    if (expired.length > 0 || mayHaveLeftovers || (isShort() && usage.usedBytes > 0)) {
       await this.#remove(expired, "it has expired");
       usage = await this.#measure();
     }
