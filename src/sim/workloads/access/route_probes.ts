@@ -154,6 +154,8 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
       }));
     case "end-access":
       return perNamespace((namespace) => ({ body: { namespace, apps: ["absent"] } }));
+    case "release-backups":
+      return perNamespace((namespace) => ({ body: { namespace, objects: [], isFirstPass: false } }));
     case "holds":
       return perNamespace((namespace) => ({
         setup: projectSetupRequests(namespace, true),
