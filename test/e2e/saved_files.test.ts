@@ -1,4 +1,4 @@
-/** Tests that the files of an app without a volume survive a deploy and a crash, and can be restored into a volume. */
+/** Tests that the files of an app without a volume survive crashes and deploys, and move into volumes. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdir, readdir, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -21,11 +21,11 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
   const container = () => docker("ps", "-q", "-f", "label=io.kubernetes.container.name=web");
   const inside = async (script: string) => docker("exec", await container(), "sh", "-ec", script);
 
-  async function deploy(settings: object): Promise<string> {
+  async function deploy(settings: object, ...flags: string[]): Promise<string> {
     const web = { image: "busybox:1.36", command: ["httpd", "-f"], init: true, restart: "always", ...settings };
     const volumes = "volumes" in settings ? { data: {} } : {};
     await writeFile(join(host.directory, "shop/compose.yaml"), JSON.stringify({ services: { web }, volumes }));
-    return wherry("deploy");
+    return wherry("deploy", ...flags);
   }
 
   async function use(word: string): Promise<string> {
@@ -50,29 +50,46 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
   afterAll(() => host?.destroy(), timeoutMs);
 
   test(
-    "they are saved after a deploy and a crash, listed, copied out, and restored",
+    "they come back after crashes and restarts, are saved after a deploy, and are listed, copied out and restored",
     async () => {
       await deploy({});
       const first = await use("first");
-      expect(await deploy({ environment: { EDITION: "2" } })).toContain("/site");
-      const second = await use("second");
-      await docker("kill", second);
-      await eventually("the restart", async () => ![second, ""].includes(await container()), timeoutMs);
+      await expect(deploy({ environment: { EDITION: "2" } })).rejects.toThrow("--allow data:web:/site");
+      const allow = ["/site", "/orders", "/app/shop.db"].flatMap((path) => ["--allow", `data:web:${path}`]);
+      await deploy({ environment: { EDITION: "2" } }, ...allow);
+      await use("second");
+      await inside("mkdir -m 700 /site/empty; chown 7:8 /site/empty; ln -s uploads /site/link");
+      const describeFiles = () => inside("find /app /orders /site | sort | xargs stat -c '%N %u:%g %a'; cat /app/*");
+      const before = await describeFiles();
+      const crash = async () => docker("kill", await container());
+      for (const restart of [crash, () => wherry("restart", "shop")]) {
+        const old = await container();
+        await restart();
+        await eventually("the restart", async () => ![old, ""].includes(await container()), timeoutMs);
+        expect(await describeFiles()).toBe(before);
+      }
+      const second = await container();
+      await wherry("restart", "shop", "--fresh");
+      expect(await inside("ls /")).not.toContain("site");
 
       const listing = await wherry("files", "shop");
       for (const text of [first, second, "/app/shop.db"]) expect(listing).toContain(text);
       await wherry("files", "shop", "--to", "../copies");
       const copies = (await readdir(join(host.directory, "copies"), { recursive: true })).map((one) => basename(one));
-      expect(
-        copies
-          .filter((name) => /\.(pdf|db)$/.test(name))
-          .sort()
-          .join(),
-      ).toBe("first.pdf,second.pdf,shop.db,shop.db");
+      const names = [...new Set(copies.filter((name) => /\.(pdf|db)$/.test(name)))];
+      expect(names.sort().join()).toBe("first.pdf,second.pdf,shop.db");
 
-      expect(await wherry("status", "shop")).not.toContain("/orders");
+      await eventually(
+        "new data",
+        async () => {
+          await inside("mkdir -p /data/notes; echo milk >/data/notes/list; chown -R 7:8 /data/notes");
+          return (await wherry("status", "shop")).includes("/data");
+        },
+        timeoutMs,
+      );
       const volumes = ["./uploads:/site/uploads", "./orders:/orders", "data:/data"];
       expect(await deploy({ volumes })).toMatch(/\/orders \(2 files.*wherry files .*--restore/);
+      expect(await inside("stat -c %u:%g /data/notes; cat /data/notes/list; rm -r /data/notes")).toBe("7:8\nmilk");
       await inside("echo empty >/data/shop.db; echo stale >/data/shop.db-journal");
       const restore = ["files", "shop", "--restore", "--move", "/app/shop.db=/data/shop.db"];
       expect(await attempt(...restore, "--yes")).toMatchObject({ code: 1, stderr: expect.stringContaining("--from") });

@@ -249,11 +249,11 @@ function noteLostFiles({ note, project }: ConversionContext, service: ServiceInf
       ? "the app has no volume, so SQLite files and uploads"
       : `only the ${kept.length > 1 ? "volumes" : "volume"} at ${kept.join(", ")} ${kept.length > 1 ? "are" : "is"} kept. SQLite files and uploads elsewhere`;
   if (recipe !== undefined)
-    return note`KeptVolumes: ${lost} are lost at each restart. To keep a directory, add --volume PATH`;
+    return note`KeptVolumes: ${lost} are lost at each deploy. To keep a directory, add --volume PATH`;
   if (kept.length > 0) return;
   // Only a built image's VOLUME paths are known here.
   const where = imageOfDockerfile(project.dockerfile.text) ? " outside the image's VOLUME paths" : "";
-  note`NoVolume: the app has no volume, so the files that it writes${where} are lost when it restarts. To keep a directory, add --volume PATH`;
+  note`NoVolume: the app has no volume, so the files that it writes${where} are lost at each deploy. To keep a directory, add --volume PATH`;
 }
 
 /** Decides whether a container of a Deployment or a DaemonSet is restarted after it exits. */

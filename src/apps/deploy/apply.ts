@@ -33,7 +33,7 @@ import { isComposeWorkloadKind } from "./record/workloads.ts";
 import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
 import type { Trial } from "./trial/rules.ts";
 
-export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "beforePodsGo"> {
+export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "beforePodsGo" | "releaseNumber"> {
   /**
    * Where the deploy came from. If set, the deploy is recorded in the release history. Unnamed sets of manifests have
    * no release history.
@@ -249,7 +249,8 @@ async function executePlan(
   const report: DeployContext["report"] = (event) =>
     event.type === "object" && createdKeys.includes(keyOf(event.object)) ? undefined : context.report(event);
   const beforePodsGo = async (workload: Target) => recorder?.keepLogsOf(checked, workload);
-  const execution = new Execution({ ...context, report }, checked, { ...options, beforePodsGo });
+  const releaseNumber = () => recorder?.trial?.release;
+  const execution = new Execution({ ...context, report }, checked, { ...options, beforePodsGo, releaseNumber });
   const startRelease = async () => (await recorder?.start(checked)) && listener?.start(recorder?.trial?.release);
 
   for (const note of preview.codedNotes ?? []) await context.report(note);

@@ -28,6 +28,8 @@ import { describeRbacDenial, failureTexts, unwrapApplyFailure } from "./failure_
 import { type FieldChange, fieldChanges } from "./field_diff.ts";
 import { keyOf, type Manifest, refOf, type Target } from "./manifest.ts";
 import { applyObject, createObject, deleteObject } from "./objects.ts";
+import { checkOutsideData } from "./outside_data/deploy_hazards.ts";
+import { type Fill, stepsToReplace } from "./outside_data/fills.ts";
 import { lastApplied } from "./patch/last_applied.ts";
 import { hasExited, podsToRerun, rerunOf } from "./plan/exited.ts";
 import { type Hazard, hazardText } from "./plan/hazard.ts";
@@ -60,6 +62,8 @@ export interface CheckedPlan {
   readonly decisions: ReadonlyMap<Step, Decision>;
   /** The hazards (risky changes) that the user has not confirmed. */
   readonly unconfirmed: readonly Hazard[];
+  /** The new volumes that start with a service's files. */
+  readonly fills?: readonly Fill[] | undefined;
   readonly isComposeProject: boolean;
   /** True if no step writes anything. */
   readonly isNoOp: boolean;
@@ -140,14 +144,19 @@ class DryRun {
   }
 
   async run(): Promise<CheckedPlan> {
-    const { observed, plan, namespace, project, bundle } = this.#planToCheck;
+    const { observed, plan: planned, namespace, project, bundle } = this.#planToCheck;
     const namespaceManifest = bundle && implicitNamespace(bundle);
     const isNamespaceMissing = namespaceManifest !== undefined && (await this.#isNamespaceMissing(namespaceManifest));
     const steps: readonly Step[] = isNamespaceMissing
-      ? [{ type: "apply", manifest: namespaceManifest }, ...plan.steps]
-      : plan.steps;
+      ? [{ type: "apply", manifest: namespaceManifest }, ...planned.steps]
+      : planned.steps;
     const resultsByStep = await this.#checkAll(steps);
     const results = steps.map((step) => resultsByStep.get(step) ?? {});
+    // Only the dry runs show which containers are replaced.
+    const decisionOf = (step: Step) => resultsByStep.get(step)?.decision;
+    const outside = await checkOutsideData(this.#context, this.#planToCheck, decisionOf);
+    const added = outside.hazards.filter(({ id }) => !planned.hazards.some((one) => one.id === id));
+    const plan = { ...planned, hazards: [...planned.hazards, ...added], notes: [...planned.notes, ...outside.notes] };
     const applied = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
     const permissions = [
       ...this.#requiredPermissions,
@@ -168,6 +177,7 @@ class DryRun {
     const changes = this.#changesOf(results);
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
+    for (const step of stepsToReplace(observed, steps, outside.fills)) decisions.set(step, { action: "replace" });
     const checkedSteps = steps.flatMap((step) => {
       const { change, decision, after } = resultsByStep.get(step) ?? {};
       return change === undefined
@@ -187,11 +197,13 @@ class DryRun {
       problemKinds: [...problems.values()],
       hazards: plan.hazards,
       kept: plan.kept,
+      ...(outside.fills.length > 0 && { filledPaths: outside.fills.map(({ path }) => path) }),
       digest: digestOf(observed, plan, changes),
     };
     const writes = steps.filter((step) => decisions.get(step)?.action !== "unchanged");
     return {
       ...{ observed, plan, preview, decisions, unconfirmed },
+      fills: outside.fills,
       isComposeProject: project !== undefined,
       isNoOp: writes.length === 0,
       changesNothing: writes.every((step) => decisions.get(step)?.isRerun),

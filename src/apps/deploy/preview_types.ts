@@ -61,6 +61,8 @@ export interface Preview {
   readonly problemKinds?: readonly ProblemKind[] | undefined;
   /** All hazards, including the confirmed ones. */
   readonly hazards: readonly Hazard[];
+  /** The paths of the new volumes that start with a service's files. */
+  readonly filledPaths?: readonly string[] | undefined;
   /** Objects that are no longer in the files but will not be deleted, each with the reason. */
   readonly kept: readonly KeptObject[];
   /**

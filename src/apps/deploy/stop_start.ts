@@ -7,14 +7,16 @@ import { waitForDependencies } from "./execute/dependencies.ts";
 import { stopHolderIdentity, withLock } from "./execute/lock.ts";
 import { reportOutcomes } from "./execute/outcome.ts";
 import { inspectThroughApi, pinnedImages } from "./execute/pinned_images.ts";
-import { awaitRestart } from "./execute/restart.ts";
+import { awaitRestart, markFilesNode, restartWithFiles } from "./execute/restart.ts";
 import { runStopsThenStarts } from "./execute/run_groups.ts";
 import { patchWorkload, startWorkload, stopWorkload } from "./execute/run_steps.ts";
 import { startPatch, stepsThatStopped, stopPatch, withoutDeployMarks } from "./execute/stopped.ts";
 import { refOf } from "./manifest.ts";
-import { askInBackground, dataNotes } from "./outside_data/notes.ts";
+import { dismissConfirmed } from "./outside_data/dismissed.ts";
+import { lookAtFiles } from "./outside_data/look.ts";
+import { endedWorkloads, planRestarts, type RestartPlan } from "./outside_data/restarts.ts";
 import { hazardText } from "./plan/hazard.ts";
-import type { LiveObject } from "./plan/plan.ts";
+import type { ClusterSnapshot, LiveObject } from "./plan/plan.ts";
 import { planRunState, type RunPlan, type RunRequest, type RunStep } from "./plan/run_state.ts";
 import { requireNoDataRollback } from "./record/marks.ts";
 import { observeRunState } from "./record/observe.ts";
@@ -40,13 +42,21 @@ export interface RunOptions {
  * risky change).
  */
 export async function planRunStateOrThrow(
-  { api, confirm }: Pick<DeployContext, "api" | "confirm">,
+  context: Pick<DeployContext, "api" | "confirm" | "clock" | "signal">,
   request: RunRequest,
-): Promise<RunPlan> {
-  const plan = planRunState(await observeRunState(api, request), request);
-  const unconfirmed = plan.hazards.filter(({ id }) => !request.allow?.includes(id));
+): Promise<RunPlan & RestartPlan & { readonly observed: ClusterSnapshot }> {
+  const { api, confirm } = context;
+  const observed = await observeRunState(api, request);
+  const plan = planRunState(observed, request);
+  const ended = endedWorkloads(plan.groups.flat());
+  const app = { namespace: request.namespace, name: request.project };
+  const look = ended.length > 0 ? await lookAtFiles(context, app, observed) : undefined;
+  const { kept, hazards: dataHazards } = planRestarts(observed, look, ended, request);
+  const hazards = [...plan.hazards, ...dataHazards];
+  const unconfirmed = hazards.filter(({ id }) => !request.allow?.includes(id));
   const problems = [...plan.problems, ...unconfirmed.map(hazardText)];
-  if (problems.length === 0 || (plan.problems.length === 0 && (await confirm?.(unconfirmed)))) return plan;
+  if (problems.length === 0 || (plan.problems.length === 0 && (await confirm?.(unconfirmed))))
+    return { ...plan, hazards, kept, observed };
   const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
   throw unconfirmed.length > 0 ? new HazardError(message, unconfirmed) : new DeployError(message);
 }
@@ -62,25 +72,27 @@ export function changeRunState(
 ): Promise<LiveObject[]> {
   const { namespace, project: name, graceSeconds } = request;
   const isStop = request.action === "stop";
-  const readData = askInBackground(baseContext, request.action === "start" ? undefined : { namespace, name });
   const work = async (context: DeployContext) => {
     await endPauses(context, { namespace, name });
     if (!isStop) await requireNoDataRollback(context, { type: "compose", name, namespace }, request.allow);
-    const { groups, awaitableWorkloads, schedules, notes } = await planRunStateOrThrow(context, request);
+    const { groups, awaitableWorkloads, schedules, notes, hazards, kept, observed } = await planRunStateOrThrow(
+      context,
+      request,
+    );
     for (const note of notes) await context.report(note);
-    const data = await readData();
-    const [app] = data?.apps ?? [];
-    if (data && app?.data.some(({ service }) => groups.flat().some(({ target }) => target.name === service)))
-      for (const note of dataNotes(data, app.notices)) await context.report(note);
+    await dismissConfirmed(context.api, { namespace, app: name }, hazards);
     if (isStop) await recordPodStates(context, { type: "compose", name, namespace });
     const workloadsToStart = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
     const images = (await imagesFor?.(workloadsToStart)) ?? new Map<string, string>();
     const run = async (step: RunStep) => {
       context.signal?.throwIfAborted();
       if (step.type === "start") await awaitDependencies(context, step.target, awaitableWorkloads);
-      const perform = () => {
+      const perform = async () => {
+        const keepsFiles = kept.has(step.target.name);
+        if (keepsFiles) await markFilesNode(context, observed, step.target);
         if (step.type === "stop") return stopWorkload(context, step, graceSeconds);
-        const start = () => startWorkload(context, step, images);
+        const start = () =>
+          keepsFiles ? restartWithFiles(context, observed, step, images) : startWorkload(context, step, images);
         return request.action === "restart" ? awaitRestart(context, name, step.target, start) : start();
       };
       await wrapStep(step, perform, context.signal);

@@ -13,7 +13,8 @@ import { findImagesToPin } from "./pinned_images.ts";
 import { awaitWorkloads, startTimeoutMs } from "./readiness.ts";
 import type { ProjectObject, TargetProject } from "./target.ts";
 
-export interface ServiceRequest extends Pick<RunRequest, "action" | "rerunsExited" | "graceSeconds" | "allow"> {
+export interface ServiceRequest
+  extends Pick<RunRequest, "action" | "rerunsExited" | "graceSeconds" | "allow" | "isFresh"> {
   readonly workloads: readonly ProjectObject[];
 }
 

@@ -7,7 +7,7 @@ import type { Disk } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";
 import { readTar, type StreamedTarEntry } from "../../lib/tar.ts";
 import { downloadedData } from "../../protocols/download_frames.ts";
-import type { FileSet } from "../../wherry_api/storage/app_files.ts";
+import { type FileSet, type FilesGap, isDataFile } from "../../wherry_api/storage/app_files.ts";
 import { type FilesTarget, filesRequest } from "../../wherry_api/storage/app_files_api.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
@@ -37,11 +37,16 @@ async function writeEntry(disk: Disk, directory: string, { path, type, content }
   }
 }
 
+/** Whether the gap leaves data out of a copy. A running container's file can be too large to be listed. */
+const isMissingFromCopy = ({ state, isPutBack }: FileSet, { isData, isForecast, reason }: FilesGap) =>
+  !isForecast && !isPutBack && (isData || (state === "running" && reason === "size"));
+
 /** Returns the written files, and why others are missing. */
-async function downloadSet(cli: Cli, target: FilesTarget, { node, id, state, files = [] }: FileSet, directory: string) {
+async function downloadSet(cli: Cli, target: FilesTarget, set: FileSet, directory: string) {
+  const { node, id, state, gaps, files = [] } = set;
   const { api } = await cli.session();
   const written = new Map<string, Awaited<ReturnType<typeof writeEntry>>>();
-  const problems: string[] = [];
+  const problems = gaps.filter((gap) => isMissingFromCopy(set, gap)).map(gapText);
   try {
     const frames = await api.stream(filesRequest("read", target, { node, id })).catch(rethrowPlainly);
     const archive = downloadedData(frames, (error) =>
@@ -55,10 +60,11 @@ async function downloadSet(cli: Cli, target: FilesTarget, { node, id, state, fil
   } catch (error) {
     problems.push(describeError(error));
   }
-  for (const { path, digest, kind, journalOf } of files) {
+  for (const file of files) {
+    const { path, digest, journalOf } = file;
     const copy = written.get(path);
     // A running app deletes its journals and its other files as it likes.
-    const isRequired = state !== "running" || (kind !== undefined && journalOf === undefined);
+    const isRequired = state !== "running" || (isDataFile(file) && journalOf === undefined);
     if (copy === undefined ? isRequired : (digest ?? copy.digest) !== copy.digest)
       problems.push(`${path} is ${copy === undefined ? "missing" : "damaged"}`);
   }
@@ -94,7 +100,13 @@ export async function downloadFiles(
     if (problems.length > 5) await cli.warn(`error: and ${problems.length - 5} more`);
     isComplete &&= problems.length === 0;
   }
-  for (const { id, gaps } of all) for (const gap of gaps) await cli.warn(`warning: container ${id}: ${gapText(gap)}`);
+  for (const set of all)
+    for (const gap of set.gaps) {
+      const isMissing = isMissingFromCopy(set, gap);
+      if (isMissing && sets.includes(set)) continue;
+      await cli.warn(`${isMissing ? "error" : "warning"}: container ${set.id}: ${gapText(gap)}`);
+      isComplete &&= !isMissing;
+    }
   const withDatabase = sets.filter(({ files }) => files?.some(({ kind }) => kind === "database"));
   if (withDatabase.some(({ state }) => state === "running"))
     await cli.warn(

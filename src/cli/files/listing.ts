@@ -2,7 +2,7 @@
 import { gapText, visibleText } from "../../apps/deploy/outside_data/advice.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { humanDuration } from "../../lib/duration.ts";
-import type { FileSet, WrittenFile } from "../../wherry_api/storage/app_files.ts";
+import { type FileSet, isDataFile, type WrittenFile } from "../../wherry_api/storage/app_files.ts";
 
 const maxRows = { data: 20, other: 5 };
 
@@ -19,7 +19,7 @@ function setTitle({ service, node, id, state, startedMs, stoppedMs, expiresMs, i
 }
 
 function rows(files: readonly WrittenFile[], max: number, noun: string): string[] {
-  const shown = files.slice(0, max).map(({ path, bytes, kind = "other", journalOf }) => {
+  const shown = files.slice(0, max).map(({ path, bytes, isData, kind = isData ? "data" : "other", journalOf }) => {
     return `  ${(journalOf ? "journal" : kind).padEnd(8)}  ${formatBytes(bytes).padStart(7)}  ${visibleText(path)}`;
   });
   return files.length > max
@@ -31,8 +31,8 @@ function rows(files: readonly WrittenFile[], max: number, noun: string): string[
 function setLines(set: FileSet, nowMs: number): string[] {
   const { files = [], gaps, restoredCount } = set;
   const databases = files.filter(({ kind }) => kind === "database");
-  const uploads = files.filter(({ kind }) => kind !== undefined && kind !== "database");
-  const others = files.filter(({ kind }) => kind === undefined);
+  const uploads = files.filter((file) => isDataFile(file) && file.kind !== "database");
+  const others = files.filter((file) => !isDataFile(file));
   return [
     `${setTitle(set, nowMs)}: ${sizeText(files)}${restoredCount ? `, ${restoredCount} restored` : ""}`,
     ...rows([...databases, ...uploads], maxRows.data, "data"),
@@ -43,7 +43,7 @@ function setLines(set: FileSet, nowMs: number): string[] {
 
 /** The containers with data come first. */
 export function listingText(sets: readonly FileSet[], nowMs: number): string {
-  const rank = ({ files = [] }: FileSet) => Number(!files.some(({ kind }) => kind !== undefined));
+  const rank = ({ files = [] }: FileSet) => Number(!files.some(isDataFile));
   const sorted = sets.toSorted((a, b) => rank(a) - rank(b));
   return sorted.map((set) => setLines(set, nowMs).join("\n")).join("\n\n");
 }

@@ -46,7 +46,7 @@ export function whyText(diagnosis: Diagnosis, nowMs: number, width: number): str
       ...lines.map((line) => `  ${printable(line)}`),
     );
   // Do not wrap the command, so that it can be copied.
-  for (const { remedy } of diagnosis.causes.slice(0, 1))
+  for (const { remedy } of diagnosis.causes.filter(({ id }, index) => index === 0 || id === "FilesPutBack"))
     text.push("", ...wrapText(`${asSentence(remedy.text)}:`, width), `  ${remedy.command}`);
   return text.join("\n");
 }

@@ -1,4 +1,5 @@
 import { createComposeImageVolumesPlugin } from "./image_volumes.ts";
+import { createKeptFilesPlugin } from "./kept_files.ts";
 import { nodeFilters } from "./node_filters.ts";
 import type { PluginFactory, SchedulerPlugin } from "./plugin.ts";
 import { podAffinity } from "./pod_affinity.ts";
@@ -20,6 +21,7 @@ export const plugins: readonly PluginFactory[] = [
   volumeLimits,
   volumeBinding,
   createComposeImageVolumesPlugin,
+  createKeptFilesPlugin,
   asFactory(topologySpread),
   podAffinity,
   asFactory(resourceClaims),

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import type { Download, Operation } from "../../cluster/rpc/operation.ts";
 import { FileSet } from "../../wherry_api/storage/app_files.ts";
+import { FillAnswer, VolumeToFill } from "../../wherry_api/storage/kept_files.ts";
 
 /** An app as it exists now. Containers that were created before `sinceMs` belong to an earlier app of that name. */
 export const AppScope = z.object({ namespace: z.string(), app: z.string(), sinceMs: z.number() });
@@ -45,4 +46,36 @@ export const markRestoredOperation: Operation<z.infer<typeof MarkRequest>, Recor
   allowed: "servers",
   request: MarkRequest,
   result: z.object({}),
+};
+
+const UnclaimedSet = z.object({
+  namespace: z.string(),
+  app: z.string(),
+  service: z.string(),
+  createdMs: z.number(),
+  expiresMs: z.number(),
+  /** The places with data. */
+  paths: z.array(z.string()),
+  /** Why data was not saved. */
+  loss: z.string().optional(),
+});
+export type UnclaimedSet = z.infer<typeof UnclaimedSet>;
+
+/** Lists the saved data that no volume or container has got, and none is about to get. It scans nothing. */
+export const listUnclaimedOperation: Operation<object, { readonly sets: readonly UnclaimedSet[] }> = {
+  name: "list-unclaimed-app-files",
+  allowed: "servers",
+  request: z.object({}),
+  result: z.object({ sets: z.array(UnclaimedSet) }),
+};
+
+const PrepareFill = z.object({ scope: AppScope, service: z.string(), volumes: z.array(VolumeToFill) });
+export type PrepareFill = z.infer<typeof PrepareFill>;
+
+/** Promises the files of the service's last container to the volumes. It replaces an earlier promise. */
+export const prepareFillOperation: Operation<PrepareFill, FillAnswer> = {
+  name: "prepare-volume-fill",
+  allowed: "servers",
+  request: PrepareFill,
+  result: z.object(FillAnswer.shape),
 };

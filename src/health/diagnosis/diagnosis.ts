@@ -64,6 +64,7 @@ export type CauseId =
   | "OutOfMemory"
   | "FailingProbe"
   | "Crash"
+  | "FilesPutBack"
   | "UnfinishedSetup"
   | "Quota"
   | "NotAdmitted"

@@ -29,6 +29,8 @@ export interface ContainerRuntime {
   removePodSandbox(sandboxId: string): Promise<void>;
 
   createContainer(sandboxId: string, config: ContainerConfig): Promise<string>;
+  /** Extracts a tar archive at the root of a container that has not started, also into its volumes. Owners are kept. */
+  putFiles(containerId: string, archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   startContainer(containerId: string): Promise<void>;
   /**
    * Sends SIGTERM (or the image's stop signal), then SIGKILL after `graceSeconds`. Resolves when the container has

@@ -2,6 +2,7 @@
 
 import type { CheckService } from "../../api/check_service.ts";
 import type { Client } from "../../client/client.ts";
+import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Clock } from "../../env/clock.ts";
 import { type ClusterObjects, clusterApps } from "../../health/diagnosis/apps.ts";
 import { ingressEventSelector, tlsSecretSelector } from "../../health/diagnosis/causes/ingress_causes.ts";
@@ -14,9 +15,17 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { collectSavedDataFindings } from "./saved_data_findings.ts";
+
+interface AppFindingSources {
+  readonly client: Client;
+  readonly checks: CheckService;
+  readonly clock: Clock;
+  readonly nodeRpc: NodeRpcClient;
+}
 
 export async function collectAppFindings(
-  { client, checks, clock }: { readonly client: Client; readonly checks: CheckService; readonly clock: Clock },
+  { client, checks, clock, nodeRpc }: AppFindingSources,
   workloads: Pick<ClusterObjects, "deployments" | "statefulSets" | "daemonSets" | "jobs" | "pods">,
 ): Promise<Finding[]> {
   const query = { isFresh: false, skipsApps: false };
@@ -49,5 +58,6 @@ export async function collectAppFindings(
     ...orphanDomainFindings(apps, domainChecks, nowMs).map((finding) =>
       finding.severity === "high" ? { ...finding, isOutage: true } : finding,
     ),
+    ...(await collectSavedDataFindings(client, nodeRpc)),
   ];
 }

@@ -1,21 +1,16 @@
 /** Decides whose files a caller may ask the nodes for. */
 import { authorize } from "../../api/authorization.ts";
 import { objectName } from "../../apps/compose/names.ts";
-import { recordLabel } from "../../apps/deploy/record/keys.ts";
-import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
-import { parseRecord } from "../../apps/deploy/record/store.ts";
 import type { Client } from "../../client/client.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { AppScope } from "../../data/files/operations.ts";
-import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";
-import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { FilesTarget } from "../../wherry_api/storage/app_files_api.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import type { ServerEnv } from "../server_env.ts";
+import { listCurrentApps } from "./current_apps.ts";
 
 export interface FilesRouteOptions {
   readonly core: Pick<ApiServer["core"], "authorizer" | "connect">;
@@ -27,27 +22,6 @@ export interface FilesRouteOptions {
   readonly env: Pick<ServerEnv, "clock" | "random" | "log" | "collectTransferGarbage">;
   readonly retentionMs: number;
   readonly stopSignal: AbortSignal;
-}
-
-export interface CurrentApp {
-  readonly scope: AppScope;
-  readonly record: DeploymentRecord;
-  readonly configMap: Observed<ConfigMap>;
-}
-
-/** This server's cache works without a quorum. */
-export const cachedRead = { resourceVersion: "0" };
-
-/** An app begins with its record, whose time no user can set. */
-export async function listCurrentApps(client: Client, namespace?: string, name?: string): Promise<CurrentApp[]> {
-  const labelSelector = `${recordLabel}=compose`;
-  const { items } = await client.list(configMapKind, { ...cachedRead, ...(namespace && { namespace }), labelSelector });
-  return items.flatMap((configMap) => {
-    const [record, sinceMs] = [parseRecord(configMap), timeMs(configMap.metadata.creationTimestamp)];
-    if (record === undefined || sinceMs === undefined) return [];
-    const scope = { namespace: record.id.namespace, app: objectName(record.id.name), sinceMs };
-    return name === undefined || objectName(name) === scope.app ? { scope, record, configMap } : [];
-  });
 }
 
 /** Throws unless the caller may open a shell in the app. Returns the containers whose files the caller may read. */

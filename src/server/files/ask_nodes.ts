@@ -6,7 +6,8 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import type { FileSet } from "../../wherry_api/storage/app_files.ts";
 import type { FileListing, SilentNode } from "../../wherry_api/storage/app_files_api.ts";
-import { cachedRead, type FilesRouteOptions } from "./access.ts";
+import type { FilesRouteOptions } from "./access.ts";
+import { cachedRead } from "./current_apps.ts";
 
 /** A node that is not ready is asked too, because only its Docker may be down. */
 const notReadyTimeoutMs = 3000;

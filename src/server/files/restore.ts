@@ -20,7 +20,7 @@ import { eventStream } from "../forks/event_stream.ts";
 import type { FilesRouteOptions } from "./access.ts";
 import { askNodes, freshList } from "./ask_nodes.ts";
 
-const bodyOptions: JsonBodyOptions = {
+export const bodyOptions: JsonBodyOptions = {
   maxBytes: 16 << 20,
   createError: (issues) => badRequest(`the request is invalid: ${describeIssues(issues)}`),
 };

@@ -3,15 +3,18 @@
 import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
 import { dismissedPathsOf, setDismissed } from "../../apps/deploy/outside_data/dismissed.ts";
 import { downloadFrames } from "../../cluster/rpc/handlers.ts";
-import { readFilesDownload } from "../../data/files/operations.ts";
+import { prepareFillOperation, readFilesDownload } from "../../data/files/operations.ts";
 import { childAbortController } from "../../lib/abort.ts";
+import { FillRequest } from "../../wherry_api/storage/kept_files.ts";
 import type { Caller } from "../api/caller_routes.ts";
 import { parametersOf } from "../api/query_parameters.ts";
-import { authorizeFiles, type FilesRouteOptions, listCurrentApps } from "./access.ts";
+import { authorizeFiles, type FilesRouteOptions } from "./access.ts";
 import { askNodes, freshList } from "./ask_nodes.ts";
-import { servePlan, serveRestore } from "./restore.ts";
+import { listCurrentApps } from "./current_apps.ts";
+import { bodyOptions, servePlan, serveRestore } from "./restore.ts";
 import { summarize } from "./summary.ts";
 
 type Action = (options: FilesRouteOptions, request: Request, caller: Caller) => Promise<Response>;
@@ -23,6 +26,7 @@ const OfDismissal = Target.extend({ path: z.string().max(4096), isUndo: z.string
 const OfSummary = Target.partial().extend({
   maxAgeMs: z.coerce.number().min(0).default(60_000),
   waitMs: z.coerce.number().int().min(1).max(5000).default(250),
+  forChange: z.stringbool().optional(),
 });
 
 const list: Action = async (options, request, caller) => {
@@ -76,6 +80,13 @@ const restore: Action = async (options, request, caller) => {
   return serveRestore(options, scope, request, caller.identity.name);
 };
 
+const fill: Action = async (options, request, caller) => {
+  const scope = await authorizeFiles(options, caller, parametersOf(request, Target));
+  const { node, ...body } = await readJson(request, z.object(FillRequest.shape), bodyOptions);
+  const limits = { signal: request.signal, timeoutMs: 30_000 };
+  return jsonResponse(200, await options.nodeRpc.call(node, prepareFillOperation, { scope, ...body }, limits));
+};
+
 export async function serveFiles(options: FilesRouteOptions, request: Request, caller: Caller): Promise<Response> {
   const action = new Map([
     ["summary", summary],
@@ -84,6 +95,7 @@ export async function serveFiles(options: FilesRouteOptions, request: Request, c
     ["read", read],
     ["plan-restore", planRestore],
     ["restore", restore],
+    ["fill", fill],
   ]).get(/([\w-]+)\/?$/.exec(new URL(request.url).pathname)?.[1] ?? "");
   if (action === undefined) return pathNotFound();
   if (request.method !== (action === summary ? "GET" : "POST")) throw methodNotAllowed();

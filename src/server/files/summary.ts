@@ -1,6 +1,6 @@
 /** Tells `status`, the console and a deploy which data lies outside the apps' volumes. */
 import { objectName } from "../../apps/compose/names.ts";
-import { adviseOn, copyAdvice, gapText, isInVolume } from "../../apps/deploy/outside_data/advice.ts";
+import { adviseOn, copyAdvice, gapText, isInVolume, movesOf } from "../../apps/deploy/outside_data/advice.ts";
 import { dismissedPathsOf } from "../../apps/deploy/outside_data/dismissed.ts";
 import { savedSettingsSecretName } from "../../apps/deploy/route/protocol.ts";
 import { parseSettingsSecret, settingsLabel } from "../../apps/deploy/settings/saved.ts";
@@ -11,20 +11,24 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import type { FileSet } from "../../wherry_api/storage/app_files.ts";
 import {
   type AppData,
+  type ChangedService,
   type DataNotice,
   type FilesSummary,
   isWithin,
   type OutsideData,
 } from "../../wherry_api/storage/app_files_api.ts";
-import { type CurrentApp, cachedRead, type FilesRouteOptions } from "./access.ts";
+import type { FilesRouteOptions } from "./access.ts";
 import { askNodes } from "./ask_nodes.ts";
+import { type CurrentApp, cachedRead } from "./current_apps.ts";
 
 /** Merges the places that several containers of a service have. Databases come first, and then the largest. */
 function dataOf(sets: readonly FileSet[], dismissed: readonly string[]): OutsideData[] {
-  const copies = sets.flatMap(({ service, state, places }) => places.map((place) => ({ ...place, service, state })));
+  const copies = sets.flatMap((set) => set.places.map((place) => ({ ...place, service: set.service, set })));
   return [...Map.groupBy(copies, ({ service, path }) => `${service} ${path}`).values()]
     .map((same) => {
-      const { state: _, ...largest } = same.reduce((a, b) => (b.bytes > a.bytes ? b : a));
+      const { set: _, isFromStart: __, ...largest } = same.reduce((a, b) => (b.bytes > a.bytes ? b : a));
+      const expiries = same.flatMap(({ set }) => set.expiresMs ?? []);
+      const isWaiting = same.some(({ set }) => set.state !== "running" && set.hasFilesToPutBack);
       return {
         ...largest,
         containers: same.length,
@@ -33,19 +37,37 @@ function dataOf(sets: readonly FileSet[], dismissed: readonly string[]): Outside
         kinds: [...new Set(same.flatMap(({ kinds }) => kinds))],
         isBesideCode: same.some((one) => one.isBesideCode),
         ...(same.some(({ parts }) => parts) && { parts: [...new Set(same.flatMap((one) => one.parts ?? one.path))] }),
-        isRunning: same.some(({ state }) => state === "running"),
+        ...(same.every((one) => one.isFromStart) && { isFromStart: true }),
+        ...(isWaiting && { isWaiting }),
+        ...(expiries.length > 0 && { expiresMs: Math.min(...expiries) }),
+        isRunning: same.some(({ set }) => set.state === "running"),
         isDismissed: dismissed.some((directory) => isWithin(largest.path, directory)),
       };
     })
     .sort((a, b) => Number(b.isDatabase) - Number(a.isDatabase) || b.bytes - a.bytes);
 }
 
+function changedServicesOf(sets: readonly FileSet[], dismissed: readonly string[]): ChangedService[] {
+  const isWanted = (path: string) => !dismissed.some((directory) => isWithin(path, directory));
+  const changed = sets.filter(({ hasFilesToPutBack }) => hasFilesToPutBack);
+  return [...Map.groupBy(changed, ({ service }) => service)].map(([service, all]) => {
+    // Another node may still have the files of an earlier container.
+    const own = all.some(({ state }) => state === "running") ? all.filter(({ state }) => state === "running") : all;
+    const gap = own.flatMap(({ gaps }) => gaps).find(({ isData, reason }) => isData && reason !== "time");
+    const otherPaths = own.flatMap(({ otherPlaces = [] }) => otherPlaces.map(({ path }) => path)).filter(isWanted);
+    const nodes = [...new Set(own.map(({ node }) => node))];
+    return { service, nodes, loss: gap && gapText(gap), otherPaths: [...new Set(otherPaths)] };
+  });
+}
+
 function gapNotices({ record: { id } }: CurrentApp, sets: readonly FileSet[], code: DataNotice["code"]): DataNotice[] {
-  const [gap] = sets.flatMap(({ gaps }) => gaps.filter(({ isData, reason }) => isData && reason !== "unsupported"));
+  const [gap] = sets.flatMap(({ gaps, isPutBack }) =>
+    gaps.filter(({ isData, reason }) => isData && !isPutBack && reason !== "unsupported"),
+  );
   if (gap === undefined) return [];
   if (code === "DataAtRisk" && (gap.reason === "size" || gap.reason === "diskPressure")) {
     const text = `${id.name} has more data outside its volumes than there is room for: ${gapText(gap)}`;
-    return [{ code, paths: [], text, ...copyAdvice(id, "Copy it first, because a deploy or a restart destroys it. ") }];
+    return [{ code, paths: [], text, ...copyAdvice(id, "Copy it first, because a deploy or a stop can destroy it. ") }];
   }
   if (code === "DataAtRisk" && gap.reason === "time") {
     const text = `${id.name} may have data outside its volumes: ${gapText(gap)}`;
@@ -67,7 +89,7 @@ async function describeApp(
   client: Client,
   current: CurrentApp,
   all: readonly FileSet[],
-  isFresh: boolean,
+  { isFresh, forChange }: { readonly isFresh: boolean; readonly forChange: boolean },
 ): Promise<AppData[]> {
   const { scope, record, configMap } = current;
   const { name, namespace } = record.id;
@@ -84,21 +106,35 @@ async function describeApp(
   const gaps = gapNotices(current, saved, "DataNotSaved");
   const others = isFresh ? sets.map((set) => ({ ...set, places: set.otherPlaces ?? [] })) : [];
   const otherFiles = dataOf(others, ["/"]).filter((one) => !isInVolume({ services }, one));
-  if (data.length + otherFiles.length + risks.length + gaps.length === 0) return [];
+  const changed = forChange ? changedServicesOf(sets, dismissed) : [];
+  const isLooking = forChange && sets.some((set) => set.isLooking);
+  if (data.length + otherFiles.length + risks.length + gaps.length + changed.length === 0 && !isLooking) return [];
   const { items } = await client.list(secretKind, { ...cachedRead, namespace, labelSelector: settingsLabel });
   const secret = items.find(({ metadata }) => metadata.name === savedSettingsSecretName(objectName(name)));
   const { isDockerfileApp = false, directories } = parseSettingsSecret(secret) ?? {};
   const app = { name, namespace, isDockerfileApp, hasOnlySavedFiles: directories?.length === 0 };
   const isRemoved = !record.objects.some(({ kind }) => /^(Deployment|DaemonSet|Job)$/.test(kind));
   const notices = adviseOn({ ...app, owner: record.owner, services, isRemoved }, data);
-  return [{ ...app, data, ...(otherFiles.length > 0 && { otherFiles }), notices: [...risks, ...notices, ...gaps] }];
+  const stranded = data.filter((one) => one.expiresMs !== undefined && one.isBesideCode && !one.isRunning);
+  const moves = movesOf({ services }, stranded);
+  const details = {
+    ...(otherFiles.length > 0 && { otherFiles }),
+    ...(moves.length > 0 && { moves }),
+    ...(forChange && { changed, isLooking }),
+  };
+  return [{ ...app, data, ...details, notices: [...risks, ...notices, ...gaps] }];
+}
+
+interface SummaryRequest extends Pick<ListRequest, "maxAgeMs" | "waitMs"> {
+  /** Whether a deploy, a stop or a restart asks. */
+  readonly forChange?: boolean | undefined;
 }
 
 /** Answers soon after `waitMs`, whatever the nodes do. */
 export async function summarize(
   options: FilesRouteOptions,
   apps: readonly CurrentApp[],
-  { maxAgeMs, waitMs }: Pick<ListRequest, "maxAgeMs" | "waitMs">,
+  { maxAgeMs, waitMs, forChange = false }: SummaryRequest,
   signal: AbortSignal,
 ): Promise<FilesSummary> {
   const { client, retentionMs } = options;
@@ -108,8 +144,9 @@ export async function summarize(
   const unsupported = sets.flatMap(({ node, gaps }) =>
     gaps.flatMap(({ reason, message }) => (reason === "unsupported" ? { node, message } : [])),
   );
+  const details = { isFresh: maxAgeMs === 0, forChange };
   return {
-    apps: (await Promise.all(apps.map((app) => describeApp(client, app, sets, maxAgeMs === 0)))).flat(),
+    apps: (await Promise.all(apps.map((app) => describeApp(client, app, sets, details)))).flat(),
     unsupported: [...new Map(unsupported.map((one) => [one.node, one])).values()],
     ...{ silentNodes, retentionMs },
   };

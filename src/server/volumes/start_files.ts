@@ -2,18 +2,25 @@
 import { EventRecorder } from "../../client/events.ts";
 import type { Informer } from "../../client/informer.ts";
 import { AppContainers } from "../../data/files/node/containers.ts";
+import { type ExpiryOptions, expireSets } from "../../data/files/node/expiry.ts";
+import { Fills } from "../../data/files/node/fills.ts";
+import { isActivePod, type PutBackOptions, puttingBack } from "../../data/files/node/put_back.ts";
 import type { Origin } from "../../data/files/node/records.ts";
 import { SavedSets } from "../../data/files/node/saved_sets.ts";
 import { filesTrashOf, serveFiles, shortIdOf } from "../../data/files/node/serve.ts";
-import { listFilesOperation } from "../../data/files/operations.ts";
+import { isStoppedService } from "../../data/files/node/stopped.ts";
+import { listUnclaimed } from "../../data/files/node/unclaimed.ts";
+import { listFilesOperation, listUnclaimedOperation, prepareFillOperation } from "../../data/files/operations.ts";
 import { serveFileRestores } from "../../data/files/restore/serve.ts";
 import type { FilesTrash } from "../../data/volumes/trash/operations.ts";
 import { sleepUntilNextTick, withinTime } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Namespace } from "../../kinds/core/namespace.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { Threshold } from "../../node/eviction/thresholds.ts";
 import { isFork } from "../../wherry_api/storage/fork_label.ts";
+import { filesPutBackReason } from "../../wherry_api/storage/kept_files.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export interface SavedFiles extends FilesTrash {
@@ -41,6 +48,7 @@ export function startFiles(
   const { clock, layers } = env;
   if (layers === undefined) {
     handlers.handle(listFilesOperation, async () => ({ sets: [] }));
+    handlers.handle(listUnclaimedOperation, async () => ({ sets: [] }));
     return undefined;
   }
   const { nodeName, trashRetentionMs: retentionMs } = config;
@@ -60,15 +68,45 @@ export function startFiles(
   };
   const common = { ...env, log, layers, nodeName, retentionMs, onLost, directory: `${config.dataDir}/saved-files` };
   const sets = new SavedSets({ ...common, thresholds: config.node.eviction.thresholds });
-  const containers = new AppContainers({
+  const containers: AppContainers = new AppContainers({
     ...{ ...common, sets, signal },
     synced: Promise.all([pods.synced, namespaces.synced]),
     podOf: ({ namespace, name, uid }) => [pods.get(namespace, name)].find((pod) => pod?.metadata.uid === uid),
+    isKept: (id) => fills.keeps(id),
     isFork: (name) => isFork(namespaces.get(undefined, name)),
   });
   pods.on({ update: ({ metadata }) => containers.updatePod(metadata.uid) });
   const files = { ...common, containers, sets };
+  const fills = new Fills({
+    ...files,
+    signal,
+    pods: () => pods.list(),
+    claimUidOf: async (namespace, name) =>
+      (await client.get(persistentVolumeClaimKind, { namespace, name })).metadata.uid,
+  });
   serveFiles(handlers, files);
+  handlers.handle(prepareFillOperation, (request) => fills.prepare(request));
+  const expiry: ExpiryOptions = {
+    ...files,
+    isAwaited: async (origin) =>
+      pods.list().some((pod) => pod.metadata.uid === origin.podUid && isActivePod(pod)) ||
+      (await isStoppedService(client, origin)),
+  };
+  handlers.handle(listUnclaimedOperation, async () => ({ sets: await listUnclaimed(expiry) }));
+  const putBack: PutBackOptions = {
+    ...files,
+    signal,
+    pods: () => pods.list(),
+    onPutBack(pod, service) {
+      const message = `The container ${service} has got back the files that the previous one had changed`;
+      events.report(pod, "Normal", filesPutBackReason, message);
+    },
+    onFailed(pod, service, why) {
+      log.warn("cannot put a container's files back", { pod: pod.metadata.name, service, why });
+      const message = `The container ${service} starts without the files that the previous one had changed: ${why}`;
+      events.report(pod, "Warning", "FilesNotPutBack", message);
+    },
+  };
   const { loadVolumeWriter } = env;
   if (loadVolumeWriter !== undefined)
     serveFileRestores(handlers, { ...common, sets, loadWriter: () => containers.loaded.then(loadVolumeWriter) });
@@ -76,7 +114,8 @@ export function startFiles(
   const expire = async () => {
     await containers.loaded;
     while (!signal.aborted) {
-      await sets.purgeExpired().catch(warn);
+      await fills.removeExpired().catch(warn);
+      await expireSets(expiry).catch(warn);
       await sleepUntilNextTick(clock, expiryIntervalMs, signal);
     }
   };
@@ -89,7 +128,7 @@ export function startFiles(
   lifecycle.trackTask("saved files", expire());
   void scan();
   return {
-    wrap: (runtime) => containers.wrap(runtime),
+    wrap: (runtime) => fills.wrap(puttingBack(containers.wrap(runtime), putBack)),
     ...filesTrashOf(files),
     async reclaim(threshold) {
       // The stopped containers that wait to be saved may hold the missing space.

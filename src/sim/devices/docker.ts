@@ -47,6 +47,7 @@ export class SimDocker implements SimDaemon {
   readonly #images = new Map<string, ObservedImage>();
   readonly #builtImagesById = new Map<string, SimImage>();
   readonly #registry: Set<string>;
+  onPutFile: SimDaemon["onPutFile"];
   readonly sandboxes = new Map<string, SimSandbox>();
   readonly containers = new Map<string, SimContainer>();
   /**

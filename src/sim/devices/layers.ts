@@ -19,6 +19,15 @@ export class SimLayers implements Layers {
     this.#files.set(`/var/lib/containerd/${container}${path}`, file);
   }
 
+  /** The texts of a container's files, by path. */
+  filesOf(container: string): Record<string, string> {
+    const prefix = `/var/lib/containerd/${container}`;
+    const own = [...this.#files].filter(([key]) => key.startsWith(`${prefix}/`));
+    return Object.fromEntries(
+      own.map(([key, { content }]) => [key.slice(prefix.length), Buffer.from(content).toString("latin1")]),
+    );
+  }
+
   async list(layer: string, path: string, maxCount: number): Promise<LayerEntry[] | undefined> {
     const prefix = `${layer}${path}/`;
     const entries = new Map<string, LayerEntry>();

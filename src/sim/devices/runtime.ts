@@ -2,6 +2,7 @@
 
 import { type Clock, sleep } from "../../env/clock.ts";
 import { untilAborted } from "../../lib/abort.ts";
+import { readTar } from "../../lib/tar.ts";
 import {
   type ContainerConfig,
   type ContainerResources,
@@ -63,6 +64,8 @@ export type RuntimeOperation =
 
 /** What the runtime needs from the daemon. `SimDocker` implements it. */
 export interface SimDaemon {
+  /** Gets each file that is copied into a container. `text` is Latin-1. */
+  readonly onPutFile?: ((container: string, path: string, text: string) => void) | undefined;
   readonly clock: Clock;
   readonly available: boolean;
   readonly sandboxes: Map<string, SimSandbox>;
@@ -216,6 +219,15 @@ export class SimRuntime implements ContainerRuntime {
       outputListeners: new Set(),
     });
     return id;
+  }
+
+  async putFiles(containerId: string, archive: AsyncIterable<Uint8Array>): Promise<void> {
+    await this.#docker.simulateCall("create", 9, 25);
+    const { id } = this.#container(containerId);
+    for await (const { path, type, content } of readTar(archive)) {
+      const bytes = Buffer.concat(await Array.fromAsync(content));
+      if (type === "file") this.#docker.onPutFile?.(id, `/${path}`, bytes.toString("latin1"));
+    }
   }
 
   async startContainer(containerId: string): Promise<void> {

@@ -83,7 +83,8 @@ test("a slow save delays neither the deletion nor the next container, and a rest
     await deploy();
     const [first = ""] = await upload();
     layers.gate = new Promise(() => {});
-    await wherry("delete pods --all");
+    await wherry("rollout restart deployment db");
+    await until("the stop", () => ids("exited").length === 1);
     await upload();
     expect((await sim.clock.complete(node.client.list(podKind), 5000)).items).toHaveLength(1);
     expect(ids("exited")).toEqual([first]);
@@ -129,6 +130,20 @@ test.each(["0", "1h"])("saved files follow --trash-retention %s", (retention) =>
     expect(await saved()).toEqual([]);
   }),
 );
+
+test("a stopped service's files outlast the retention, and come back at its start", () =>
+  simulate(1, async (sim) => {
+    const { node, layers, wherry, enable, deploy, upload, ids, until } = await setUp(sim, ["--trash-retention", "10m"]);
+    node.docker.onPutFile = (id, path, text) => layers.write(id, path, text);
+    await enable();
+    await deploy();
+    const [first] = await upload();
+    await wherry("scale deployment db --replicas=0");
+    await sim.clock.advance(1_500_000);
+    await wherry("scale deployment db --replicas=1");
+    await until("the start", () => ids("running").length === 1);
+    expect(layers.filesOf(ids("running")[0] ?? "")).toEqual({ "/app/uploads/a": png + first });
+  }));
 
 test("nothing is saved under disk pressure, and an event says so", () =>
   simulate(1, async (sim) => {

@@ -14,20 +14,24 @@ export const WrittenFile = z.object({
   mode: z.number(),
   uid: z.number(),
   gid: z.number(),
-  /** Absent if the file is not data. */
+  /** Absent if its content is of no known kind. A file with a kind is data. */
   kind: z.optional(DataKind),
+  /** True if it is data without a kind, because of its directory. */
+  isData: z.optional(z.boolean()),
   /** For a journal, the path of its database. They are kept, chosen and restored together. */
   journalOf: z.optional(z.string()),
   /** Whether it has not changed since the container finished starting. */
   isFromStart: z.optional(z.boolean()),
   /** The SHA-256 of a saved file, in hex. */
   digest: z.optional(z.string()),
-  /** Whether `--restore` has copied it into a volume. */
+  /** Whether it has been copied into a volume, or into a later container. */
   isRestored: z.optional(z.boolean()),
   /** Whether `--restore` has put another copy in its place. */
   isDeclined: z.optional(z.boolean()),
 });
 export type WrittenFile = z.infer<typeof WrittenFile>;
+
+export const isDataFile = ({ kind, isData = false }: WrittenFile): boolean => kind !== undefined || isData;
 
 /** The data in one place: a directory with its subdirectories, or one database. */
 export const DataPlace = z.object({
@@ -35,6 +39,8 @@ export const DataPlace = z.object({
   isDatabase: z.boolean(),
   /** Whether the directory also has the image's own files, which a volume would hide. For a database, its directory. */
   isBesideCode: z.boolean(),
+  /** True for a database that only the start has written. */
+  isFromStart: z.optional(z.boolean()),
   /** A few directories that together have its files, if some are deeper. An owner may mount a volume there. */
   parts: z.optional(z.array(z.string())),
   kinds: z.array(DataKind),
@@ -48,6 +54,8 @@ export const FilesGap = z.object({
   reason: z.enum(["unsupported", "size", "entries", "time", "diskPressure", "unreadable"]),
   /** Whether data may be among it. */
   isData: z.boolean(),
+  /** True if the files are still there, and only a later save would lose them. */
+  isForecast: z.optional(z.boolean()),
   count: z.optional(z.number()),
   message: z.string(),
 });
@@ -70,6 +78,12 @@ export const FileSet = z.object({
   expiresMs: z.optional(z.number()),
   /** The paths that `--restore` has copied into a volume. They are no longer part of `places`. */
   restoredCount: z.optional(z.number()),
+  /** Whether a restart would put files back. For a stopped container, only if it is its service's last on the node. */
+  hasFilesToPutBack: z.optional(z.boolean()),
+  /** Whether a later container has got all of the files, also those that the gaps count. */
+  isPutBack: z.optional(z.boolean()),
+  /** True if the answer could not wait for a new scan. */
+  isLooking: z.optional(z.boolean()),
   places: z.array(DataPlace),
   /** The directories with the newest files that are not data, and were written after the start. */
   otherPlaces: z.optional(z.array(DataPlace)),

@@ -4,7 +4,7 @@ import { DataPlace, FileSet } from "./app_files.ts";
 
 export const filesPath = "/wherry/v1/files";
 
-export type FilesAction = "summary" | "list" | "read" | "plan-restore" | "restore" | "dismiss";
+export type FilesAction = "summary" | "list" | "read" | "plan-restore" | "restore" | "dismiss" | "fill";
 
 export interface FilesTarget {
   readonly namespace: string;
@@ -47,6 +47,10 @@ export const OutsideData = z.extend(DataPlace, {
   service: z.string(),
   containers: z.number(),
   isRunning: z.boolean(),
+  /** Whether a stopped container has it, and its service would get it back at its next start. */
+  isWaiting: z.optional(z.boolean()),
+  /** When the first of its saved copies expires. */
+  expiresMs: z.optional(z.number()),
   isDismissed: z.boolean(),
 });
 export type OutsideData = z.infer<typeof OutsideData>;
@@ -64,6 +68,17 @@ export const DataNotice = z.object({
 });
 export type DataNotice = z.infer<typeof DataNotice>;
 
+/** A service that has changed files, which a restart puts back. */
+export const ChangedService = z.object({
+  service: z.string(),
+  nodes: z.array(z.string()),
+  /** Why some of its data would not be saved. */
+  loss: z.optional(z.string()),
+  /** The directories in which it has changed files that are not data. */
+  otherPaths: z.array(z.string()),
+});
+export type ChangedService = z.infer<typeof ChangedService>;
+
 export const AppData = z.object({
   name: z.string(),
   namespace: z.string(),
@@ -75,6 +90,12 @@ export const AppData = z.object({
   /** After a new look: other files, which matter if a deploy gives them a volume. They count as dismissed. */
   otherFiles: z.optional(z.array(OutsideData)),
   notices: z.array(DataNotice),
+  /** Where a restore can put the saved databases that lay beside the code. */
+  moves: z.optional(z.array(z.object({ from: z.string(), to: z.string() }))),
+  /** Only with the parameter `forChange`, like `isLooking`. */
+  changed: z.optional(z.array(ChangedService)),
+  /** Whether a node has answered before its new scan had ended. */
+  isLooking: z.optional(z.boolean()),
 });
 export type AppData = z.infer<typeof AppData>;
 

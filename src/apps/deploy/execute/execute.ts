@@ -19,6 +19,7 @@ import { type CheckedPlan, isOmittedFromOutput, keyOfStep, liveObject, targetOf 
 import { failureCodeOf, failureTexts } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
 import { type ApplyObjectResult, applyObject, createObject } from "../objects.ts";
+import { dismissConfirmed } from "../outside_data/dismissed.ts";
 import { podsToRerun } from "../plan/exited.ts";
 import { isStepRunning } from "../plan/hazards/writer_step.ts";
 import { stopsFirst } from "../plan/held_services.ts";
@@ -32,6 +33,7 @@ import { deleteRecord, writeRecord } from "../record/store.ts";
 import { deleteAndWait, objectsWithUids, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { type FindFault, faultFinder } from "./faults.ts";
+import { deleteRunsOnOutdatedClaims } from "./fill.ts";
 import { holdRequests } from "./hold.ts";
 import { OldWriters } from "./one_shots.ts";
 import { pullImages } from "./pull.ts";
@@ -54,6 +56,8 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds">, Up
    * routes (default: 5 minutes). If given, it is also the time limit of a release command that has none of its own.
    */
   readonly readyTimeoutMs?: number | undefined;
+  /** The number of the release that the steps belong to. */
+  readonly releaseNumber?: (() => number | undefined) | undefined;
   /** Called before a workload's pods are stopped, replaced or deleted. */
   readonly beforePodsGo?: ((workload: Target) => Promise<void>) | undefined;
 }
@@ -116,6 +120,8 @@ export class Execution {
   /** Pulls the images and writes the record. It changes no workload. */
   async prepare(): Promise<void> {
     const { plan, observed, isNoOp } = this.#checkedPlan;
+    const id = observed.record?.id;
+    if (id !== undefined) await dismissConfirmed(this.#context.api, { ...id, app: id.name }, plan.hazards);
     const pulls = plan.steps.filter((step) => step.type === "pull");
     const credentialSteps = plan.steps.filter((step) => step.type === "apply" && isNeededToPull(step.manifest, pulls));
     if (credentialSteps.length > 0) await this.#saveRecord();
@@ -137,6 +143,7 @@ export class Execution {
 
   async #runSteps(): Promise<DeploymentRecord | undefined> {
     await this.#acceptUnfinishedSetups();
+    await deleteRunsOnOutdatedClaims(this.#context, this.#checkedPlan);
     for (const group of groupSteps(this.#checkedPlan.plan.steps)) {
       const isOk = await this.#runAll(group);
       // A "release" step detaches a PVC from its owners. Stop if it fails, because deleting the owners would delete the
@@ -289,6 +296,7 @@ export class Execution {
     }
     if (live !== undefined) await flushBeforeOtherData(context, { ...manifest, object: live }, manifest.object);
     if (replacesPods || action === "replace") await this.#options.beforePodsGo?.(manifest);
+    if (hasPods && action !== "unchanged") await this.#oldWriters.stopToFill(manifest, this.#options.releaseNumber?.());
     if (hasPods && action !== "unchanged") await this.#oldWriters.stopFor(manifest);
     if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step))) {
       const old = { ...manifest, object: live };

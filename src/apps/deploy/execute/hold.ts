@@ -2,8 +2,8 @@ import { abortAfter } from "../../../env/clock.ts";
 import { type HoldRequest, holdsPath, maxHoldMs } from "../../../wherry_api/networking/holds.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";
-import type { Manifest } from "../manifest.ts";
 import { heldServices } from "../plan/held_services.ts";
+import type { LiveObject } from "../plan/plan.ts";
 import { isKind } from "../record/workloads.ts";
 
 /**
@@ -12,13 +12,14 @@ import { isKind } from "../record/workloads.ts";
  */
 export async function holdRequests(
   { api, clock, signal }: DeployContext,
-  { observed, isComposeProject }: CheckedPlan,
-  workload: Manifest,
+  { observed, isComposeProject }: Pick<CheckedPlan, "observed" | "isComposeProject">,
+  workload: LiveObject,
+  options: Pick<HoldRequest, "keepsTemplate"> = {},
 ): Promise<void> {
   const object = liveObject(observed, workload);
   if (!isComposeProject || !isKind(workload, "Deployment") || object === undefined) return;
   const services = heldServices(observed, { ...workload, object });
-  const body: HoldRequest = { namespace: workload.namespace ?? "", deployment: workload.name, services };
+  const body: HoldRequest = { namespace: workload.namespace ?? "", deployment: workload.name, services, ...options };
   const timeout = abortAfter(clock, maxHoldMs);
   // An update must not fail for want of a hold, which a server of an earlier release does not offer.
   await api.json({ method: "POST", path: holdsPath, body }, timeout.signal).catch(() => undefined);

@@ -12,6 +12,7 @@ import {
 import { type DeployContext, detailsHint } from "../context.ts";
 import { type CheckedPlan, type Decision, liveObject } from "../dry_run.ts";
 import type { Manifest } from "../manifest.ts";
+import { mountsBacking } from "../outside_data/fills.ts";
 import { hasExited, podsOwnedBy } from "../plan/exited.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { overlapsVersions } from "../plan/rolling_updates.ts";
@@ -19,6 +20,7 @@ import { runningApp, servesBesideCommand } from "../plan/sql_databases.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { isActive, isKind, projectOf } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
+import { promiseFiles } from "./fill.ts";
 import { holdRequests } from "./hold.ts";
 import { resumeAfterSteps } from "./resume.ts";
 import { stopWriters } from "./stop_writers.ts";
@@ -34,6 +36,8 @@ export class OldWriters {
   readonly #beforeStop: ((workload: Manifest) => Promise<void>) | undefined;
   /** The workloads that were stopped, each with the one-shot services that it was stopped for, as KIND/NAME. */
   readonly #stopped = new Map<Manifest, readonly string[]>();
+  /** The services whose files are promised to new volumes. */
+  readonly #promised = new Set<string>();
 
   constructor(
     context: DeployContext,
@@ -48,6 +52,23 @@ export class OldWriters {
     this.#decisions = new Map(
       [...checked.decisions].flatMap(([step, decision]) => (step.type === "apply" ? [[step.manifest, decision]] : [])),
     );
+  }
+
+  /** If `workload` mounts a volume that is to be filled, stops the service that has the files. */
+  async stopToFill(workload: Manifest, release: number | undefined): Promise<void> {
+    const { fills = [] } = this.#checked;
+    for (const { service, source, backing } of fills) {
+      const writer = [...this.#decisions.keys()].find((one) => isKind(one, "Deployment") && one.name === source.name);
+      if (writer === undefined || this.#promised.has(service) || !mountsBacking(workload, backing)) continue;
+      const [first, ...others] = fills.filter((one) => one.service === service);
+      if (first !== undefined) await promiseFiles(this.#context, [first, ...others], release);
+      this.#promised.add(service);
+      if (!isActive(source) || this.#stopped.has(writer)) continue;
+      // No workload has the kind "Fill", so that step has ended for the next holder of the lock.
+      const step = isKind(workload, "Job") ? `Job/${workload.name}` : "Fill/files";
+      const text = `stopping ${source.name} to copy its files into the new volume`;
+      await stopWriters(this.#context, [source], { prepare: () => this.#prepareStop(writer, source, step, text) });
+    }
   }
 
   /** If `workload` is a one-shot service, stops the old writers of its volumes and waits until their pods are gone. */
@@ -79,7 +100,10 @@ export class OldWriters {
     const unreplaced = writers.filter(({ manifest }) => !this.#isApplied(manifest));
     await stopWriters(this.#context, unreplaced, {
       awaitedSchedules: removedSchedules,
-      prepare: (old) => this.#prepareStop(old.manifest, old, workload),
+      prepare: (old) => {
+        const text = `stopping ${old.name} before ${workload.name} uses its data`;
+        return this.#prepareStop(old.manifest, old, `${workload.kind.kind}/${workload.name}`, text);
+      },
     });
     // A writer that was replaced already may still have old pods.
     for (const pod of writers.flatMap((old) => (unreplaced.includes(old) ? [] : podsOwnedBy(observed, old.object))))
@@ -89,11 +113,10 @@ export class OldWriters {
         );
   }
 
-  async #prepareStop(writer: Manifest, old: LiveObject, oneShot: Manifest): Promise<Record<string, string>> {
-    const text = `stopping ${old.name} before ${oneShot.name} uses its data`;
+  async #prepareStop(writer: Manifest, old: LiveObject, step: string, text: string): Promise<Record<string, string>> {
     if (!this.#stopped.has(writer) && isActive(old)) await this.#context.report({ type: "progress", text });
     const earlier = this.#stopped.get(writer) ?? stepsThatStopped(old.object);
-    const steps = [...new Set([...earlier, `${oneShot.kind.kind}/${oneShot.name}`])];
+    const steps = [...new Set([...earlier, step])];
     await this.#beforeStop?.(writer);
     await holdRequests(this.#context, this.#checked, writer);
     this.#stopped.set(writer, steps);

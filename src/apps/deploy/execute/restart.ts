@@ -1,24 +1,65 @@
 /** Follows a restart until the old containers have gone. */
 import { type AnyObject, readAnyList } from "../../../client/rest/object.ts";
 import { serviceCommand } from "../../../health/diagnosis/command_text.ts";
+import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { humanDuration } from "../../../lib/duration.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
+import { filesNodeAnnotation } from "../../../wherry_api/storage/kept_files.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { refOf } from "../manifest.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import { deleteObject } from "../objects.ts";
+import { podsOwnedBy } from "../plan/exited.ts";
+import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
+import type { RunStep } from "../plan/run_state.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { hasFailed, readinessOf } from "../readiness/judge.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
+import { containersOf } from "../record/workloads.ts";
 import { failureDetails } from "../trial/conclusion.ts";
 import { lastLogLines } from "../trial/last_log_lines.ts";
 import { hasMetLock, lockAdvice } from "../trial/lock_evidence.ts";
+import { holdRequests } from "./hold.ts";
 import type { Outcome } from "./ingress_service_outcome.ts";
 import { awaitOutcome } from "./outcome.ts";
-import { undoRestart } from "./run_steps.ts";
+import { patchWorkload, startWorkload, undoRestart } from "./run_steps.ts";
 import { isFinished } from "./stopped.ts";
 import { stopTimeoutMs } from "./writers.ts";
 
 const [quietMs, startTimeoutMs] = [20_000, 300_000];
+
+/** Has the scheduler send the workload's next pod to the node of its current one. */
+export async function markFilesNode(context: DeployContext, observed: ClusterSnapshot, workload: LiveObject) {
+  for (const { namespace, object } of podsOwnedBy(observed, workload.object)) {
+    const owner = listAt(object, "metadata", "ownerReferences").find((one) => fieldOf(one, "kind") === "ReplicaSet");
+    const name = fieldOf(owner, "name");
+    const node = fieldOf(object, "spec", "nodeName");
+    if (typeof name !== "string" || node === undefined || object.metadata?.deletionTimestamp !== undefined) continue;
+    const patch = { metadata: { annotations: { [filesNodeAnnotation]: node } } };
+    await patchWorkload(context, { kind: replicaSetKind, namespace, name }, patch).catch(ignoreNotFound);
+  }
+}
+
+/**
+ * Starts or restarts a service without a new pod template. Its node starts the new container when the old one has
+ * stopped, and puts the changed files back.
+ */
+export async function restartWithFiles(
+  context: DeployContext,
+  observed: ClusterSnapshot,
+  step: Extract<RunStep, { readonly type: "start" }>,
+  images: ReadonlyMap<string, string>,
+): Promise<void> {
+  const { target } = step;
+  // An image that must be pinned changes the template anyway.
+  if (containersOf(target.object).some(({ name = "" }) => images.has(name)))
+    return startWorkload(context, step, images);
+  await startWorkload(context, { ...step, replacesPods: false }, images);
+  await holdRequests(context, { observed, isComposeProject: true }, target, { keepsTemplate: true });
+  for (const pod of podsOwnedBy(observed, target.object))
+    await deleteObject(context.api, pod, { uid: pod.object.metadata?.uid }).catch(ignoreNotFound);
+}
 
 /**
  * Calls `restart`, and waits until the pods that ran before have gone. Otherwise it throws, and withdraws the new pods

@@ -1,5 +1,6 @@
 /** Words what an owner is told about data outside volumes. See "Asking" in data/files/DESIGN.md. */
 import { posix } from "node:path";
+import { rfc3339 } from "../../../env/clock.ts";
 import { type AppRef, appCommand } from "../../../health/diagnosis/command_text.ts";
 import { settingCommand } from "../../../health/diagnosis/redeploy_advice.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
@@ -10,6 +11,7 @@ import {
   isWithin,
   type OutsideData,
 } from "../../../wherry_api/storage/app_files_api.ts";
+import type { Move } from "../../../wherry_api/storage/restore_files_api.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { Owner } from "../record/record.ts";
 
@@ -33,7 +35,7 @@ const nouns: Readonly<Record<DataKind, string>> = {
 };
 
 /** Such as "/app/uploads (12 pictures, 3.1 MB)". */
-function placeText({ path, isDatabase, kinds: [kind, other], count, bytes, containers }: OutsideData): string {
+export function placeText({ path, isDatabase, kinds: [kind, other], count, bytes, containers }: OutsideData): string {
   const noun = kind === undefined || other !== undefined ? "file" : nouns[kind];
   const content = isDatabase ? nouns.database : `${count} ${noun}${count === 1 ? "" : "s"}`;
   return `${visibleText(path)} (${content}, ${formatBytes(bytes)}${containers > 1 ? ` in ${containers} containers` : ""})`;
@@ -86,14 +88,17 @@ export const copyAdvice = (app: AppRef, before = ""): NextStep => ({
 });
 
 /** Only a volume that is named for data gets a database, because a web server may publish another. */
-function moveAdvice(app: AdvisedApp, data: readonly OutsideData[]): NextStep {
-  const guide = 'see "Files outside volumes" in the manual (guides/files-outside-volumes.md)';
-  const moves = data.flatMap(({ service, path, isDatabase }) => {
+export const movesOf = (app: Pick<AdvisedApp, "services">, data: readonly OutsideData[]): Move[] =>
+  data.flatMap(({ service, path, isDatabase }) => {
     const volume = volumePathsOf(app, service).find((one) => /(data|db|database|sqlite3?)$|^\/var\/lib\//.test(one));
     return volume && isDatabase && visibleText(path) === path
-      ? { path, to: posix.join(volume, posix.basename(path)) }
+      ? { from: path, to: posix.join(volume, posix.basename(path)) }
       : [];
   });
+
+function moveAdvice(app: AdvisedApp, data: readonly OutsideData[]): NextStep {
+  const guide = 'see "Files outside volumes" in the manual (guides/files-outside-volumes.md)';
+  const moves = movesOf(app, data);
   if (moves.length === 0)
     return copyAdvice(app, `A volume there could hide the code, so move it into a volume such as /data: ${guide}. `);
   const targets = moves.map(({ to }) => to).join(" and ");
@@ -101,7 +106,7 @@ function moveAdvice(app: AdvisedApp, data: readonly OutsideData[]): NextStep {
     advice: data.some(({ isRunning }) => isRunning)
       ? `Make the app use ${targets} instead: ${guide}. Once that is deployed, run:`
       : `If the app now uses ${targets} instead, copy it there with:`,
-    command: appCommand("files", app, "--restore", ...moves.flatMap(({ path, to }) => ["--move", `${path}=${to}`])),
+    command: appCommand("files", app, "--restore", ...moves.flatMap(({ from, to }) => ["--move", `${from}=${to}`])),
   };
 }
 
@@ -128,7 +133,9 @@ function keepAdvice(app: AdvisedApp, data: readonly OutsideData[]): NextStep {
 function listText({ services }: AdvisedApp, data: readonly OutsideData[]): string {
   const named = data.slice(0, maxNamed).map((one) => {
     const where = services.length > 1 ? ` in ${one.service}` : "";
-    return `${placeText(one)}${where}${one.isRunning ? "" : one.containers > 1 ? ", saved" : ", saved from a stopped container"}`;
+    const until = one.expiresMs === undefined || one.isWaiting ? "" : ` until ${rfc3339(one.expiresMs).slice(0, 10)}`;
+    const saved = one.containers > 1 ? `, saved${until}` : `, saved from a stopped container${until}`;
+    return `${placeText(one)}${where}${one.isRunning ? "" : saved}`;
   });
   return [...named, ...(data.length > maxNamed ? [`${data.length - maxNamed} more`] : [])].join("; ");
 }
@@ -142,7 +149,7 @@ export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNot
   const inVolumes = data.filter((one) => partsInVolumes(app, one).includes(true));
   const outside = data.filter((one) => !isInVolume(app, one) && !one.isDismissed);
   const [mountable, besideCode] = [outside.filter(canBeMounted), outside.filter((one) => !canBeMounted(one))];
-  const loses = `${app.name} has data outside its volumes, which it loses at each restart`;
+  const loses = `${app.name} has data outside its volumes, which a new version does not get`;
   return [
     // This comes first, because the command for the others restarts the app with an empty database.
     ...notice(

@@ -4,9 +4,10 @@ import { z } from "zod";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
-import { badRequest } from "../../../kinds/meta/status_error.ts";
+import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { FilesTarget } from "../../../wherry_api/storage/app_files_api.ts";
+import type { Hazard } from "../plan/hazard.ts";
 import { dismissedKey } from "../record/keys.ts";
 import { recordPath } from "../record/store.ts";
 
@@ -43,4 +44,13 @@ export async function setDismissed(
     const body = { metadata: { resourceVersion: record.metadata?.resourceVersion }, data: { [dismissedKey]: text } };
     await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
   });
+}
+
+/** Remembers the confirmed questions about data outside volumes. A caller who may not do so is asked again. */
+export async function dismissConfirmed(api: RestClient, target: FilesTarget, hazards: readonly Hazard[]) {
+  for (const { dismisses } of hazards)
+    if (dismisses !== undefined)
+      await setDismissed(api, target, dismisses, true).catch((error: unknown) => {
+        if (!(error instanceof StatusError)) throw error;
+      });
 }

@@ -5,11 +5,17 @@ import { withinTime } from "../../../env/clock.ts";
 import { type AppRef, appCommand } from "../../../health/diagnosis/command_text.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { type Note, textsOf } from "../../../wherry_api/deploy/note.ts";
-import { type DataNotice, FilesSummary, filesRequest } from "../../../wherry_api/storage/app_files_api.ts";
+import {
+  type AppData,
+  type DataNotice,
+  FilesSummary,
+  filesRequest,
+  isWithin,
+} from "../../../wherry_api/storage/app_files_api.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
 import type { Preview } from "../preview_types.ts";
-import { adviseOn } from "./advice.ts";
+import { type AdvisedApp, adviseOn } from "./advice.ts";
 
 /** Has a new look taken. Undefined if that fails, as on a server of an earlier release, or if `app` is. */
 export async function askForData(
@@ -82,6 +88,14 @@ export function dataNotes(summary: FilesSummary, notices: readonly DataNotice[])
   return notes;
 }
 
+/** The app as a deploy of `bundle` will leave it. */
+export const plannedApp = (app: AppData, { owner, services, isDockerfileApp }: Bundle): AdvisedApp => ({
+  ...app,
+  owner,
+  services,
+  isDockerfileApp: isDockerfileApp ?? app.isDockerfileApp,
+});
+
 /** Covers the services whose containers the plan replaces. With `mayBuild`, a build may replace the others too. */
 export function withDataNotes(
   preview: Preview,
@@ -93,13 +107,11 @@ export function withDataNotes(
   if (summary === undefined || app === undefined) return preview;
   const { services = [], codedNotes = [] } = preview;
   const replaced = services.flatMap(({ name, keepsRunning }) => (keepsRunning && !mayBuild ? [] : name.split(", ")));
-  const data = [...app.data, ...(app.otherFiles ?? [])].filter(({ service }) => replaced.includes(service));
-  const planned = {
-    ...app,
-    owner: bundle.owner,
-    services: bundle.services,
-    isDockerfileApp: bundle.isDockerfileApp ?? app.isDockerfileApp,
-  };
-  const notes = [...codedNotes, ...dataNotes(summary, adviseOn(planned, data))];
+  const settled = [...preview.hazards.flatMap(({ dismisses }) => dismisses ?? []), ...(preview.filledPaths ?? [])];
+  const isSettled = (path: string) => settled.some((directory) => isWithin(path, directory));
+  const data = [...app.data, ...(app.otherFiles ?? [])].filter(
+    ({ service, path, parts = [path] }) => replaced.includes(service) && !isSettled(path) && !parts.every(isSettled),
+  );
+  const notes = [...codedNotes, ...dataNotes(summary, adviseOn(plannedApp(app, bundle), data))];
   return { ...preview, notes: textsOf(notes), codedNotes: notes };
 }

@@ -7,6 +7,7 @@
 import type { ApiRequest, RestClient } from "../../../client/rest/api_connection.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
+import { realClock } from "../../../env/real/clock.ts";
 import { matchesLabels, parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
@@ -56,6 +57,7 @@ export class Cluster {
   readonly objects = new Map<string, AnyObject>();
   readonly requests: ApiRequest[] = [];
   isForbidden = (_: ApiRequest) => false;
+  readonly clock = realClock;
   #lastUid = 0;
 
   readonly api: RestClient = {

@@ -4,7 +4,7 @@
  */
 
 export type HazardKind =
-  /** A mount path would get different data or an empty volume. */
+  /** A mount path would get different data or an empty volume, or data outside volumes would be discarded. */
   | "data"
   /** Two workloads would write to the same data. */
   | "writer"
@@ -34,6 +34,8 @@ export interface Hazard {
   readonly remedy: string;
   /** For a question with two answers: the ID to give in place of `id`, which leaves the file out of the build. */
   readonly alternativeId?: string;
+  /** The path of data outside volumes. A confirmation dismisses it, so that nobody is asked again. */
+  readonly dismisses?: string;
   /** Set if a Dockerfile app's settings drop a database, or the volume at `path`. The data is not deleted. */
   readonly dropped?: { readonly service: string; readonly path?: string };
 }

@@ -141,6 +141,8 @@ export interface Plan {
   /** Problems that block the deploy, and that no confirmation overrides. */
   readonly problems: readonly string[];
   readonly notes: readonly Note[];
+  /** True for `compose down` without -v, which nobody confirms, and which is expected to keep the app's data. */
+  readonly asksAboutFiles?: boolean | undefined;
   /** Undefined unless the deploy converts volumes or turns failover or `--sync-writes` on. */
   readonly failover?: FailoverPlan | undefined;
   readonly upgrades?: readonly Upgrade[] | undefined;

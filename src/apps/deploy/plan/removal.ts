@@ -90,6 +90,7 @@ export function planRemoval(observed: ClusterSnapshot, request: RemovalRequest):
     steps,
     hazards: [...gitSourceHazards(observed, deleted), ...accessControlHazards(deleted)],
     problems: otherProjectProblems(observed, request),
+    ...(request.keepsBindMounts && !request.volumes && { asksAboutFiles: true }),
     notes: ofKinds(deleted, "PersistentVolumeClaim")
       .filter(({ object }) => observed.isInFork || !goesToTrash(object))
       .map(({ name }) => noTrashNote(name)),

@@ -34,6 +34,8 @@ export interface RunRequest {
   readonly workloads?: readonly string[] | undefined;
   /** Whether "resume" also re-runs the services that exited by themselves, as `up --no-recreate` does. */
   readonly rerunsExited?: boolean | undefined;
+  /** Whether a restart starts from the image, without the files that the services have changed. */
+  readonly isFresh?: boolean | undefined;
   /** Shortens the time that containers get to exit. */
   readonly graceSeconds?: number | undefined;
   /** The IDs of the hazards (risky changes) that the user has confirmed. */

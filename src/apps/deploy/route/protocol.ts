@@ -108,13 +108,13 @@ export interface RemoveRequest extends RemovalRequest {
 export interface ProjectRequest {
   readonly namespace: string;
   readonly project: string;
+  /** The IDs of the confirmed hazards. */
+  readonly allow?: readonly string[] | undefined;
 }
 
 export interface StartRequest extends ProjectRequest {
   /** Also restarts the services that are running. */
   readonly restarts?: boolean | undefined;
-  /** The IDs of the confirmed hazards. */
-  readonly allow?: readonly string[] | undefined;
 }
 
 /** The body of `release-log`, which responds with a ReleaseLog. */

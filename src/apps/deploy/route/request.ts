@@ -51,8 +51,8 @@ const Request = z.strictObject({
 });
 const Namespace = z.string().regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "expected the name of a namespace");
 const ProjectName = ShortString.regex(/^[a-z0-9][a-z0-9_-]*$/, "expected the name of a project");
-const Project = z.strictObject({ namespace: Namespace, project: ProjectName });
-const Start = Project.extend({ allow: ConfirmedHazardIds, restarts: z.boolean().optional() });
+const Project = z.strictObject({ namespace: Namespace, project: ProjectName, allow: ConfirmedHazardIds });
+const Start = Project.extend({ restarts: z.boolean().optional() });
 const Release = z.strictObject({
   id: z.strictObject({ type: z.enum(["compose", "manifests"]), namespace: Namespace, name: ProjectName }),
   number: z.int().positive(),

@@ -4,12 +4,13 @@ import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { stopTimeoutOption } from "../../compose/project_flags.ts";
 import { eventsOption } from "../../output/events.ts";
-import { restartServices } from "../compose/restart.ts";
+import { freshOption, restartServices } from "../compose/restart.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Replace the containers of an app or of one service, with the same images and settings")
+    .description("Replace the containers of an app or of one service, with the same images, settings and files")
     .argument("<app>", selectionHelp)
+    .addOption(freshOption)
     .addOption(stopTimeoutOption)
     .addOption(allowOption)
     .addOption(eventsOption("restarted"))

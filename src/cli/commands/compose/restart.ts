@@ -1,3 +1,4 @@
+import { Option } from "@commander-js/extra-typings";
 import type { Project } from "../../../apps/compose/project.ts";
 import { isStopped } from "../../../apps/deploy/execute/stopped.ts";
 import { startOfStoppedText } from "../../../apps/deploy/plan/hazards/protection_changes.ts";
@@ -12,10 +13,16 @@ import { stopOrStartServices } from "../../compose/stop_start.ts";
 import { findTarget, type TargetProject } from "../../compose/target.ts";
 import { leftToPerson } from "../../errors.ts";
 
+export const freshOption = new Option(
+  "--fresh",
+  "Start from the image, without the files that were changed outside volumes. They stay saved",
+);
+
 export function define(cli: Cli) {
   return composeCommand("Replace the pods of services. Changes to the Compose file and newer images need up instead")
     .argument("[service...]", "Services to restart (default: all)")
     .option("--no-deps", "Do not restart services that depend on them with restart: true")
+    .addOption(freshOption)
     .addOption(stopTimeoutOption)
     .addOption(allowOption)
     .addHelpText("after", "\nExample:\n  wherry compose restart web")
@@ -27,11 +34,17 @@ export function define(cli: Cli) {
     });
 }
 
+interface RestartFlags {
+  readonly timeout?: number;
+  readonly allow?: readonly string[];
+  readonly fresh?: boolean;
+}
+
 export async function restartServices(
   cli: Cli,
   target: TargetProject,
   names: readonly string[],
-  { timeout: graceSeconds, allow }: { readonly timeout?: number; readonly allow?: readonly string[] },
+  { timeout: graceSeconds, allow, fresh: isFresh }: RestartFlags,
 ): Promise<void> {
   const services = await findServices(cli, target, names, { isLimitedToFile: true });
   await warnAboutSharedPods(cli, services);
@@ -39,7 +52,7 @@ export async function restartServices(
   const stopped = workloads.filter(({ object }) => isStopped(object));
   if (cli.env.isCodingAgent && stopped.length > 0) throw leftToPerson(startOfStoppedText(stopped));
   await noteStaleCopies(cli, target, workloads);
-  await stopOrStartServices(cli, target, { action: "restart", workloads, graceSeconds, allow });
+  await stopOrStartServices(cli, target, { action: "restart", workloads, graceSeconds, allow, isFresh });
 }
 
 /** Returns the given services, plus all services that directly or indirectly depend on them with `restart: true`. */

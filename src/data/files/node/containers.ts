@@ -14,7 +14,7 @@ import { composeServiceOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { Layers } from "./layers.ts";
 import { ContainerRecord, type Origin, RecordDirectory } from "./records.ts";
 import type { SavedSets } from "./saved_sets.ts";
-import { type Scan, Scanner } from "./scan.ts";
+import { type ContainerHistory, type Scan, type ScanLimits, Scanner } from "./scan.ts";
 import { PortWatch, serviceContainerOf, shortStartMs, startEndOf } from "./start_end.ts";
 
 export interface AppContainersOptions {
@@ -31,6 +31,8 @@ export interface AppContainersOptions {
   readonly synced: Promise<unknown>;
   podOf(identity: ObservedContainer["pod"]): Observed<Pod> | undefined;
   isFork(namespace: string): boolean;
+  /** Whether a stopped container must not be removed yet. */
+  isKept(id: string): Promise<boolean>;
   onLost(origin: Origin, message: string): void;
 }
 
@@ -47,13 +49,18 @@ export interface AppContainer {
   saving?: Promise<void>;
   /** Set once the kubelet has removed it. It is then missing from the kubelet's lists. */
   removal?: Promise<void>;
-  /** Whether another program has removed it. Its directory may then belong to another container. */
+  /** The copies from its layer that are in progress. Its removal waits for them. */
+  readonly readers: Set<Promise<unknown>>;
+  /** Whether it is removed, by Wherry or by another program. Its directory may then belong to another container. */
   isGone?: boolean;
+  isSourceMarked?: boolean;
   scanner?: Scanner;
   scanning?: Promise<void> | undefined;
   lastScan?: Scan & { readonly atMs: number };
 }
 
+/** For a copy straight from a layer, which the limits of saved files do not apply to. */
+const copyLimits: ScanLimits = { entries: 1_000_000, depth: 200, timeMs: 600_000 };
 const startupWaitMs = 5000;
 const retryMs = 10_000;
 const maxRoomWaitMs = 60_000;
@@ -62,10 +69,25 @@ const maxRemovalDelayMs = 1_800_000;
 /** A start that was last looked at longer ago has not been watched. */
 const maxWatchPauseMs = 3000;
 
+const appContainerOf = (record: ContainerRecord): AppContainer => ({
+  record,
+  located: Promise.resolve(),
+  ports: new PortWatch(),
+  readers: new Set(),
+});
+
+/** A ReplicaSet has one template, and a DaemonSet labels its pods with theirs. No later app has their UIDs. */
+export function versionOf({ metadata }: Observed<Pod>): string | undefined {
+  const owner = metadata.ownerReferences?.find(({ controller }) => controller);
+  return owner && `${owner.uid}/${metadata.labels?.["controller-revision-hash"] ?? ""}`;
+}
+
 export class AppContainers {
   readonly #options: AppContainersOptions;
   readonly #records: RecordDirectory<ContainerRecord>;
   readonly #containers = new Map<string, AppContainer>();
+  /** The records of containers that have got files, and have not been seen to start. */
+  readonly #prepared = new Map<string, ContainerRecord>();
   /** Every container of the latest lists, with the PID of its sandbox. */
   readonly #observed = new Map<string, { readonly container: ObservedContainer; readonly pid: number | undefined }>();
   readonly #mutex = new KeyedMutex();
@@ -86,8 +108,44 @@ export class AppContainers {
 
   async #load(): Promise<void> {
     for await (const record of this.#records.load(this.#options.log))
-      this.#containers.set(record.origin.id, { record, located: Promise.resolve(), ports: new PortWatch() });
+      if (record.isPrepared) this.#prepared.set(record.origin.id, record);
+      else this.#containers.set(record.origin.id, appContainerOf(record));
     await this.#options.sets.load();
+  }
+
+  all(): AppContainer[] {
+    return [...this.#containers.values()];
+  }
+
+  /** Records durably what a container has got, before it starts. */
+  async prepare(record: ContainerRecord): Promise<void> {
+    const prepared = { ...record, isPrepared: true };
+    await this.#mutex.run(record.origin.id, () => this.#records.write(prepared));
+    this.#prepared.set(record.origin.id, prepared);
+  }
+
+  async #forgetPrepared(id: string): Promise<void> {
+    if (!this.#prepared.delete(id)) return;
+    await this.#mutex
+      .run(id, () => this.#records.remove(id))
+      .catch((error: unknown) => this.#warn("cannot remove a container's record", error));
+  }
+
+  /**
+   * Scans a stopped container without the limits of saved files, and keeps it until `use` has ended. Returns undefined
+   * if its layer is gone or unknown.
+   */
+  readLayer<T>(tracked: AppContainer, use: (scan: Scan, layer: string) => Promise<T>): Promise<T | undefined> {
+    const { layers, clock } = this.#options;
+    const read = async () => {
+      await tracked.located;
+      const { overlay } = tracked.record;
+      if (!overlay || tracked.isGone || (await layers.list(overlay.directory, "", 0)) === undefined) return undefined;
+      return use(await new Scanner(layers, clock, overlay, copyLimits).scan(historyOf(tracked)), overlay.directory);
+    };
+    const reading = read();
+    tracked.readers.add(reading);
+    return reading.finally(() => tracked.readers.delete(reading));
   }
 
   /** The containers whose files are not saved yet. */
@@ -103,6 +161,7 @@ export class AppContainers {
         await this.loaded;
         // Another list may overtake this one, so only what was known before it can be missing from it.
         const [known, observed] = [new Map(this.#containers), [...this.#observed]];
+        const prepared = podUids === undefined ? [...this.#prepared.keys()] : [];
         const { sandboxes, containers: all } = await runtime.list(podUids);
         const containers = all.filter(({ id }) => !known.get(id)?.removal);
         for (const [id, { container }] of observed)
@@ -114,13 +173,14 @@ export class AppContainers {
           });
         for (const [id, tracked] of podUids === undefined ? known : [])
           if (!all.some((one) => one.id === id)) this.#remove(Object.assign(tracked, { isGone: true }));
+        for (const id of prepared) if (!all.some((one) => one.id === id)) void this.#forgetPrepared(id);
         for (const container of containers) this.#update(container);
         return { sandboxes, containers };
       },
       removeContainer: async (id) => {
         if (!this.#isSynced) await withinTime(this.#options.clock, startupWaitMs, this.#ready);
         const tracked = this.#containers.get(id);
-        if (tracked === undefined) return runtime.removeContainer(id);
+        if (tracked === undefined) return runtime.removeContainer(id).then(() => this.#forgetPrepared(id));
         if (tracked.saving === undefined) await runtime.stopContainer(id, 0);
         this.#remove(tracked);
       },
@@ -142,9 +202,35 @@ export class AppContainers {
   #update(container: ObservedContainer): void {
     const tracked = this.#containers.get(container.id) ?? this.#track(container);
     if (tracked === undefined) return;
+    this.#identify(tracked, container);
+    this.#markSource(tracked);
     if (container.state === "exited") void this.#save(tracked);
     else if (this.#isSynced && tracked.watchedMs === undefined) void this.#watchStart(tracked);
     else if (this.#isSynced) this.#checkStart(tracked);
+  }
+
+  /** Completes the record of an earlier release. */
+  #identify(tracked: AppContainer, { pod: identity, imageId }: ObservedContainer): void {
+    const { origin } = tracked.record;
+    const pod = origin.podUid === undefined ? this.#options.podOf(identity) : undefined;
+    if (pod === undefined || tracked.removal !== undefined) return;
+    void this.#record(tracked, { origin: { ...origin, podUid: identity.uid, imageId, version: versionOf(pod) } });
+  }
+
+  /** The earlier container's saved files count as data until this one's can be saved in their place. */
+  #markSource(tracked: AppContainer): void {
+    const { putBack, overlay } = tracked.record;
+    if (putBack === undefined || overlay === undefined || tracked.isSourceMarked) return;
+    tracked.isSourceMarked = true;
+    void this.markPutBack(putBack.from, putBack.isWhole);
+  }
+
+  /** Records that the container's files below `directory` have a new home, once they are saved. Never rejects. */
+  async markPutBack(id: string, isWhole: boolean, directory = "/"): Promise<void> {
+    await this.#containers.get(id)?.saving;
+    await this.#options.sets
+      .markPutBack(id, isWhole, directory)
+      .catch((error: unknown) => this.#warn("cannot record that saved files were put back", error));
   }
 
   #track(container: ObservedContainer): AppContainer | undefined {
@@ -155,7 +241,11 @@ export class AppContainers {
     const { namespace, project: app } = service;
     if (this.#options.isFork(namespace)) return undefined;
     const origin = { id, namespace, app, service: name, createdMs: createdAtMs, startedMs: startedAtMs };
-    const tracked: AppContainer = { record: { origin }, located: Promise.resolve(), ports: new PortWatch() };
+    const lineage = { podUid: container.pod.uid, imageId: container.imageId, version: versionOf(pod) };
+    const workload = service.service === name ? undefined : service.service;
+    const putBack = this.#prepared.get(id)?.putBack;
+    const tracked = appContainerOf({ origin: { ...origin, ...lineage, workload }, putBack });
+    this.#prepared.delete(id);
     this.#containers.set(id, tracked);
     tracked.located = this.#locate(tracked);
     return tracked;
@@ -166,6 +256,7 @@ export class AppContainers {
       ?.writableLayer(tracked.record.origin.id)
       .catch((error: unknown) => this.#warn("cannot locate a container's files", error));
     if (layer && "directory" in layer) await this.#record(tracked, { overlay: layer });
+    this.#markSource(tracked);
   }
 
   async #watchStart(tracked: AppContainer): Promise<void> {
@@ -220,7 +311,7 @@ export class AppContainers {
 
   async #scan(tracked: AppContainer): Promise<Scan> {
     const { layers, clock } = this.#options;
-    const hasData = tracked.lastScan?.files.some(({ kind }) => kind !== undefined);
+    const hasData = tracked.lastScan?.files.some(({ place }) => place !== undefined);
     const failed = (reason: FilesGap["reason"], message: string, isData = false): Scan => ({
       files: [],
       gaps: [{ reason, isData, message }],
@@ -228,7 +319,7 @@ export class AppContainers {
     await tracked.located;
     const isRunning = tracked.stoppedMs === undefined;
     if (tracked.record.overlay === undefined && isRunning) await this.#locate(tracked);
-    const { overlay, origin, startEndMs } = tracked.record;
+    const { overlay, startEndMs } = tracked.record;
     if (overlay === undefined && (isRunning || startEndMs !== undefined))
       return failed("unsupported", "nothing is kept, because Wherry cannot see Docker's overlay directories", true);
     if (overlay === undefined)
@@ -237,8 +328,7 @@ export class AppContainers {
       if (tracked.isGone || (await layers.list(overlay.directory, "", 0)) === undefined)
         return failed("unreadable", "another program removed the container before its files were saved", hasData);
       tracked.scanner ??= new Scanner(layers, clock, overlay);
-      const endMs = startEndMs ?? tracked.assumedStartEndMs ?? origin.startedMs + shortStartMs;
-      return await tracked.scanner.scan(origin.createdMs, endMs);
+      return await tracked.scanner.scan(historyOf(tracked));
     } catch (error) {
       return failed("unreadable", `the container's files cannot be read: ${describeError(error)}`, hasData ?? true);
     }
@@ -253,15 +343,17 @@ export class AppContainers {
       if (retentionMs === 0 || sets.has(origin.id)) return;
       await tracked.scanning;
       tracked.lastScan = { ...(await this.#scan(tracked)), atMs: clock.monotonicMs() };
-      const { files, gaps } = tracked.lastScan;
-      const { overlay } = tracked.record;
+      const { files, tree, gaps } = tracked.lastScan;
+      const { overlay, putBack } = tracked.record;
+      // Without an empty set, the files that the service has deleted would come back.
+      if (files.length + gaps.length === 0 && putBack === undefined) return;
       // With the containerd image store, a container that exits at once is never located.
-      if (files.length + gaps.length === 0 || (!overlay && stoppedMs - origin.startedMs < shortStartMs)) return;
+      if (!overlay && stoppedMs - origin.startedMs < shortStartMs) return;
       // The container that filled the disk may be about to go.
       if ((await sets.forecast(origin, files)).some(({ reason }) => reason === "diskPressure"))
         await withinTime(clock, maxRoomWaitMs, this.removals(stoppedMs));
       const open = (path: string) => layers.open(overlay?.directory ?? "", path);
-      await sets.save({ origin, stoppedMs, savedMs: clock.now(), files, gaps }, open, signal);
+      await sets.save({ origin, stoppedMs, savedMs: clock.now(), files, tree, gaps }, open, signal);
     };
     const saveOnce = async () => {
       if (tracked.record.isSaved) return;
@@ -283,6 +375,9 @@ export class AppContainers {
     const { id } = tracked.record.origin;
     const remove = async () => {
       await withinTime(clock, maxRemovalDelayMs, this.#save(tracked));
+      while (!signal.aborted && (await this.#options.isKept(id))) await sleep(clock, retryMs, signal);
+      await withinTime(clock, maxRemovalDelayMs, Promise.allSettled(tracked.readers));
+      tracked.isGone = true;
       while (!signal.aborted)
         try {
           await this.#runtime?.removeContainer(id);
@@ -311,7 +406,15 @@ export class AppContainers {
   }
 }
 
-function isServiceContainer({ metadata, spec }: Observed<Pod>, name: string): boolean {
+function historyOf({ record: { origin, startEndMs, putBack }, assumedStartEndMs }: AppContainer): ContainerHistory {
+  return {
+    createdMs: origin.createdMs,
+    startEndMs: startEndMs ?? assumedStartEndMs ?? origin.startedMs + shortStartMs,
+    inherited: putBack?.inherited,
+  };
+}
+
+export function isServiceContainer({ metadata, spec }: Observed<Pod>, name: string): boolean {
   const isJob = metadata.ownerReferences?.some(({ kind }) => kind === "Job");
   const isTemporary = [oneOffLabel, helperLabel, imagePullLabel].some(
     (label) => metadata.labels?.[label] !== undefined,

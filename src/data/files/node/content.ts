@@ -1,15 +1,28 @@
-/** Says which directories are skipped, and which files are data. */
+/** Says which directories and files are skipped, and what kind of content a file has. */
 import type { DataKind } from "../../../wherry_api/storage/app_files.ts";
+
+/** The kernel's and the package managers' directories, which nothing looks into. */
+export const isSystemState = (path: string): boolean =>
+  /^\/(dev|proc|sys|run|var\/(run|lock|lib\/(apt|dpkg|dnf|rpm|nginx|php)))$/.test(path);
 
 const skippedDirectories = [
   /\/(\.?(tmp|temp|caches?)|logs?|__pycache__)$/,
   // What package managers and frameworks download or compile.
   /\/(node_modules|site-packages|storage\/framework|go\/pkg)$/,
-  /\/\.(npm|yarn|pnpm-store|bun|m2|gradle|cargo|bundle|composer|next|nuxt)$/,
-  /^\/(dev|proc|sys|run|var\/(run|lock|lib\/(apt|dpkg|dnf|rpm|nginx|php)))$/,
+  /\/\.(npm|yarn|pnpm-store|bun|m2|gradle|cargo|bundle|composer|nuxt)$/,
+  // Next.js regenerates pages there. Its own server works in .next/standalone.
+  /\/\.next\/(?!standalone$)[^/]+$/,
 ];
 
+/** Only databases count in such a directory, unless it is in a directory with data. */
 export const isSkippedDirectory = (path: string): boolean => skippedDirectories.some((pattern) => pattern.test(path));
+
+/** A package manager's list of versions has such a name too, but is longer. */
+const maxLockBytes = 256;
+
+/** A PID or lock file. If it came back, the next process could take it for a running one's. */
+export const isLockFile = (name: string, bytes: number): boolean =>
+  bytes <= maxLockBytes && /(^|\.)(pid|lock|lck)$/i.test(name);
 
 /** An interactive shell's log. */
 export const isShellHistory = (name: string): boolean => /^\.\w+_history$/.test(name);

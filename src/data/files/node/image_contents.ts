@@ -1,6 +1,7 @@
 /** Looks at a container's image, to find the directories that a volume can cover without hiding code. */
-import { dataKindOf } from "./content.ts";
+import { dataKindOf, isSkippedDirectory } from "./content.ts";
 import { type LayerEntry, type Layers, mapInBatches, readHead } from "./layers.ts";
+import { ancestorsOf, parentOf } from "./paths.ts";
 import type { FoundFile } from "./records.ts";
 
 /** Directories that belong to the system, even if the image leaves them empty. */
@@ -8,6 +9,8 @@ const systemDirectory =
   /^(\/(bin|boot|etc|home|lib\w*|mnt|opt|root|sbin|srv|usr(\/(local|share|src|lib))?|var(\/(lib|opt|spool|www))?))?$/;
 /** Directories in which a picture of the image is part of the site, and not a sample upload. */
 const assetDirectory = /\/(public|static|assets|dist|build|html|www|wwwroot)$/;
+/** Only the image's source files are code there. Node-RED's has its first flows, and its start adds settings.js. */
+const dataDirectory = /\/\.?(data|node-red)$/;
 const placeholder = /^(\.(git)?keep|\.gitignore|\.empty|\.placeholder|\.htaccess|\.DS_Store|README(\.\w+)?)$/i;
 /** An index page that only keeps a web server from listing its directory: empty, a comment, or a refusal. */
 const listingGuard = /^\s*(<\?php\s*((\/\/|#).*\s*)?(\?>\s*)?)?$|<title>403 Forbidden</;
@@ -18,9 +21,11 @@ const maxListedCount = 50_000;
 
 type Listing = ReadonlyMap<string, LayerEntry & { readonly layer: string }>;
 
-const parentOf = (path: string) => path.slice(0, path.lastIndexOf("/"));
-/** For /a/b/c: "", /a and /a/b. */
-const ancestorsOf = (path: string) => [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index));
+export interface PlacedFiles {
+  readonly files: FoundFile[];
+  /** Returns the directory with data that `path` is, or is in. Such a directory has no code. */
+  directoryOf(path: string): string | undefined;
+}
 
 export class ImageContents {
   readonly #layers: Layers;
@@ -37,29 +42,39 @@ export class ImageContents {
     return original?.bytes === bytes && original.modifiedMs === modifiedMs;
   }
 
-  /** Gives each file that is data its place: its database, or the highest directory without code. */
-  async withPlaces(files: readonly FoundFile[]): Promise<FoundFile[]> {
+  /** Gives each file that is data by itself its place: its database, or the highest directory without code. */
+  async withPlaces(files: readonly FoundFile[]): Promise<PlacedFiles> {
     // Some containers fetch or compile their code as they start.
     const fetched = files.filter(({ path, isFromStart }) => isFromStart && sourceFile.test(path));
-    const verdicts = new Map(fetched.flatMap(({ path }) => ancestorsOf(path)).map((directory) => [directory, true]));
-    const hasCode = async (directory: string) => {
-      const verdict = verdicts.get(directory) ?? (await this.#hasCode(directory));
-      verdicts.set(directory, verdict);
-      return verdict;
-    };
-    const placeOf = async ({ path, kind, journalOf }: FoundFile) => {
-      if (kind === "database") return { path: journalOf ?? path, isBesideCode: await hasCode(parentOf(path)) };
+    const withCode = fetched.flatMap(({ path }) => ancestorsOf(path)).filter((one) => !dataDirectory.test(one));
+    const verdicts = new Map(withCode.map((directory) => [directory, true]));
+    const rewritten = new Set(files.flatMap(({ path, isFromStart }) => (isFromStart ? [] : path)));
+    const highestWithoutCode = async (path: string) => {
       // A later version may add a stylesheet to a directory such as public.
-      for (const directory of ancestorsOf(path).filter((one) => one === parentOf(path) || !assetDirectory.test(one)))
-        if (!(await hasCode(directory))) return { path: directory, isBesideCode: false };
-      return { path: parentOf(path) || "/", isBesideCode: true };
+      for (const directory of ancestorsOf(path).filter((one) => one === parentOf(path) || !assetDirectory.test(one))) {
+        const hasCode = verdicts.get(directory) ?? (await this.#hasCode(directory, rewritten));
+        verdicts.set(directory, hasCode);
+        if (!hasCode) return directory;
+      }
+      return undefined;
+    };
+    const directories = new Set<string>();
+    const placeOf = async ({ path, kind, journalOf, isFromStart }: FoundFile) => {
+      if (isFromStart && kind !== "database") return undefined;
+      const directory = await highestWithoutCode(path);
+      const isSkipped = directory !== undefined && [...ancestorsOf(directory), directory].some(isSkippedDirectory);
+      if (directory !== undefined && !isFromStart && !isSkipped) directories.add(directory);
+      if (kind === "database") return { path: journalOf ?? path, isBesideCode: directory === undefined };
+      if (directory !== undefined) return { path: directory, isBesideCode: false };
+      return kind === undefined ? undefined : { path: parentOf(path) || "/", isBesideCode: true };
     };
     const placed: FoundFile[] = [];
-    for (const file of files) placed.push(file.kind === undefined ? file : { ...file, place: await placeOf(file) });
-    return placed;
+    for (const file of files) placed.push({ ...file, place: await placeOf(file) });
+    return { files: placed, directoryOf: (path) => [...ancestorsOf(path), path].find((one) => directories.has(one)) };
   }
 
-  async #hasCode(top: string): Promise<boolean> {
+  /** A file of the image that the service has `rewritten` is its initial data, unless it is a source file. */
+  async #hasCode(top: string, rewritten: ReadonlySet<string>): Promise<boolean> {
     if (systemDirectory.test(top) || this.#lowerDirectories.length === 0) return true;
     const directories = [top];
     let count = 0;
@@ -73,7 +88,9 @@ export class ImageContents {
         if (type !== "file" || assetDirectory.test(top)) return true;
         const head = Buffer.from(await readHead(this.#layers, layer, path));
         if (/^index\.(html?|php)$/.test(name) && bytes <= head.length && listingGuard.test(head.toString())) continue;
-        if (sourceFile.test(name) || (bytes > 0 && dataKindOf(path, head) === undefined)) return true;
+        if (sourceFile.test(name)) return true;
+        const isSample = dataDirectory.test(top) || rewritten.has(path) || dataKindOf(path, head) !== undefined;
+        if (bytes > 0 && !isSample) return true;
       }
     return false;
   }

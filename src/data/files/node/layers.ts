@@ -4,6 +4,8 @@ export interface LayerEntry {
   readonly name: string;
   /** `other` is a link, a whiteout, a device, a socket or a FIFO. */
   readonly type: "file" | "directory" | "other" | "unreadable";
+  /** Where a symbolic link points. */
+  readonly target?: string | undefined;
   readonly bytes: number;
   readonly modifiedMs: number;
   /** The ctime, which a container cannot set. */

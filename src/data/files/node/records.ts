@@ -4,6 +4,8 @@ import * as z from "zod/mini";
 import { type Disk, DiskError } from "../../../env/disk.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { type DataPlace, FilesGap, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
+import { VolumeToFill } from "../../../wherry_api/storage/kept_files.ts";
+import { parentOf } from "./paths.ts";
 
 export const FoundFile = z.extend(WrittenFile, {
   isFromStart: z.boolean(),
@@ -11,6 +13,16 @@ export const FoundFile = z.extend(WrittenFile, {
   place: z.optional(z.object({ path: z.string(), isBesideCode: z.boolean() })),
 });
 export type FoundFile = z.infer<typeof FoundFile>;
+
+/** A directory, or a symbolic link if it has a `target`. */
+const TreeEntry = z.object({
+  path: z.string(),
+  mode: z.number(),
+  uid: z.number(),
+  gid: z.number(),
+  target: z.optional(z.string()),
+});
+export type TreeEntry = z.infer<typeof TreeEntry>;
 
 const Origin = z.object({
   /** The container's whole ID. */
@@ -21,8 +33,18 @@ const Origin = z.object({
   createdMs: z.number(),
   startedMs: z.number(),
   isReplaced: z.optional(z.boolean()),
+  /** These three decide which later container gets the files back. */
+  podUid: z.optional(z.string()),
+  imageId: z.optional(z.string()),
+  /** Identifies the pod's template within the life of its workload. */
+  version: z.optional(z.string()),
+  /** The Deployment or DaemonSet. Absent if it has the service's name. */
+  workload: z.optional(z.string()),
 });
 export type Origin = z.infer<typeof Origin>;
+
+export const isSameService = (a: Pick<Origin, "namespace" | "app" | "service">, b: Origin): boolean =>
+  a.namespace === b.namespace && a.app === b.app && a.service === b.service;
 
 /** Exists as long as its container does. */
 export const ContainerRecord = z.object({
@@ -32,6 +54,17 @@ export const ContainerRecord = z.object({
   /** When the container had finished starting. Absent until then. */
   startEndMs: z.optional(z.number()),
   isSaved: z.optional(z.boolean()),
+  /** Set if the container has got an earlier one's files. */
+  putBack: z.optional(
+    z.object({
+      from: z.string(),
+      isWhole: z.boolean(),
+      /** The paths that had changed after a start. */
+      inherited: z.readonly(z.array(z.string())),
+    }),
+  ),
+  /** True until the container is seen to have started. */
+  isPrepared: z.optional(z.boolean()),
 });
 export type ContainerRecord = z.infer<typeof ContainerRecord>;
 
@@ -41,9 +74,21 @@ export const SetRecord = z.object({
   /** The retention counts from here, because a server may have been down for longer than it. */
   savedMs: z.number(),
   files: z.readonly(z.array(FoundFile)),
+  tree: z.optional(z.readonly(z.array(TreeEntry))),
   gaps: z.readonly(z.array(FilesGap)),
+  /** Whether a later container has got all of the files, also those that the gaps count. */
+  isPutBack: z.optional(z.boolean()),
 });
 export type SetRecord = z.infer<typeof SetRecord>;
+
+/** The volumes that get a container's files, from the first container that mounts each. */
+export const FillRecord = z.object({
+  origin: Origin,
+  volumes: z.readonly(z.array(z.extend(VolumeToFill, { isFilled: z.optional(z.boolean()) }))),
+  /** The container is kept until then. */
+  untilMs: z.number(),
+});
+export type FillRecord = z.infer<typeof FillRecord>;
 
 /** A directory with one JSON file for each container. */
 export class RecordDirectory<Item extends { readonly origin: Origin }> {
@@ -98,6 +143,13 @@ export async function makeDurableDirectory(disk: Disk, path: string): Promise<vo
 export const totalBytesOf = (files: readonly { readonly bytes: number }[]): number =>
   files.reduce((sum, { bytes }) => sum + bytes, 0);
 
+/** The files that a restarted service finds again: its data, what is beside that, and its other changes. */
+export function returningOf(files: readonly FoundFile[]): FoundFile[] {
+  const changed = files.filter(({ place, isFromStart }) => place?.isBesideCode && !isFromStart);
+  const besideData = new Set(changed.map(({ path }) => parentOf(path)));
+  return files.filter(({ path, place, isFromStart }) => place || !isFromStart || besideData.has(parentOf(path)));
+}
+
 const maxParts = 20;
 
 function partsOf(place: string, files: readonly FoundFile[]): Pick<DataPlace, "parts"> {
@@ -117,6 +169,7 @@ export function placesOf(files: readonly FoundFile[]): DataPlace[] {
     path,
     isDatabase: group.some(({ kind }) => kind === "database"),
     isBesideCode: group.some(({ place }) => place?.isBesideCode),
+    ...(group.every(({ isFromStart }) => isFromStart) && { isFromStart: true }),
     ...partsOf(path, group),
     kinds: [...new Set(group.flatMap(({ kind }) => kind ?? []))],
     count: group.filter(({ journalOf }) => journalOf === undefined).length,

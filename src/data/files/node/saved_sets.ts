@@ -8,16 +8,19 @@ import { availableBytesOf, realSpaceBytes } from "../../../node/eviction/ranking
 import type { Threshold } from "../../../node/eviction/thresholds.ts";
 import type { DiskStats } from "../../../node/metrics/disk_stats.ts";
 import type { DataPlace, FilesGap } from "../../../wherry_api/storage/app_files.ts";
+import { isWithin } from "../../../wherry_api/storage/app_files_api.ts";
 import { ExpiryTracker } from "../../volumes/trash/expiry.ts";
 import { Allowance, pressureRefusal, type Refusal, spaceOf } from "./allowance.ts";
 import { chunksOf, type LayerFile } from "./layers.ts";
 import { digestOf, Objects } from "./objects.ts";
 import {
   type FoundFile,
+  isSameService,
   type Origin,
   otherPlacesOf,
   placesOf,
   RecordDirectory,
+  returningOf,
   SetRecord,
   totalBytesOf,
 } from "./records.ts";
@@ -36,12 +39,14 @@ export interface SavedSetsOptions {
 }
 
 /** A set without its files, which stay on the disk. */
-export interface SetSummary extends Omit<SetRecord, "files"> {
+export interface SetSummary extends Omit<SetRecord, "files" | "tree"> {
   readonly places: DataPlace[];
   readonly otherPlaces: DataPlace[];
   readonly count: number;
   readonly bytes: number;
   readonly restoredCount: number;
+  /** Whether it has files that a restart would put back, and that nothing has got yet. */
+  readonly hasFilesToPutBack: boolean;
 }
 
 type OpenFile = (path: string) => Promise<LayerFile | undefined>;
@@ -53,23 +58,28 @@ const maxSetsPerApp = 500;
 const negligibleBytes = 16 * 2 ** 20;
 
 /** What a restore has replaced was in a volume, so it is data whatever its content. What it has restored is in one. */
-export const isData = ({ kind, isDeclined = false, isRestored }: FoundFile) =>
-  !isRestored && (kind !== undefined || isDeclined);
+export const isData = ({ kind, place, isDeclined = false, isRestored }: FoundFile) =>
+  !isRestored && ((kind ?? place) !== undefined || isDeclined);
 const appOf = ({ namespace, app }: Origin) => `${namespace}/${app}`;
+
+function rankOfFile({ kind, place, isFromStart }: FoundFile): number {
+  if (kind === "database") return 0;
+  if ((kind ?? place) !== undefined) return 1;
+  return isFromStart ? 3 : 2;
+}
 
 /** Databases first, then the other data, then what changed after the start. Each database comes with its journals. */
 function inSavingOrder(files: readonly FoundFile[]): FoundFile[][] {
-  const rankOf = (group: readonly FoundFile[]) =>
-    Math.min(...group.map(({ kind, isFromStart }) => (kind === "database" ? 0 : kind ? 1 : isFromStart ? 3 : 2)));
+  const rankOf = (group: readonly FoundFile[]) => Math.min(...group.map(rankOfFile));
   const groups = [...Map.groupBy(files, ({ path, journalOf }) => journalOf ?? path).values()];
   return groups.sort((a, b) => rankOf(a) - rankOf(b) || totalBytesOf(a) - totalBytesOf(b));
 }
 
 /** Returns the sets of one service that a crash loop has made superfluous. `sets` are sorted, the oldest first. */
 function superfluousOf(sets: readonly SetRecord[]): SetRecord[] {
-  const byWorth = Object.groupBy(sets, ({ files, gaps }) => {
+  const byWorth = Object.groupBy(sets, ({ files, gaps, isPutBack }) => {
     if (files.some((file) => isData(file) && !file.isFromStart)) return "data";
-    if (gaps.some((gap) => gap.isData)) return "gap";
+    if (!isPutBack && gaps.some((gap) => gap.isData)) return "gap";
     return files.some((file) => isData(file) || !file.isFromStart) ? "some" : "none";
   });
   const { gap = [], some = [], none = [] } = byWorth;
@@ -123,6 +133,10 @@ export class SavedSets {
     return (await this.#records.read(id)).files;
   }
 
+  read(id: string): Promise<SetRecord> {
+    return this.#records.read(id);
+  }
+
   open(digest: string): Promise<LayerFile> {
     return this.#objects.open(digest);
   }
@@ -144,7 +158,7 @@ export class SavedSets {
       if (refusal === undefined) allowance.reserve(group);
       else gaps = withGap(gaps, refusal, group, "will not be saved");
     }
-    return gaps;
+    return gaps.map((gap) => ({ ...gap, isForecast: true }));
   }
 
   /** Saves as many of the set's files as fit. If `signal` is aborted, it throws and saves nothing. */
@@ -159,8 +173,7 @@ export class SavedSets {
       await this.#objects.sync();
       await this.#write(sets, { ...found, files: files.sort((a, b) => (a.path < b.path ? -1 : 1)), gaps });
       for (const gap of gaps) if (gap.isData && !origin.isReplaced) onLost(origin, gap.message);
-      const isSameService = (other: Origin) => appOf(other) === appOf(origin) && other.service === origin.service;
-      for (const set of superfluousOf([...sets.values()].filter((set) => isSameService(set.origin))))
+      for (const set of superfluousOf([...sets.values()].filter((set) => isSameService(set.origin, origin))))
         await this.#remove(sets, set.origin.id);
     });
   }
@@ -241,6 +254,27 @@ export class SavedSets {
     });
   }
 
+  /** Records that a later container or a volume has got the files below `directory`. */
+  async markPutBack(id: string, isWhole: boolean, directory: string): Promise<void> {
+    const summary = this.#summaries.get(id);
+    if (summary === undefined || (summary.isPutBack === isWhole && !summary.hasFilesToPutBack)) return;
+    await this.#change(async (sets) => {
+      const set = sets.get(id);
+      if (set === undefined) return;
+      const returning = new Set(returningOf(set.files).filter(({ path }) => isWithin(path, directory)));
+      const files = set.files.map((file) => (returning.has(file) ? { ...file, isRestored: true } : file));
+      await this.#write(sets, { ...set, files, isPutBack: isWhole });
+    });
+  }
+
+  /** Starts the retention of the sets again. */
+  renew(ids: readonly string[]): Promise<void> {
+    return this.#change(async (sets) => {
+      for (const set of ids.flatMap((id) => sets.get(id) ?? []))
+        await this.#write(sets, { ...set, savedMs: this.#options.clock.now() });
+    });
+  }
+
   /** Permanently deletes the sets. An unknown ID is no error. */
   purge(ids: readonly string[]): Promise<void> {
     return this.#change(async (sets) => {
@@ -248,9 +282,12 @@ export class SavedSets {
     });
   }
 
-  async purgeExpired(): Promise<void> {
-    this.#expiry.retainOnly([...this.#summaries.keys()]);
-    const expired = this.list().filter(({ origin, savedMs }) => this.#expiry.isExpired(origin.id, savedMs));
+  async purgeExpired(isKept = (_: SetSummary) => false): Promise<void> {
+    const keyOf = ({ origin, savedMs }: SetSummary) => `${origin.id} ${savedMs}`;
+    // A set that is dated in the future has no known age.
+    const dated = this.list().filter(({ savedMs }) => savedMs <= this.#options.clock.now());
+    this.#expiry.retainOnly(dated.map(keyOf));
+    const expired = dated.filter((set) => this.#expiry.isExpired(keyOf(set), set.savedMs) && !isKept(set));
     if (expired.length > 0) await this.purge(expired.map(({ origin }) => origin.id));
   }
 
@@ -350,10 +387,11 @@ export class SavedSets {
     await this.#options.disk.syncDirectory(`${this.#options.directory}/sets`);
   }
 
-  #summarize({ files, ...set }: SetRecord): void {
+  #summarize({ files, tree: _, ...set }: SetRecord): void {
     const restoredCount = files.filter(({ isRestored }) => isRestored).length;
     const places = { places: placesOf(files), otherPlaces: otherPlacesOf(files) };
     const summary = { ...set, ...places, count: files.length, bytes: totalBytesOf(files), restoredCount };
-    this.#summaries.set(set.origin.id, summary);
+    const hasFilesToPutBack = !set.origin.isReplaced && returningOf(files).some(({ isRestored }) => !isRestored);
+    this.#summaries.set(set.origin.id, { ...summary, hasFilesToPutBack });
   }
 }

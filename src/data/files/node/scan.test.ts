@@ -1,34 +1,42 @@
 import { expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
-import { renameSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";
+import { mkdirSync, renameSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";
 import { realClock } from "../../../env/real/clock.ts";
 import { dataKindOf } from "./content.ts";
 import { png, sqlite, temporaryDirectory, wal, writeFiles } from "./node.test_support.ts";
 import { realLayers } from "./real/layers.ts";
-import { placesOf } from "./records.ts";
+import { placesOf, returningOf } from "./records.ts";
 import { type ScanLimits, Scanner } from "./scan.ts";
 
 type Files = Readonly<Record<string, string>>;
 interface Options {
   readonly image?: Files;
   readonly isStarting?: boolean;
+  /** The other files are from the start. */
+  readonly inherited?: readonly string[];
   readonly limits?: ScanLimits;
   prepare?(upper: string, lower: string): void;
 }
 
-async function scan(files: Files, { image = { "/app/server.js": "code" }, isStarting, limits, prepare }: Options = {}) {
+async function scan(
+  files: Files,
+  { image = { "/app/server.js": "code" }, isStarting, limits, prepare, inherited }: Options = {},
+) {
   using directory = temporaryDirectory();
   const [upper, lower] = [`${directory.path}/upper`, `${directory.path}/lower`];
   writeFiles(lower, image);
   writeFiles(upper, files);
   prepare?.(upper, lower);
   const scanner = new Scanner(realLayers, realClock, { directory: upper, lowerDirectories: [lower] }, limits);
-  const { files: found, gaps } = await scanner.scan(2_000_000, isStarting ? Number.POSITIVE_INFINITY : 0);
+  const startEndMs = isStarting || inherited ? Number.POSITIVE_INFINITY : 0;
+  const { files: found, gaps, tree } = await scanner.scan({ createdMs: 2_000_000, startEndMs, inherited });
   return {
     kinds: Object.fromEntries(found.map(({ path, kind }) => [path, kind ?? "other"])),
     places: placesOf(found).map(({ path, isBesideCode }) => `${path}${isBesideCode ? " beside code" : ""}`),
     gaps: gaps.map(({ reason }) => reason),
     found,
+    tree,
+    returning: returningOf(found).map(({ path }) => path),
   };
 }
 
@@ -58,10 +66,61 @@ test("directories for temporary files, caches and logs are skipped", async () =>
   expect((await scan({ ...files, "/root/.bash_history": "ls" })).kinds).toEqual({ "/app/templates/a": "picture" });
 });
 
-test("a skipped directory among uploads is named", async () => {
-  const files = { "/app/media/a": png, "/app/tmp/a": png };
-  expect((await scan(files)).gaps).toEqual([]);
-  expect((await scan({ ...files, "/app/media/temp/a": png })).gaps).toEqual(["entries"]);
+test.each(["/tmp", "/app/.next/standalone", "/app/.next/cache/a", "/app/node_modules/.prisma/client"])(
+  "a database in %s is data",
+  async (directory) => {
+    const { kinds, places } = await scan({ [`${directory}/db`]: sqlite, [`${directory}/db-wal`]: wal });
+    expect(Object.values(kinds)).toEqual(["database", "database"]);
+    expect(places).toEqual([`${directory}/db`]);
+  },
+);
+
+test("a database in a skipped directory does not make data of its neighbours", async () => {
+  expect((await scan({ "/tmp/db": sqlite, "/tmp/upload": png })).returning).toEqual(["/tmp/db"]);
+});
+
+test("any format is data in a directory without code, but only databases and uploads are beside code", async () => {
+  const files = { "/app/notes/a.txt": "milk", "/app/state.json": "{}", "/app/notes/a.pid": "1", "/app/x/LOCK": "" };
+  expect(await scan(files)).toMatchObject({
+    places: ["/app/notes"],
+    returning: ["/app/notes/a.txt", "/app/state.json"],
+  });
+});
+
+test("Node-RED's /data is taken whole once a flow is saved, with its directories and links", async () => {
+  const image = { "/usr/src/node-red/red.js": "code", "/data/flows.json": "[]" };
+  const files = { "/data/settings.js": "code", "/data/node_modules/a/a.js": "code", "/data/empty": "", "/etc/a": "a" };
+  const prepare = (upper: string) => {
+    mkdirSync(`${upper}/data/lib`, 0o700);
+    symlinkSync("a", `${upper}/data/node_modules/b`);
+  };
+  expect(await scan(files, { image, prepare, isStarting: true })).toMatchObject({ places: [], returning: [] });
+  const used = { ...files, "/data/flows.json": "[{}]" };
+  const { places, returning, tree } = await scan(used, { image, prepare, inherited: ["/data/flows.json"] });
+  expect(places).toEqual(["/data"]);
+  expect(returning).toEqual(["/data/empty", "/data/flows.json", "/data/node_modules/a/a.js", "/data/settings.js"]);
+  expect(tree).toMatchObject([
+    { path: "/data" },
+    { path: "/data/lib", mode: 0o700 },
+    { path: "/data/node_modules" },
+    { path: "/data/node_modules/a" },
+    { path: "/data/node_modules/b", target: "a" },
+  ]);
+});
+
+test("what the start wrote beside a changed database comes back with it", async () => {
+  const files = { "/app/db": sqlite, "/app/.key": "secret", "/app/static/a.css": "a" };
+  expect((await scan(files, { inherited: ["/app/db"] })).returning).toEqual(["/app/.key", "/app/db"]);
+});
+
+test("a reader does not change a database of the start", async () => {
+  const files = { "/app/db": sqlite, "/app/db-wal": wal, "/app/db-shm": "x" };
+  expect(placesOf((await scan(files, { inherited: ["/app/db-shm"] })).found)).toMatchObject([{ isFromStart: true }]);
+});
+
+test("the pages that Next.js regenerates are not data", async () => {
+  const pages = ["/app/.next/server/app/blog/a.html", "/app/.next/standalone/.next/server/app/blog/a.segments/b.rsc"];
+  expect((await scan(Object.fromEntries(pages.map((path) => [path, "page"])))).found).toEqual([]);
 });
 
 test("only a change of a directory that was looked at calls for a new scan", async () => {
@@ -69,7 +128,7 @@ test("only a change of a directory that was looked at calls for a new scan", asy
   writeFiles(directory.path, { "/app/media/a": png, "/tmp/a": "" });
   const scanner = new Scanner(realLayers, realClock, { directory: directory.path, lowerDirectories: [] });
   expect(await scanner.hasChanged()).toBe(true);
-  await scanner.scan(0, 0);
+  await scanner.scan({ createdMs: 0, startEndMs: 0 });
   writeFiles(directory.path, { "/tmp/b": "" });
   expect(await scanner.hasChanged()).toBe(false);
   // A ctime is as coarse as the kernel's tick.

@@ -1,15 +1,27 @@
-/** Finds the files that one container has written, and the data among them. */
+/** Finds the files that one container has written, and the data among them. See "The rule" in ../DESIGN.md. */
 import type { Clock } from "../../../env/clock.ts";
 import type { DataKind, FilesGap } from "../../../wherry_api/storage/app_files.ts";
-import { databaseOfJournal, dataKindOf, isJournal, isShellHistory, isSkippedDirectory } from "./content.ts";
+import { databaseOfJournal, dataKindOf, isJournal, isSkippedDirectory } from "./content.ts";
 import { ImageContents } from "./image_contents.ts";
 import { type LayerEntry, type Layers, mapInBatches, type Overlay, readHead } from "./layers.ts";
-import type { FoundFile } from "./records.ts";
+import { ancestorsOf } from "./paths.ts";
+import { type FoundFile, returningOf, type TreeEntry } from "./records.ts";
+import { type Walk, walk } from "./walk.ts";
 
 export interface Scan {
   /** Sorted by path. */
   readonly files: readonly FoundFile[];
+  /** The directories and links that come back with the files, parents first. */
+  readonly tree?: readonly TreeEntry[] | undefined;
   readonly gaps: readonly FilesGap[];
+}
+
+export interface ContainerHistory {
+  readonly createdMs: number;
+  /** When it had finished starting. */
+  readonly startEndMs: number;
+  /** The paths that an earlier container had changed after its start, and that Wherry has put back. */
+  readonly inherited?: readonly string[] | undefined;
 }
 
 export interface ScanLimits {
@@ -19,9 +31,23 @@ export interface ScanLimits {
 }
 
 const defaultLimits: ScanLimits = { entries: 50_000, depth: 40, timeMs: 60_000 };
-const maxNamedCount = 5;
-const skippedName = "is named like a directory for temporary files, caches or logs";
+/** How far the skipped directories are searched for databases. A cache can have millions of files. */
+const maxSearchedEntries = 5000;
 const sqlitePageBytes = 512;
+
+type Entries = ReadonlyMap<string, LayerEntry>;
+
+const filesIn = (entries: Entries) => [...entries].filter(([, { type }]) => type === "file");
+const mayBeDatabase = ({ bytes }: LayerEntry) => bytes > 0 && bytes % sqlitePageBytes === 0;
+const byPath = (a: { readonly path: string }, b: { readonly path: string }) => (a.path < b.path ? -1 : 1);
+
+interface DescribeOptions {
+  readonly image: ImageContents;
+  readonly createdMs: number;
+  readonly onlyDatabases: boolean;
+  isFromStart(path: string, entry: LayerEntry): boolean;
+  isLate(): boolean;
+}
 
 export class Scanner {
   readonly #layers: Layers;
@@ -32,7 +58,7 @@ export class Scanner {
   #contents = new Map<string, { readonly changedMs: number; readonly kind: DataKind | undefined }>();
   /** The ctime of each directory of the last complete scan, parents first. */
   #directories: ReadonlyMap<string, number | undefined> | undefined;
-  /** Whether the latest scan has found data, even if it is unfinished. */
+  /** Whether the latest scan has found a database or an upload, even if it is unfinished. */
   hasMetData = false;
 
   constructor(layers: Layers, clock: Clock, overlay: Overlay, limits = defaultLimits) {
@@ -51,79 +77,101 @@ export class Scanner {
     return this.#directories === undefined;
   }
 
-  /** The container was created at `createdMs`, and had finished starting at `startEndMs`. */
-  async scan(createdMs: number, startEndMs: number): Promise<Scan> {
+  async scan(history: ContainerHistory): Promise<Scan> {
+    const { directory: layer, lowerDirectories } = this.#overlay;
     const deadlineMs = this.#clock.monotonicMs() + this.#limits.timeMs;
     const isLate = () => this.#clock.monotonicMs() > deadlineMs;
-    [this.#directories, this.hasMetData] = [undefined, false];
-    const { entries, gaps, directories, skipped } = await this.#walk(isLate);
-    const image = new ImageContents(this.#layers, this.#overlay.lowerDirectories);
+    const walkBelow = (roots: Iterable<string>, maxEntries: number, skips = (_: string) => false) =>
+      walk(this.#layers, layer, roots, { maxEntries, maxDepth: this.#limits.depth, isLate, skips });
+    const inherited = new Set(history.inherited);
+    const isFromStart = (path: string, { changedMs }: LayerEntry) =>
+      changedMs <= history.startEndMs && !inherited.has(path);
+    const image = new ImageContents(this.#layers, lowerDirectories);
+    const describe = (entries: Entries, onlyDatabases = false) =>
+      this.#describe(entries, { image, createdMs: history.createdMs, isFromStart, isLate, onlyDatabases });
+    this.#directories = undefined;
+    this.hasMetData = false;
+
+    const rootChangedMs = await this.#layers.changedMs(layer, "");
+    const main = await walkBelow([""], this.#limits.entries, isSkippedDirectory);
+    const searched = await walkBelow(main.skipped.keys(), maxSearchedEntries);
+    const found = [...(await describe(main.entries)), ...(await describe(searched.entries, true))];
+    const { files: placed, directoryOf } = await image.withPlaces(found);
+
+    // A directory with data is taken whole, so that no store comes back in part.
+    const skippedInData = [...main.skipped.keys()].filter(directoryOf);
+    const rest = await walkBelow(skippedInData, this.#limits.entries - main.entries.size);
+    const placedPaths = new Set(placed.map(({ path }) => path));
+    const others = (await describe(rest.entries)).filter(({ path }) => !placedPaths.has(path));
+    const files = [...placed, ...others].flatMap((file): FoundFile[] => {
+      const directory = file.place === undefined ? directoryOf(file.path) : undefined;
+      if (directory !== undefined) return [{ ...file, place: { path: directory, isBesideCode: false } }];
+      // Docker makes an empty file for each file that it mounts.
+      return file.isFromStart && file.bytes === 0 && file.place === undefined ? [] : [file];
+    });
+
+    const entries = new Map([...main.entries, ...main.skipped, ...searched.entries, ...rest.entries]);
+    const needed = new Set(returningOf(files).flatMap(({ path }) => ancestorsOf(path)));
+    const tree = [...entries].flatMap(([path, entry]): TreeEntry[] => {
+      const { type, mode, uid, gid, target } = entry;
+      if (type === "file" || needed.size === 0) return [];
+      const isChanged = main.entries.has(path) && !isFromStart(path, entry);
+      return isChanged || needed.has(path) || directoryOf(path) ? [{ path, mode, uid, gid, target }] : [];
+    });
+    for (const path of this.#contents.keys()) if (!entries.has(path)) this.#contents.delete(path);
+    const gaps = this.#gapsOf([main, rest]);
+    if (isLate()) gaps.push({ reason: "time", isData: true, message: "there was no time to look at every file" });
+    else {
+      const directories = [...main.entries].filter(([, { type }]) => type === "directory");
+      const times = directories.map(([path, { changedMs }]) => [path, changedMs] as const);
+      this.#directories = new Map([["", rootChangedMs], ...times]);
+    }
+    return { files: files.sort(byPath), tree: tree.sort(byPath), gaps };
+  }
+
+  #gapsOf(walks: readonly Walk[]): FilesGap[] {
+    const { entries, depth } = this.#limits;
+    const gaps: FilesGap[] = [];
+    if (walks.some(({ isCut }) => isCut)) {
+      const message = `only ${entries} files and directories were looked at, at most ${depth} levels deep`;
+      gaps.push({ reason: "entries", isData: true, message });
+    }
+    const count = walks.reduce((sum, { unreadableCount }) => sum + unreadableCount, 0);
+    const message = "some files cannot be read, or have names that are not UTF-8";
+    if (count > 0) gaps.push({ reason: "unreadable", isData: true, count, message });
+    return gaps;
+  }
+
+  async #describe(
+    entries: Entries,
+    { image, createdMs, isFromStart: hasStartTime, isLate, onlyDatabases }: DescribeOptions,
+  ): Promise<FoundFile[]> {
     const databases = await this.#databasesWithJournals(entries);
     const describe = async ([path, entry]: readonly [string, LayerEntry]): Promise<FoundFile[]> => {
-      const { bytes, modifiedMs, changedMs, mode, uid, gid } = entry;
+      const { bytes, modifiedMs, mode, uid, gid } = entry;
       const named = databaseOfJournal(path);
       const journalOf = named !== undefined && databases.has(named) ? named : undefined;
       const isJournaled = databases.has(journalOf ?? path);
+      if (onlyDatabases && !isJournaled && !mayBeDatabase(entry)) return [];
       // chown, chmod and opening for writing copy a file up from the image, with its time.
       if (!isJournaled && modifiedMs < createdMs && !isLate() && (await image.hasSame(path, entry))) return [];
-      const isFromStart = changedMs <= startEndMs;
-      // Docker makes an empty file for each file that it mounts.
-      if (isFromStart && bytes === 0 && !isJournaled) return [];
-      const mayBeData = bytes > 0 && (!isFromStart || bytes % sqlitePageBytes === 0) && !isLate();
-      const content = isJournaled ? "database" : mayBeData ? await this.#kindOf(path, entry) : undefined;
+      // A reader makes an empty log, and changes the shared memory.
+      const isFromReader = named !== undefined && entries.has(named) && (bytes === 0 || path.endsWith("-shm"));
+      const isFromStart = isFromReader || hasStartTime(path, entry);
+      const isRead = !isLate() && (isFromStart ? mayBeDatabase(entry) : bytes > 0);
+      const content = isJournaled ? "database" : isRead ? await this.#kindOf(path, entry) : undefined;
+      if (onlyDatabases && content !== "database") return [];
       const kind = isFromStart && content !== "database" ? undefined : content;
       this.hasMetData ||= kind !== undefined;
       return [{ path, bytes, modifiedMs, mode, uid, gid, kind, journalOf, isFromStart }];
     };
-    const files = (await mapInBatches([...entries], describe)).flat();
-    for (const path of this.#contents.keys()) if (!entries.has(path)) this.#contents.delete(path);
-    if (isLate()) gaps.push({ reason: "time", isData: true, message: "there was no time to look at every file" });
-    const placed = await image.withPlaces(files.sort((a, b) => (a.path < b.path ? -1 : 1)));
-    // Among uploads, a directory with such a name may be a user's.
-    const places = [...new Set(placed.flatMap(({ place }) => (place?.isBesideCode === false ? `${place.path}/` : [])))];
-    for (const path of skipped.filter((one) => places.some((place) => one.startsWith(place))).slice(0, maxNamedCount))
-      gaps.push({ reason: "entries", isData: false, message: `${path} is left out, because it ${skippedName}` });
-    if (!isLate()) this.#directories = directories;
-    return { files: placed, gaps };
-  }
-
-  /** Goes breadth first, so that a huge tree does not hide the database beside it. */
-  async #walk(isLate: () => boolean) {
-    const limits = this.#limits;
-    const entries = new Map<string, LayerEntry>();
-    const directories = new Map([["", await this.#layers.changedMs(this.#overlay.directory, "")]]);
-    const skipped: string[] = [];
-    let [leftCount, unreadableCount, isTooDeep] = [limits.entries, 0, false];
-    for (const directory of directories.keys()) {
-      if (leftCount < 0 || isLate()) break;
-      const listed = await this.#layers.list(this.#overlay.directory, directory, leftCount + 1);
-      for (const entry of listed ?? []) {
-        if (--leftCount < 0) break;
-        const path = `${directory}/${entry.name}`;
-        if (entry.type === "file" && !isShellHistory(entry.name)) entries.set(path, entry);
-        if (entry.type === "unreadable") unreadableCount++;
-        if (entry.type !== "directory") continue;
-        if (isSkippedDirectory(path)) skipped.push(path);
-        else if (path.split("/").length > limits.depth) isTooDeep = true;
-        else directories.set(path, entry.changedMs);
-      }
-    }
-    const gaps: FilesGap[] = [];
-    if (leftCount < 0 || isTooDeep) {
-      const message = `only ${limits.entries} files and directories were looked at, at most ${limits.depth} levels deep`;
-      gaps.push({ reason: "entries", isData: true, message });
-    }
-    if (unreadableCount > 0) {
-      const message = "some files cannot be read, or have names that are not UTF-8";
-      gaps.push({ reason: "unreadable", isData: true, count: unreadableCount, message });
-    }
-    return { entries, gaps, directories, skipped };
+    return (await mapInBatches(filesIn(entries), describe)).flat();
   }
 
   /** Leaves out a database of the image that was only opened: its journals are empty. */
-  async #databasesWithJournals(entries: ReadonlyMap<string, LayerEntry>): Promise<Set<string>> {
+  async #databasesWithJournals(entries: Entries): Promise<Set<string>> {
     const databases = new Set<string>();
-    for (const [path, { bytes }] of entries) {
+    for (const [path, { bytes }] of filesIn(entries)) {
       const database = databaseOfJournal(path) ?? "";
       const entry = entries.get(database);
       if (entry === undefined || bytes === 0 || path.endsWith("-shm")) continue;

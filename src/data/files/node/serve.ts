@@ -3,7 +3,6 @@ import type { OperationHandlers } from "../../../cluster/rpc/operation.ts";
 import { type Clock, withinTime } from "../../../env/clock.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { FileSet, FilesGap, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
 import type { FilesTrash } from "../../volumes/trash/operations.ts";
 import {
@@ -15,9 +14,10 @@ import {
   type Selection,
 } from "../operations.ts";
 import { appLimit } from "./allowance.ts";
+import { archiveOf } from "./archive.ts";
 import type { AppContainer, AppContainers } from "./containers.ts";
-import { chunksOf, type LayerFile, type Layers } from "./layers.ts";
-import { type FoundFile, type Origin, otherPlacesOf, placesOf } from "./records.ts";
+import type { Layers } from "./layers.ts";
+import { type FoundFile, isSameService, type Origin, otherPlacesOf, placesOf, returningOf } from "./records.ts";
 import type { SavedSets } from "./saved_sets.ts";
 
 export interface NodeFiles {
@@ -35,7 +35,16 @@ export const shortIdOf = ({ id }: Origin): string => id.slice(0, 12);
 const isInScope = (origin: Origin, { namespace, app, sinceMs }: AppScope) =>
   origin.namespace === namespace && origin.app === app && origin.createdMs >= sinceMs;
 const isWithinLimit = ({ bytes }: FoundFile) => bytes <= appLimit.maxQuantity;
-const describeFile = ({ place: _place, ...file }: FoundFile): WrittenFile => file;
+const describeFile = ({ place, ...file }: FoundFile): WrittenFile =>
+  place !== undefined && file.kind === undefined ? { ...file, isData: true } : file;
+
+/** Whether no later container of the service can have had its files. */
+export function isLastOfService({ containers, sets }: Pick<NodeFiles, "containers" | "sets">, origin: Origin): boolean {
+  const located = containers.all().flatMap(({ record }) => (record.overlay === undefined ? [] : record.origin));
+  return ![...located, ...sets.list().map((set) => set.origin)].some(
+    (other) => isSameService(other, origin) && !other.isReplaced && other.createdMs > origin.createdMs,
+  );
+}
 
 export function serveFiles(handlers: OperationHandlers, node: NodeFiles): void {
   handlers.handle(listFilesOperation, async (request) => ({ sets: await listSets(node, request) }));
@@ -63,7 +72,10 @@ export async function listSets(
   const saved = sets.list().filter(({ origin }) => isAsked(origin));
   const live = unsaved();
   const result: FileSet[] = [];
-  for (const { origin, stoppedMs, savedMs, restoredCount, places, otherPlaces, gaps } of saved) {
+  for (const set of saved) {
+    const { origin, stoppedMs, savedMs, restoredCount, places, otherPlaces, gaps, isPutBack } = set;
+    // It only records that the service has deleted its files.
+    if (set.count + gaps.length === 0) continue;
     const files = withFiles ? (await sets.filesOf(origin.id)).map(describeFile) : undefined;
     const times = { stoppedMs, expiresMs: savedMs + retentionMs };
     result.push({
@@ -71,6 +83,8 @@ export async function listSets(
       state: "saved",
       ...times,
       restoredCount,
+      hasFilesToPutBack: set.hasFilesToPutBack && isLastOfService(node, origin),
+      isPutBack,
       places,
       otherPlaces,
       gaps: [...gaps],
@@ -85,11 +99,14 @@ export async function listSets(
     const siblings = live.slice(0, index).filter((one) => isInScope(one.record.origin, { namespace, app, sinceMs: 0 }));
     const earlier = siblings.flatMap(({ lastScan }) => lastScan?.files ?? []);
     if (stoppedMs === undefined && retentionMs > 0) gaps.push(...(await sets.forecast(record.origin, found, earlier)));
-    if (stoppedMs === undefined && found.length + gaps.length === 0) continue;
+    const isLooking = container.scanning !== undefined || (stoppedMs !== undefined && !container.lastScan);
+    if (stoppedMs === undefined && !isLooking && found.length + gaps.length === 0) continue;
+    const isCurrent = stoppedMs === undefined || isLastOfService(node, record.origin);
+    const hasFilesToPutBack = isCurrent && returningOf(found).length > 0;
     const files = withFiles ? found.filter(isWithinLimit).map(describeFile) : undefined;
     const state = stoppedMs === undefined ? "running" : "saving";
     const places = { places: placesOf(found), otherPlaces: otherPlacesOf(found) };
-    result.push({ ...headOf(record.origin), state, stoppedMs, ...places, gaps, files });
+    result.push({ ...headOf(record.origin), state, stoppedMs, hasFilesToPutBack, isLooking, ...places, gaps, files });
   }
   return result;
 }
@@ -97,15 +114,16 @@ export async function listSets(
 function liveGapsOf({ lastScan, scanning, scanner, stoppedMs }: AppContainer, retentionMs: number): FilesGap[] {
   if (stoppedMs !== undefined) return [];
   const { files = [], gaps: [...gaps] = [] } = lastScan ?? {};
-  const hasData = files.some(({ kind }) => kind !== undefined);
+  const hasData = files.some(({ place }) => place !== undefined);
   const hasNewData = scanning !== undefined && !hasData && scanner?.hasMetData === true;
   if (lastScan === undefined || hasNewData)
     gaps.push({ reason: "time", isData: hasNewData, message: "its files are still being looked at" });
   const count = files.filter((file) => !isWithinLimit(file)).length;
   const message = `files above ${formatBytes(appLimit.maxQuantity)} are neither listed nor saved. Copy them with wherry cp`;
   if (count > 0) gaps.push({ reason: "size", isData: false, count, message });
+  const unsaved = "nothing is kept, because --trash-retention is 0";
   if (retentionMs === 0 && hasData)
-    gaps.push({ reason: "unsupported", isData: true, message: "nothing is kept, because --trash-retention is 0" });
+    gaps.push({ reason: "unsupported", isData: true, isForecast: true, message: unsaved });
   return gaps;
 }
 
@@ -183,25 +201,4 @@ export async function readSet(node: NodeFiles, selection: Selection): Promise<As
   await waitUntilSaved(node, selection.id);
   const files = await sets.filesOf(savedIdOf(node, selection));
   return archiveOf(files.filter(isChosen), ({ digest = "" }) => sets.open(digest));
-}
-
-/** Leaves out a file that a running container has deleted since the scan. */
-async function* archiveOf(
-  files: readonly FoundFile[],
-  open: (file: FoundFile) => Promise<LayerFile | undefined>,
-): AsyncGenerator<Uint8Array> {
-  for (const found of files) {
-    const file = await open(found);
-    if (file === undefined) continue;
-    const { path, mode, uid, gid, modifiedMs } = found;
-    const modifiedAt = Math.min(Math.max(Math.floor(modifiedMs / 1000), 0), 8 ** 11 - 1);
-    try {
-      yield tarHeader({ path: path.slice(1), type: "file", size: file.bytes, mode, uid, gid, modifiedAt });
-      yield* chunksOf(file, path);
-      yield tarPadding(file.bytes);
-    } finally {
-      await file.close();
-    }
-  }
-  yield tarEnd;
 }

@@ -1,6 +1,6 @@
 /** Decides which saved files go where. It is pure. */
 import { badRequest } from "../../../kinds/meta/status_error.ts";
-import type { FileSet, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
+import { type FileSet, isDataFile, type WrittenFile } from "../../../wherry_api/storage/app_files.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import type {
   Decision,
@@ -49,6 +49,9 @@ function moved(path: string, moves: readonly Move[]): string {
   return move === undefined ? path : move.to + path.slice(move.from.length);
 }
 
+const isMissed = (file: WrittenFile, reason: string | undefined) =>
+  isDataFile(file) && !(reason === notWritable && file.bytes === 0);
+
 /** `sets` has the newest first. The steps have no `existing` files yet. */
 export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest, find: FindDestination) {
   const saved = sets.filter(({ state }) => state === "saved");
@@ -71,7 +74,7 @@ export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest
     const destination = found && isOrphan ? "it is a journal whose database was not saved" : found;
     if (typeof destination !== "object") {
       // Docker leaves an empty file below each mounted one.
-      if (isOffered && (file.kind || (destination && destination !== notWritable)))
+      if (isOffered && (isMissed(file, destination) || (destination && destination !== notWritable)))
         omissions.push({ path, reason: destination });
       continue;
     }
@@ -81,7 +84,14 @@ export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest
     const list = isOffered ? "copies" : "earlier";
     steps.set(key, { ...step, [list]: [...step[list], copy] });
   }
-  return { steps: [...steps.values()].filter(({ copies }) => copies.length > 0), omissions };
+  return { steps: [...steps.values()].filter(({ copies }) => copies.length > 0).map(withDefaultFirst), omissions };
+}
+
+/** Of the files that only starts have written, the default is from a container that wrote something later. */
+function withDefaultFirst(step: Step): Step {
+  if (step.copies.length < 2 || needsChoice(step)) return step;
+  const hasLaterWork = ({ set }: Copy) => Number(set.files?.some((file) => !file.isFromStart));
+  return { ...step, copies: step.copies.toSorted((a, b) => hasLaterWork(b) - hasLaterWork(a)) };
 }
 
 /** Whether the app has changed a named copy since it was restored. Repeating the command must not undo that work. */
@@ -98,7 +108,12 @@ const contentOf = (files: readonly WrittenFile[]) =>
     .join();
 
 export const isInVolume = ({ existing }: Step, { files }: Copy): boolean => contentOf(existing) === contentOf(files);
-const needsChoice = ({ copies }: Step) => new Set(copies.map(({ files }) => contentOf(files))).size > 1;
+const isFromStart = ({ files }: Copy) => files.every((file) => file.isFromStart);
+
+/** A file that only starts have written needs no choice, unless it is a database. */
+const needsChoice = ({ copies }: Step) =>
+  new Set(copies.map(({ files }) => contentOf(files))).size > 1 &&
+  copies.some((copy) => !isFromStart(copy) || copy.files[0].kind === "database");
 
 export const versionOf = (files: readonly WrittenFile[]): Version => ({
   bytes: files.reduce((sum, { bytes }) => sum + bytes, 0),
@@ -112,7 +127,7 @@ export const describeStep = (step: Step): PlannedPath => ({
     ...versionOf(copy.files),
     container: copy.set.id,
     isInVolume: isInVolume(step, copy),
-    isFromStart: copy.files.every(({ isFromStart }) => isFromStart),
+    isFromStart: isFromStart(copy),
   })),
   needsChoice: needsChoice(step),
   ...(step.existing.length > 0 && { existing: versionOf(step.existing) }),

@@ -8,6 +8,7 @@ import { storagePathsOverlap, writableStoragePaths } from "../../../kinds/core/p
 import { podKind } from "../../../kinds/core/pod.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { readPathHolds } from "../../../node/volumes/path_holds.ts";
+import { isDataFile } from "../../../wherry_api/storage/app_files.ts";
 import type { FileListing } from "../../../wherry_api/storage/app_files_api.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { describePathHold } from "../../../wherry_api/storage/path_hold.ts";
@@ -78,11 +79,13 @@ export async function planRestore(context: RestoreContext, request: PlanRequest)
   }
   const saved = listing.sets.filter(({ state }) => state === "saved");
   const missing = [
-    ...saved.flatMap(({ id, gaps }) => gaps.flatMap((gap) => (gap.isData ? `container ${id}: ${gapText(gap)}` : []))),
+    ...saved.flatMap(({ id, gaps, isPutBack }) =>
+      gaps.flatMap((gap) => (gap.isData && !isPutBack ? `container ${id}: ${gapText(gap)}` : [])),
+    ),
     ...listing.silentNodes.flatMap(({ isEarlierRelease, message }) => (isEarlierRelease ? [] : message)),
     ...saving().map(({ id }) => `the container ${id} is still being saved. Run the command again later`),
   ].map((text) => ({ text, isFailure: true }));
-  const hasData = saved.some(({ files = [] }) => files.some(({ kind, isRestored }) => kind ?? isRestored));
+  const hasData = saved.some(({ files = [] }) => files.some((file) => isDataFile(file) || file.isRestored));
   return { steps, hasData, omissions: [...missing, ...describeOmissions(omissions)] };
 }
 

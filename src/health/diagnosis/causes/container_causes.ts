@@ -3,7 +3,9 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { addQuantities, formatQuantity, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { ceilingOf } from "../../../wherry_api/node/memory_ceiling.ts";
-import { appCommand, memoryCommand, quoted, resourceArgument, wherryCommand } from "../command_text.ts";
+import { composeServiceOf } from "../../../wherry_api/storage/image_volumes.ts";
+import { filesPutBackReason } from "../../../wherry_api/storage/kept_files.ts";
+import { appCommand, memoryCommand, quoted, resourceArgument, serviceCommand, wherryCommand } from "../command_text.ts";
 import type { Cause, Remedy } from "../diagnosis.ts";
 import { ceilingKillText, noSpaceWords, terminationText } from "../exit_code.ts";
 import { fullHeapWords, memorySettingOf } from "../memory_limit.ts";
@@ -45,9 +47,27 @@ export function containerCauses(observation: Observation): Cause[] {
       const cause = causeOf(observation, pod, status);
       const key = `${status.name} ${cause?.id}`;
       if (cause !== undefined && !causes.has(key)) causes.set(key, cause);
+      const fresh = cause?.id === "Crash" ? putBackCause(observation, pod) : undefined;
+      if (fresh !== undefined) causes.set(filesPutBackReason, fresh);
     }
   }
   return [...causes.values()];
+}
+
+/** A damaged file survives a restart. */
+function putBackCause(observation: Observation, pod: Observed<Pod>): Cause | undefined {
+  const service = composeServiceOf(pod);
+  if (service === undefined || eventsOf(observation, "Pod", pod.metadata.name, filesPutBackReason).length === 0)
+    return undefined;
+  const app = { name: service.project, namespace: service.namespace };
+  return {
+    id: "FilesPutBack",
+    summary: "the service gets back the files that it has changed outside its volumes, and one may be damaged",
+    remedy: {
+      text: "To start without the changed files, which stay saved",
+      command: serviceCommand("restart", app, service.service, "--fresh"),
+    },
+  };
 }
 
 function causeOf(observation: Observation, pod: Observed<Pod>, status: ReadonlyContainerStatus): Cause | undefined {

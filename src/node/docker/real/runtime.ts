@@ -5,6 +5,7 @@
 
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
+import { Readable } from "node:stream";
 import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { containerNameOf, labels, sandboxName } from "../../container/names.ts";
@@ -75,6 +76,8 @@ export interface DockerOptions {
   readonly clock: Clock;
   readonly log: Log;
 }
+
+const putTimeoutMs = 3_600_000;
 
 class DockerRuntime implements ContainerRuntime {
   readonly #options: DockerOptions;
@@ -415,6 +418,26 @@ class DockerRuntime implements ContainerRuntime {
         `Cannot read the seccomp profile ${path}: ${describeError(error)}`,
         error,
       );
+    }
+  }
+
+  async putFiles(containerId: string, archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    const file = Readable.from(archive, { objectMode: false });
+    const readFailure = new Promise<never>((_, reject) => file.once("error", reject));
+    // After a failed read, Docker would keep waiting for more data.
+    const ended = new AbortController();
+    const options = { file, query: { path: "/" }, timeoutMs: putTimeoutMs };
+    const put = this.#connection
+      .request("PUT", `/containers/${containerId}/archive`, {
+        ...options,
+        signal: AbortSignal.any([signal, ended.signal]),
+      })
+      .catch((error: unknown) => Promise.reject(dockerError(`copy files into the container ${containerId}`, error)));
+    try {
+      await Promise.race([put, readFailure]);
+    } finally {
+      ended.abort();
+      file.destroy();
     }
   }
 

@@ -37,12 +37,10 @@ scenario("whatever replaces a container names its data once, with a command that
   expect((await shop.run("status")).stdout).toContain("wherry files shop --dismiss PATH");
   expect(JSON.parse((await shop.run("status shop -o json")).stdout).outsideData).toEqual(summary.apps);
   expect(await shop.mustRun(deploy)).not.toContain("/app/uploads");
-  for (const line of [`${deploy} -e LEVEL=1 --dry-run`, `${deploy} -e LEVEL=1`, "rollback shop", "restart shop"])
+  const allowed = `${deploy} -e LEVEL=1 --allow data:web:/app/uploads`;
+  expect((await shop.run(`${deploy} -e LEVEL=1 --dry-run`)).stderr).toContain("--volume uploads:/app/uploads");
+  for (const line of [allowed, "rollback shop"])
     expect((await shop.mustRun(line)).match(/saved for 7d/g), line).toHaveLength(1);
-  const [, command = ""] = /To keep it, run: wherry (.*)/.exec(await shop.mustRun("env shop LEVEL=2")) ?? [];
-  const output = await shop.mustRun(command);
-  expect(output).toContain("wherry files shop --restore");
-  expect(output).not.toContain("To keep it");
 });
 
 scenario("a removal names the data, and a removed app is not told to edit a Compose file", async (shop, cluster) => {
@@ -61,7 +59,7 @@ scenario("a removal names the data, and a removed app is not told to edit a Comp
   expect(await shop.mustRun(withVolume)).toContain("--volume uploads:/app/uploads");
 });
 
-scenario("a deploy neither waits for a summary nor fails without one", async (shop) => {
+scenario("a deploy does not fail without a summary", async (shop) => {
   await shop.mustRun(deploy);
   const answers = [() => new Promise<Response>(() => undefined), async () => new Response("", { status: 404 })];
   for (const [level, answer] of answers.entries()) {
@@ -98,7 +96,7 @@ scenario("a Git source gets its own command, and its deploy names the data", asy
   for (const id of await shop.containerIds()) layers.write(id, "/app/uploads/a", png);
   const command = "source set shop --volume uploads:/app/uploads";
   expect(await shop.mustRun("status shop")).toContain(command);
-  expect(await shop.mustRun(command)).toContain("wherry files shop --restore");
+  expect(await shop.mustRun(command)).toContain("starts with the files");
 });
 
 /** Deploys an app, which then gets a picture. */
@@ -115,7 +113,7 @@ async function withUpload(shop: Shop): Promise<SimLayers> {
   return layers;
 }
 
-scenario("data that will not fit is named while it can be copied, and refuses nothing", async (shop, { node }) => {
+scenario("data that will not fit is named while it can be copied, and a volume takes it", async (shop, { node }) => {
   await withUpload(shop);
   expect(await shop.mustRun("status shop")).not.toContain("--to");
   node.diskStats.stats = { ...node.diskStats.stats, sizeBytes: 20_000 };
@@ -133,15 +131,12 @@ scenario("a slow look is answered with the periodic one", async (shop, cluster) 
   await cluster.sleep(310_000);
   for (const id of await shop.containerIds()) layers.write(id, "/app/uploads/b", png);
   layers.gate = new Promise(() => {});
-  for (const line of ["status shop", `${deploy} -e LEVEL=1`])
-    expect(await shop.mustRun(line)).toContain("/app/uploads");
+  expect(await shop.mustRun("status shop")).toContain("/app/uploads");
+  expect((await shop.run(`${deploy} -e LEVEL=1`)).stderr).toContain("--allow data:web:/app/uploads");
 });
 
-scenario(
-  "a deploy that adds the volume prints --restore, even if the look ends after its plan",
-  async (shop, cluster) => {
-    const layers = await withUpload(shop);
-    layers.gate = sleep(cluster.clock, 500);
-    expect(await shop.mustRun(`${deploy} --volume uploads:/app/uploads`)).toContain("wherry files shop --restore");
-  },
-);
+scenario("a deploy waits for a look at new data", async (shop, cluster) => {
+  const layers = await withUpload(shop);
+  layers.gate = sleep(cluster.clock, 5000);
+  expect((await shop.run(`${deploy} -e LEVEL=1`)).stderr).toContain("--allow data:web:/app/uploads");
+});

@@ -108,7 +108,7 @@ export const strings = {
   },
   volumes: {
     title: "Volumes",
-    none: "None. Files that the app writes outside a volume are lost when it restarts.",
+    none: "None. Files that the app writes outside a volume are lost at each deploy.",
     add: "Add a volume",
     path: "Directory in the app",
     pathHint: "Its files survive restarts and updates.",

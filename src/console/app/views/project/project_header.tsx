@@ -50,7 +50,8 @@ export function ProjectHeader({ project, cluster }: Pick<ProjectTabProps, "proje
     let events = await send();
     const hazards = hazardsOf(events);
     if (hazards.length > 0) {
-      if (!(await confirmHazards(hazards, strings.startAnyway, strings.operations[operation].label))) return;
+      const { label } = strings.operations[operation];
+      if (!(await confirmHazards(hazards, strings.anyway(label), label))) return;
       events = await send(hazards.map(({ id }) => id));
     }
     const hasSucceeded = hasRunSucceeded(events);

@@ -42,7 +42,7 @@ export const strings = {
     },
   },
   restarted: (name: string) => `Restarted ${name}.`,
-  startAnyway: "Start anyway?",
+  anyway: (operation: string) => `${operation} anyway?`,
   partialFailure: (failures: readonly string[]) => `These services were not changed:\n${failures.join("\n")}`,
   resultUnknown: "The server restarted or cannot be reached. Check the services, and try again.",
   overview: {
@@ -162,5 +162,5 @@ export const strings = {
     withoutData: "without the data in volumes",
     restore: "Restore",
   },
-  noVolumes: "This app has no volumes, so it keeps no files when it restarts.",
+  noVolumes: "This app has no volumes, so it keeps no files at a deploy.",
 } as const;

@@ -1,4 +1,4 @@
-import { type FileHandle, lstat, open, readdir } from "node:fs/promises";
+import { type FileHandle, lstat, open, readdir, readlink } from "node:fs/promises";
 import { openBeneath } from "../../../../env/real/fs/open_beneath.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { type LayerEntry, type Layers, mapInBatches } from "../layers.ts";
@@ -22,7 +22,8 @@ async function entryOf(directory: string, name: string): Promise<LayerEntry | un
     const stats = await lstat(`${directory}/${name}`);
     const { size: bytes, mtimeMs: modifiedMs, ctimeMs: changedMs, mode, uid, gid } = stats;
     const type = stats.isFile() ? "file" : stats.isDirectory() ? "directory" : "other";
-    return { name, type, bytes, modifiedMs, changedMs, mode: mode & 0o7777, uid, gid };
+    const target = stats.isSymbolicLink() ? await readlink(`${directory}/${name}`) : undefined;
+    return { name, type, target, bytes, modifiedMs, changedMs, mode: mode & 0o7777, uid, gid };
   } catch (error) {
     // A name that is not UTF-8 is listed with replacement characters, and so is not found either.
     if (fieldOf(error, "code") === "ENOENT" && !name.includes("\ufffd")) return undefined;

@@ -1,0 +1,62 @@
+/** Has a node fill a new volume with a service's files. See "Filling a volume" in data/files/DESIGN.md. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { filesRequest } from "../../../wherry_api/storage/app_files_api.ts";
+import {
+  FillAnswer,
+  type FillRequest,
+  filledByAnnotation,
+  type VolumeToFill,
+} from "../../../wherry_api/storage/kept_files.ts";
+import type { DeployContext } from "../context.ts";
+import type { CheckedPlan } from "../dry_run.ts";
+import { type Fill, mountsBacking } from "../outside_data/fills.ts";
+import { isKind, projectOf } from "../record/workloads.ts";
+import { deleteAndWait } from "./deletion.ts";
+import { patchWorkload } from "./run_steps.ts";
+
+/** A claim is not deleted while a pod names it, not even a finished one. */
+export async function deleteRunsOnOutdatedClaims(context: DeployContext, { observed, fills = [] }: CheckedPlan) {
+  for (const { backing, source } of fills.filter(({ replacesClaim }) => replacesClaim))
+    for (const job of observed.objects)
+      if (isKind(job, "Job") && projectOf(job) === projectOf(source) && mountsBacking(job, backing))
+        await deleteAndWait(context, job);
+}
+
+/** Marks the claim, and has it created on the node with the files. */
+async function prepareVolume(context: DeployContext, fill: Fill, release: number | undefined): Promise<VolumeToFill> {
+  const { path, backing, node, source } = fill;
+  if (backing.type === "hostPath") return { path, hostPath: backing.path };
+  const claim = { kind: persistentVolumeClaimKind, namespace: source.namespace, name: backing.name };
+  const live = await findObject(context.api, resourcePath(claim.kind, claim.namespace, claim.name));
+  const uid = live?.metadata?.uid;
+  if (uid === undefined) throw new Error(`it was not applied, because the volume ${claim.name} does not exist`);
+  const placement = fieldOf(live, "spec", "volumeName") ? {} : { [volumeAnnotations.selectedNode]: node };
+  const annotations = { ...placement, [filledByAnnotation]: String(release ?? "") };
+  await patchWorkload(context, claim, { metadata: { annotations } });
+  return { path, claim: { name: claim.name, uid } };
+}
+
+/** `fills` are those of one service. Call this before it stops, so that its node keeps its container. */
+export async function promiseFiles(
+  context: DeployContext,
+  fills: readonly [Fill, ...Fill[]],
+  release: number | undefined,
+): Promise<void> {
+  const [{ service, node, source }] = fills;
+  const app = { namespace: source.namespace ?? "", name: projectOf(source) ?? "" };
+  const volumes: VolumeToFill[] = [];
+  for (const fill of fills) volumes.push(await prepareVolume(context, fill, release));
+  const body: FillRequest = { service, node, volumes };
+  const request = { ...filesRequest("fill", { namespace: app.namespace, app: app.name }), body };
+  const { refused } = FillAnswer.parse(await context.api.json(request));
+  const missed = fills.find(({ path, isRequired }) => isRequired && refused.includes(path));
+  if (missed !== undefined)
+    throw new Error(
+      `it was not applied, because ${service} has data in ${missed.path}, and the directory that would be mounted there is not empty. Empty it, or go without that data: ${appCommand("files", app, "--dismiss", missed.path)}`,
+    );
+}

@@ -1,0 +1,117 @@
+/** Finds the data outside volumes that a checked plan would discard, or would move into new volumes. */
+
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { isWithin } from "../../../wherry_api/storage/app_files_api.ts";
+import type { Bundle } from "../bundle.ts";
+import type { DeployContext } from "../context.ts";
+import { keyOf, refOf } from "../manifest.ts";
+import type { Hazard } from "../plan/hazard.ts";
+import type { ClusterSnapshot, LiveObject, Plan, Step } from "../plan/plan.ts";
+import { containersOf, isKind } from "../record/workloads.ts";
+import { readReleases } from "../releases/ledger.ts";
+import { visibleText } from "./advice.ts";
+import { type Fill, isFilledClaim, planFills } from "./fills.ts";
+import { currentDataOf, discardHazards, type ReplacedService } from "./hazards.ts";
+import { type Look, lookAtFiles } from "./look.ts";
+import { plannedApp } from "./notes.ts";
+
+const maxNamed = 3;
+
+/** What the dry run has found for a step. */
+type DecisionOf = (step: Step) => { readonly action: string; readonly replacesPods?: boolean } | undefined;
+
+interface CheckedInput {
+  readonly observed: ClusterSnapshot;
+  readonly plan: Plan;
+  /** Undefined for a removal. */
+  readonly bundle?: Bundle | undefined;
+}
+
+export const servicesOf = ({ object }: LiveObject): ReplacedService[] => {
+  const isServing = Number(fieldOf(object, "status", "readyReplicas") ?? fieldOf(object, "status", "numberReady")) > 0;
+  return containersOf(object).map(({ name = "" }) => ({ name, isServing }));
+};
+
+function replacedServices(
+  { objects }: ClusterSnapshot,
+  steps: readonly Step[],
+  decisionOf: DecisionOf,
+): ReplacedService[] {
+  const keys = steps.flatMap((step) => {
+    if (step.type === "delete") return keyOf(refOf(step.target));
+    const { replacesPods, action } = decisionOf(step) ?? {};
+    return step.type === "apply" && (replacesPods || action === "replace") ? keyOf(refOf(step.manifest)) : [];
+  });
+  return objects
+    .filter((one) => isKind(one, "Deployment", "DaemonSet") && keys.includes(keyOf(refOf(one))))
+    .flatMap(servicesOf);
+}
+
+function otherFileNotes(
+  { app, retentionMs }: Look,
+  services: readonly ReplacedService[],
+  isFilled: (service: string, path: string) => boolean,
+): Note[] {
+  return (app.changed ?? []).flatMap(({ service, otherPaths: all }) => {
+    const otherPaths = all.filter((path) => !isFilled(service, path));
+    if (otherPaths.length === 0 || retentionMs === 0 || !services.some(({ name }) => name === service)) return [];
+    const more = otherPaths.length > maxNamed ? ` and ${otherPaths.length - maxNamed} more` : "";
+    const paths = visibleText(otherPaths.slice(0, maxNamed).join(", ")) + more;
+    return noteOf`ChangedFilesSaved: ${service} has changed files beside its code, in ${paths}. Its new container does not get them. To list them, run: ${appCommand("files", app)}`;
+  });
+}
+
+export interface OutsideDataCheck {
+  readonly hazards: readonly Hazard[];
+  readonly notes: readonly Note[];
+  readonly fills: readonly Fill[];
+}
+
+function fillNotes({ service, path, replacesClaim }: Fill): Note[] {
+  const where = visibleText(path);
+  return [
+    noteOf`VolumeFilled: ${service} stops first, and its new volume at ${where} starts with the files that it has there`,
+    ...(replacesClaim
+      ? [noteOf`FilledCopyReplaced: the copy of ${where} that a failed release has got goes to the trash`]
+      : []),
+  ];
+}
+
+/** A rollback and a rehearsal never wait for an answer. */
+export async function checkOutsideData(
+  context: DeployContext,
+  { observed, bundle, plan }: CheckedInput,
+  decisionOf: DecisionOf,
+): Promise<OutsideDataCheck> {
+  const id = observed.record?.id;
+  const asks = bundle === undefined ? plan.asksAboutFiles : bundle.copyOf === undefined;
+  const services = asks && plan.problems.length === 0 ? replacedServices(observed, plan.steps, decisionOf) : [];
+  const look = id?.type === "compose" && services.length > 0 ? await lookAtFiles(context, id, observed) : undefined;
+  if (look === undefined) return { hazards: [], notes: [], fills: [] };
+  if (bundle === undefined) {
+    const removed = { ...look.app, owner: observed.record?.owner, services: observed.record?.services ?? [] };
+    const data = currentDataOf(look.app, services);
+    return {
+      hazards: discardHazards(look, removed, data, "its next container would not get them"),
+      notes: [],
+      fills: [],
+    };
+  }
+  const planned = plannedApp(look.app, bundle);
+  const { record } = plan;
+  const releases = record && observed.objects.some(isFilledClaim) ? await readReleases(context.api, record.id) : [];
+  const next = record?.services.filter(({ name }) => services.some((one) => one.name === name)) ?? [];
+  const fills = planFills(observed, look.app, next, releases);
+  const isFilled = (service: string, path: string) =>
+    fills.some((one) => one.service === service && isWithin(path, one.path));
+  const lost = currentDataOf(look.app, services).filter(
+    ({ service, path, parts = [path] }) => !isFilled(service, path) && !parts.every((one) => isFilled(service, one)),
+  );
+  return {
+    hazards: discardHazards(look, planned, lost, "its new container would start without these files"),
+    notes: [...fills.flatMap(fillNotes), ...otherFileNotes(look, services, isFilled)],
+    fills,
+  };
+}

@@ -1,0 +1,92 @@
+/** Decides which new volumes start with a service's files. See "Filling a volume" in data/files/DESIGN.md. Pure. */
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { type AppData, isWithin } from "../../../wherry_api/storage/app_files_api.ts";
+import { filledByAnnotation } from "../../../wherry_api/storage/kept_files.ts";
+import type { Backing, Mount } from "../../compose/mounts.ts";
+import type { ClusterSnapshot, LiveObject, Step } from "../plan/plan.ts";
+import type { RecordedService } from "../record/record.ts";
+import { isSameBacking, mountsOfWorkload } from "../record/services.ts";
+import { findByKindAndName, isKind, replicasOf } from "../record/workloads.ts";
+import type { Release } from "../releases/release.ts";
+
+export interface Fill {
+  readonly service: string;
+  /** The Deployment that has the files. */
+  readonly source: LiveObject;
+  readonly node: string;
+  readonly path: string;
+  readonly backing: Extract<Backing, { readonly type: "claim" | "hostPath" }>;
+  /** Whether the deploy fails if the volume cannot get the files. False if none is undismissed data. */
+  readonly isRequired: boolean;
+  /** Whether a failed release has filled the claim. That copy is outdated, and goes to the trash. */
+  readonly replacesClaim: boolean;
+}
+
+/** A failed release that served for longer may have newer data than the service's files. */
+const maxServedMs = 3_600_000;
+
+export const isFilledClaim = (one: LiveObject): boolean =>
+  isKind(one, "PersistentVolumeClaim") && one.object.metadata?.annotations?.[filledByAnnotation] !== undefined;
+
+export const mountsBacking = (workload: LiveObject, backing: Backing): boolean =>
+  mountsOfWorkload(workload).some((one) => isSameBacking(one.backing, backing));
+
+function isFromFailedRelease(claim: LiveObject, releases: readonly Release[]): boolean {
+  const number = Number(claim.object.metadata?.annotations?.[filledByAnnotation]);
+  const release = releases.find((one) => one.number === number);
+  if (release === undefined || (release.outcome === "deployed" && release.failure === undefined)) return false;
+  const next = releases.find((one) => one.number === number + 1);
+  // No service uses the claim now, so one that did was rolled back by the next release.
+  return next?.restores === undefined || (timeMs(next.at) ?? 0) - (timeMs(release.at) ?? 0) < maxServedMs;
+}
+
+/** `services` are those that the deploy replaces, with their new mounts. */
+export function planFills(
+  { objects }: ClusterSnapshot,
+  app: AppData,
+  services: readonly RecordedService[],
+  releases: readonly Release[],
+): Fill[] {
+  const fillOf = ({ name, namespace, workload }: RecordedService, { path, backing, ...mount }: Mount): Fill[] => {
+    const source = findByKindAndName(objects, "Deployment", namespace, workload);
+    const changed = app.changed?.find(({ service }) => service === name);
+    const [node, otherNode] = changed?.nodes ?? [];
+    if (source === undefined || node === undefined || otherNode !== undefined || replicasOf(source.object) > 1)
+      return [];
+    if (!mount.isWritable || mount.subPath || mountsOfWorkload(source).some((one) => one.path === path)) return [];
+    if (backing.type !== "claim" && (backing.type !== "hostPath" || (backing.node ?? node) !== node)) return [];
+    const data = app.data.filter(
+      (one) =>
+        one.service === name &&
+        (one.isRunning || one.isWaiting) &&
+        (one.parts ?? [one.path]).some((part) => isWithin(one.isDatabase ? one.path : part, path)),
+    );
+    if (data.length === 0 && !changed?.otherPaths.some((one) => isWithin(one, path))) return [];
+    const claim =
+      backing.type === "claim"
+        ? findByKindAndName(objects, "PersistentVolumeClaim", namespace, backing.name)
+        : undefined;
+    const isUsed = objects.some((one) => isKind(one, "Deployment", "DaemonSet") && mountsBacking(one, backing));
+    if (isUsed || (claim !== undefined && !isFromFailedRelease(claim, releases))) return [];
+    const isRequired = data.some(({ isDismissed, isFromStart }) => !isDismissed && !isFromStart);
+    return [{ service: name, source, node, path, backing, isRequired, replacesClaim: claim !== undefined }];
+  };
+  const fills = services.flatMap((service) => service.mounts.flatMap((mount) => fillOf(service, mount)));
+  // Two services' files must not be mixed in one volume.
+  return fills.filter((one) => fills.find(({ backing }) => isSameBacking(backing, one.backing)) === one);
+}
+
+/** The steps of the outdated claims, and of the one-shot services that have run on them and must run again. */
+export function stepsToReplace({ objects }: ClusterSnapshot, steps: readonly Step[], fills: readonly Fill[]): Step[] {
+  const outdated = fills.flatMap(({ backing, replacesClaim }) =>
+    replacesClaim && backing.type === "claim" ? backing : [],
+  );
+  return steps.filter((step) => {
+    if (step.type !== "apply" || outdated.length === 0) return false;
+    const { manifest } = step;
+    if (!findByKindAndName(objects, manifest.kind.kind, manifest.namespace, manifest.name)) return false;
+    return isKind(manifest, "Job")
+      ? outdated.some((backing) => mountsBacking(manifest, backing))
+      : isKind(manifest, "PersistentVolumeClaim") && outdated.some(({ name }) => name === manifest.name);
+  });
+}

@@ -1,0 +1,44 @@
+/** The questions before a command discards data outside volumes. See "Discarding" in data/files/DESIGN.md. Pure. */
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
+import { humanDuration } from "../../../lib/duration.ts";
+import { type AppData, isWithin, type OutsideData } from "../../../wherry_api/storage/app_files_api.ts";
+import { hazard } from "../plan/comparison.ts";
+import type { Hazard } from "../plan/hazard.ts";
+import { type AdvisedApp, adviseOn, placeText } from "./advice.ts";
+import type { Look } from "./look.ts";
+
+/** A service whose containers a command replaces. */
+export interface ReplacedService {
+  readonly name: string;
+  /** If it does not, the files of its last container still wait for its next start. */
+  readonly isServing: boolean;
+}
+
+/** Returns the outermost places with data that the services have now, and that their owner has not dismissed. */
+export function currentDataOf({ data }: AppData, services: readonly ReplacedService[]): OutsideData[] {
+  const isCurrent = ({ service, isRunning, isWaiting }: OutsideData) =>
+    services.some(({ name, isServing }) => name === service && (isRunning || (isWaiting && !isServing)));
+  const current = data.filter((one) => isCurrent(one) && !one.isDismissed && !one.isFromStart);
+  const covers = (outer: OutsideData, inner: OutsideData) =>
+    outer !== inner && outer.service === inner.service && !outer.isBesideCode && isWithin(inner.path, outer.path);
+  return current.filter((one) => !current.some((other) => covers(other, one)));
+}
+
+function fateOf({ app, retentionMs }: Look, { service }: OutsideData): string {
+  const { loss } = app.changed?.find((one) => one.service === service) ?? {};
+  return loss === undefined
+    ? `They would be saved for ${humanDuration(retentionMs)}`
+    : `Some would be lost permanently: ${loss}. To get a copy, run: ${appCommand("files", app, "--to", `${app.name}-files`)}`;
+}
+
+/** `outcome` completes "and ...". `app` has the mounts that the command would leave. */
+export function discardHazards(look: Look, app: AdvisedApp, data: readonly OutsideData[], outcome: string): Hazard[] {
+  const notices = adviseOn(app, data);
+  return data.map((one) => {
+    const { advice = "", command = "" } = notices.find(({ paths }) => paths.includes(one.path)) ?? {};
+    const separator = command.includes("\n") ? "\n" : " ";
+    const remedy = `${advice}${separator}${command}`.replaceAll("\n", "\n    ");
+    const message = `${one.service} has written ${placeText(one)} outside its volumes, and ${outcome}. ${fateOf(look, one)}`;
+    return { ...hazard("data", [one.service, one.path], message, remedy), dismisses: one.path };
+  });
+}

@@ -1,0 +1,121 @@
+/** Gives a restarted service its changed files before its process starts. See "Putting back" in ../DESIGN.md. */
+import { describeError } from "../../../env/log.ts";
+import type { Pod } from "../../../kinds/core/pod.ts";
+import type { Observed } from "../../../kinds/kind.ts";
+import { overridingRuntime } from "../../../node/container/overriding_runtime.ts";
+import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../../../node/container/runtime.ts";
+import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
+import { composeServiceOf } from "../../../wherry_api/storage/image_volumes.ts";
+import type { OpenFound } from "./archive.ts";
+import { isServiceContainer, versionOf } from "./containers.ts";
+import { awaitStop, type EarlierFilesOptions, putContents, readersOf } from "./earlier_files.ts";
+import { isSameService, type Origin, returningOf } from "./records.ts";
+import type { Scan } from "./scan.ts";
+
+export interface PutBackOptions extends EarlierFilesOptions {
+  /** This node's pods. */
+  pods(): readonly Observed<Pod>[];
+  onPutBack(pod: Observed<Pod>, service: string): void;
+  onFailed(pod: Observed<Pod>, service: string, why: string): void;
+}
+
+/** A container that has been created, and has not started. */
+interface Successor {
+  readonly runtime: ContainerRuntime;
+  readonly pod: Observed<Pod>;
+  readonly origin: Origin;
+  /** What is mounted there is not the container's, and nothing may be written to it. */
+  readonly mountPaths: readonly string[];
+}
+
+/** How long the pod's previous container may take to stop. */
+export const stopTimeoutOf = ({ spec }: Observed<Pod>): number =>
+  Number(spec.terminationGracePeriodSeconds ?? 30) * 1000 + 60_000;
+
+export const isActivePod = ({ metadata, status }: Observed<Pod>): boolean =>
+  metadata.deletionTimestamp === undefined && status.phase !== "Succeeded" && status.phase !== "Failed";
+
+/** `runtime` must be one that `AppContainers.wrap` has returned. */
+export function puttingBack(runtime: ContainerRuntime, options: PutBackOptions): ContainerRuntime {
+  return overridingRuntime(runtime, {
+    createContainer: (sandboxId, config) => createWithFiles(runtime, options, sandboxId, config),
+  });
+}
+
+async function createWithFiles(
+  runtime: ContainerRuntime,
+  options: PutBackOptions,
+  sandboxId: string,
+  config: ContainerConfig,
+): Promise<string> {
+  const { clock, containers } = options;
+  const create = () => runtime.createContainer(sandboxId, config);
+  const pod = options.pods().find(({ metadata }) => metadata.uid === config.pod.uid);
+  const service = pod && composeServiceOf(pod);
+  if (pod === undefined || service === undefined || !isServiceContainer(pod, config.name)) return create();
+  await containers.loaded;
+  const own = { namespace: service.namespace, app: service.project, service: config.name };
+  const earlier = earlierContainersOf(options, pod, own);
+  if (earlier.length === 0) return create();
+  const image = await runtime.imageStatus(config.imageId ?? config.image);
+  const mountPaths = [...config.mounts.map(({ containerPath }) => containerPath), ...(image?.volumes ?? [])];
+  let id = await create();
+  for (const source of earlier.filter(({ imageId }) => imageId === image?.id)) {
+    if (!(await awaitStop(options, source.id, stopTimeoutOf(pod)))) return id;
+    let failure: string | undefined;
+    for (const read of readersOf(options, source.id))
+      try {
+        const origin = { ...own, id, createdMs: clock.now(), startedMs: clock.now() };
+        const successor = { runtime, pod, origin, mountPaths };
+        if (await read((scan, open) => copy(options, successor, source, scan, open))) return id;
+      } catch (error) {
+        // A part of a database is worse than none.
+        await runtime.removeContainer(id);
+        if (options.signal.aborted || (error instanceof RuntimeError && error.code === "Unavailable")) throw error;
+        failure = describeError(error);
+        id = await create();
+      }
+    // If nothing is left of this container, the files of an earlier one are better than none.
+    if (failure === undefined) continue;
+    options.onFailed(pod, config.name, failure);
+    break;
+  }
+  return id;
+}
+
+/** Returns the containers that the new one may continue, the newest first. */
+function earlierContainersOf(
+  { containers, sets, pods }: PutBackOptions,
+  pod: Observed<Pod>,
+  service: Pick<Origin, "namespace" | "app" | "service">,
+): Origin[] {
+  const { uid } = pod.metadata;
+  const version = versionOf(pod);
+  // Two replicas must not both get the same files.
+  const isAlone = !pods().some((one) => one.metadata.uid !== uid && isActivePod(one) && versionOf(one) === version);
+  const isContinued = (origin: Origin) =>
+    origin.podUid === uid || (isAlone && version !== undefined && origin.version === version);
+  const known = [...sets.list(), ...containers.all().map(({ record }) => record)].map(({ origin }) => origin);
+  const matching = known.filter((origin) => isSameService(service, origin) && isContinued(origin));
+  return [...new Map(matching.map((origin) => [origin.id, origin])).values()].sort(
+    (a, b) => Number(b.podUid === uid) - Number(a.podUid === uid) || b.createdMs - a.createdMs,
+  );
+}
+
+async function copy(
+  options: PutBackOptions,
+  { runtime, pod, origin, mountPaths }: Successor,
+  source: Origin,
+  scan: Scan,
+  open: OpenFound,
+): Promise<void> {
+  const isOwn = ({ path }: { readonly path: string }) => !mountPaths.some((mountPath) => isWithin(path, mountPath));
+  const files = returningOf(scan.files).filter(isOwn);
+  if (files.length === 0) return;
+  const tree = scan.tree?.filter(isOwn) ?? [];
+  await putContents(options, runtime, origin.id, { files, tree, open });
+  const inherited = [...tree, ...files.filter(({ isFromStart }) => !isFromStart)].map(({ path }) => path);
+  const isWhole = !scan.gaps.some(({ isData }) => isData);
+  await options.containers.prepare({ origin, putBack: { from: source.id, isWhole, inherited } });
+  options.onPutBack(pod, origin.service);
+}

@@ -1,0 +1,41 @@
+/** Raises an alert for saved data that will expire, and for data that could not be saved. */
+import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { dismissedPathsOf } from "../../apps/deploy/outside_data/dismissed.ts";
+import type { Client } from "../../client/client.ts";
+import type { UnclaimedSet } from "../../data/files/operations.ts";
+import { rfc3339 } from "../../env/clock.ts";
+import { appCommand } from "../../health/diagnosis/command_text.ts";
+import type { Finding } from "../../health/diagnosis/finding.ts";
+import { isWithin } from "../../wherry_api/storage/app_files_api.ts";
+import { listCurrentApps } from "./current_apps.ts";
+
+const maxNamed = 3;
+
+/** One finding for each app. */
+export async function savedDataFindings(client: Client, sets: readonly UnclaimedSet[]): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const namespace of new Set(sets.map((set) => set.namespace)))
+    for (const { scope, record, configMap } of await listCurrentApps(client, namespace)) {
+      const dismissed = dismissedPathsOf(configMap);
+      const isWanted = (path: string) => !dismissed.some((directory) => isWithin(path, directory));
+      const own = sets
+        .filter((set) => set.namespace === namespace && set.app === scope.app && set.createdMs >= scope.sinceMs)
+        .filter(({ paths }) => (paths.length === 0 ? dismissed.length === 0 : paths.some(isWanted)));
+      if (own.length === 0) continue;
+      const paths = [...new Set(own.flatMap((set) => set.paths))].filter(isWanted);
+      const more = paths.length > maxNamed ? ` and ${paths.length - maxNamed} more` : "";
+      const where = paths.length === 0 ? "" : `: ${visibleText(paths.slice(0, maxNamed).join(", "))}${more}`;
+      const loss = own.find((set) => set.loss !== undefined)?.loss;
+      const expiry = rfc3339(Math.min(...own.map(({ expiresMs }) => expiresMs))).slice(0, 10);
+      findings.push({
+        id: "SavedDataExpires",
+        about: `${namespace}/${scope.app}`,
+        severity: loss === undefined ? "medium" : "high",
+        finding: `${record.id.name} no longer has data that it wrote outside its volumes${where}`,
+        risk: `the saved copy is deleted on ${expiry}${loss === undefined ? "" : `, and is incomplete: ${visibleText(loss)}`}`,
+        command: `${appCommand("files", record.id)}   # then --to DIR, --restore or --dismiss PATH`,
+        autoFixable: false,
+      });
+    }
+  return findings;
+}

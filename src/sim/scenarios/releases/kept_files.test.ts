@@ -1,0 +1,158 @@
+/** Tests that a service keeps its files through restarts, and that no command discards them unasked. */
+import { expect } from "bun:test";
+import { sqlite } from "../../../data/files/node/node.test_support.ts";
+import { SimLayers } from "../../devices/layers.ts";
+import { image, projectDir, type Shop, scenario } from "../shop.test_support.ts";
+
+const deploy = `deploy --image ${image} --name shop -e PROJECT=shop -e SERVICE=web`;
+const written = { "/data/flows.json": "[{}]", "/app/shop.db": sqlite, "/app/state.json": "{}" };
+const allow = "--allow data:web:/app/shop.db --allow data:web:/data";
+
+/** Deploys an app, which then writes `files`. */
+async function setUp(shop: Shop, files: Readonly<Record<string, string>> = written, flags = "") {
+  const { cluster } = shop;
+  const layers = new SimLayers(cluster.clock);
+  layers.write("image", "/app/server.js", "code");
+  cluster.node.layers = layers;
+  cluster.node.docker.onPutFile = (id, path, text) => layers.write(id, path, text);
+  await cluster.restartServer();
+  await cluster.writeProjectFiles(projectDir, { "README.md": "" });
+  await shop.mustRun(deploy + flags);
+  await cluster.sleep(15_000);
+  const running = () =>
+    [...cluster.node.docker.containers].flatMap(([id, { state }]) => (state === "running" ? id : []));
+  const write = (some: Readonly<Record<string, string>>) => {
+    for (const id of running()) for (const [path, text] of Object.entries(some)) layers.write(id, path, text);
+  };
+  write(files);
+  const currentFiles = () => running().map((id) => layers.filesOf(id));
+  const crash = async () => {
+    for (const id of running()) cluster.node.docker.kill(id);
+    await cluster.sleep(60_000);
+  };
+  const findings = () => shop.mustRun("get --raw /wherry/v1/history?namespace=shop&incidents=true");
+  return { layers, running, write, currentFiles, crash, findings };
+}
+
+scenario("changed files come back after crashes, a reboot, a restart, and a stop", async (shop, cluster) => {
+  const { write, currentFiles, crash, running, findings } = await setUp(shop);
+  const reboot = async () => {
+    cluster.node.docker.restart();
+    await cluster.restartServer();
+    await cluster.sleep(120_000);
+  };
+  const run = (line: string) => () => shop.mustRun(line).then(() => cluster.sleep(20_000));
+  const stopAndStart = () => run("stop shop")().then(run("start shop"));
+  const commands = ["restart shop", "restart shop --timeout 1", "delete pods --all -n shop"].map(run);
+  const expected: Record<string, string> = { ...written };
+  for (const [count, restart] of [crash, crash, crash, reboot, stopAndStart, ...commands].entries()) {
+    const before = running();
+    await restart();
+    expect(running()).not.toEqual(before);
+    expect(currentFiles(), `restart ${count}`).toEqual([expected]);
+    write({ [`/data/${count}`]: "more" });
+    expected[`/data/${count}`] = "more";
+  }
+  expect(await shop.mustRun("status shop")).not.toContain(", saved");
+  expect(await findings()).not.toContain("SavedDataExpires");
+});
+
+scenario("restart --fresh starts from the image, and an alert names the saved data", async (shop, cluster) => {
+  const { currentFiles, findings } = await setUp(shop);
+  await shop.mustRun("restart shop --fresh");
+  await cluster.sleep(400_000);
+  expect(currentFiles()).toEqual([{}]);
+  expect(await shop.mustRun("status shop")).toMatch(/saved from a stopped container until \d{4}-/);
+  expect(await findings()).toContain("no longer has data that it wrote outside its volumes: /app/shop.db, /data");
+});
+
+scenario("why names --fresh in a crash loop", async (shop, cluster) => {
+  const { running } = await setUp(shop);
+  for (let count = 0; count < 60; count++) {
+    for (const id of running()) cluster.node.docker.kill(id);
+    await cluster.sleep(1000);
+  }
+  expect((await shop.run("why shop")).stdout).toContain("wherry restart shop/web --fresh");
+});
+
+scenario("a deploy asks before it discards data, once, and a rollback never does", async (shop, cluster) => {
+  const { currentFiles, write } = await setUp(shop);
+  const { code, stderr } = await shop.run("env shop LEVEL=2");
+  expect([code, currentFiles()]).toEqual([1, [written]]);
+  expect(stderr).toContain("--volume data:/data");
+  expect(stderr).toContain(allow);
+  expect(await shop.mustRun(`env shop LEVEL=2 ${allow}`)).toContain("changed files beside its code, in /app");
+  await cluster.sleep(15_000);
+  expect(currentFiles()).toEqual([{}]);
+  write(written);
+  await shop.mustRun("env shop LEVEL=3");
+  await cluster.sleep(15_000);
+  write({ "/notes/a": "a" });
+  expect((await shop.run("env shop LEVEL=4")).stderr).toContain("--allow data:web:/notes");
+  await shop.mustRun("rollback shop");
+});
+
+scenario("compose down and a stopped service's data raise the same question", async (shop) => {
+  await setUp(shop);
+  expect((await shop.run("compose -p shop down")).stderr).toContain(allow);
+  await shop.mustRun("stop shop");
+  expect((await shop.run(`${deploy} -e LEVEL=2`)).stderr).toContain(allow);
+});
+
+scenario("files beside the code, in caches and from the start raise no question", async (shop) => {
+  await setUp(shop, { "/app/compiled.json": "{}", "/app/.next/server/app/a.html": "page", "/tmp/a": "a" });
+  await shop.mustRun("env shop LEVEL=2");
+});
+
+scenario("a stop or a restart asks if the data would not come back", async (shop, { node }) => {
+  await setUp(shop, { "/data/a": "a" }, " --scale web=2");
+  expect((await shop.run("restart shop")).stderr).toMatch(/several replicas[^$]*--allow data:web:\/data/);
+  node.diskStats.stats = { ...node.diskStats.stats, sizeBytes: 20_000 };
+  expect((await shop.run("stop shop")).stderr).toContain("lost permanently");
+  await shop.mustRun("stop shop --allow data:web:/data");
+});
+
+scenario("a later app of the same name gets no files", async (shop, cluster) => {
+  const { currentFiles } = await setUp(shop);
+  await shop.mustRun("remove shop --yes");
+  await shop.mustRun(deploy);
+  await cluster.sleep(15_000);
+  expect(currentFiles()).toEqual([{}]);
+});
+
+const flows = { "/data/flows.json": "[{}]" };
+
+scenario("an added volume starts with the data, whatever its size", async (shop, cluster) => {
+  const { currentFiles, findings } = await setUp(shop, flows);
+  cluster.node.diskStats.stats = { ...cluster.node.diskStats.stats, sizeBytes: 20_000 };
+  const [, command = ""] = /To keep it, run: wherry (.*)/.exec((await shop.run("env shop LEVEL=2")).stderr) ?? [];
+  const output = await shop.mustRun(command);
+  expect(output).toContain("its new volume at /data starts with the files");
+  expect(output).not.toContain("--restore");
+  expect(currentFiles()).toEqual([flows]);
+  await cluster.sleep(400_000);
+  expect(await findings()).not.toContain("SavedDataExpires");
+});
+
+for (const [flag, failing, working] of [
+  ["--release-command", '["sim","exit","1"]', '["sim","exit","0"]'],
+  ["--start-command", "sim exit 1", "sim"],
+] as const)
+  scenario(`if ${flag} fails, the old version has its files, and the next one gets them anew`, async (shop) => {
+    const { layers, currentFiles, write } = await setUp(shop, flows);
+    const withVolume = (command: string) =>
+      shop.cluster.wherry(projectDir, [...deploy.split(" "), "--volume", "data:/data", flag, command], 600_000);
+    expect((await withVolume(failing)).code).toBe(1);
+    await shop.cluster.sleep(30_000);
+    expect(currentFiles()).toEqual([flows]);
+    const newer = { "/data/flows.json": "newer" };
+    write(newer);
+    const { code, stderr } = await withVolume(working);
+    expect([code, stderr]).toEqual([0, expect.stringContaining("goes to the trash")]);
+    // The simulator puts a volume's files into the layer of the first container that mounts it.
+    const mounting = [...shop.cluster.node.docker.containers].filter(([, { config }]) =>
+      config.mounts.some(({ containerPath }) => containerPath === "/data"),
+    );
+    expect(mounting.map(([id]) => layers.filesOf(id))).toContainEqual(newer);
+    expect(await shop.mustRun("volume list --trash -n shop")).toContain("pvc");
+  });
