@@ -16,6 +16,7 @@ import { schedulesKey } from "./schedules.ts";
 import { developmentServerNote, isDevelopmentServer } from "./source_code/development_server.ts";
 import { appliesTo, frameworkNotes, keyVariables, providedVariables } from "./source_code/frameworks.ts";
 import {
+  defaultsOf,
   frameworkOf,
   hasGeneratedHeading,
   isGeneratedPath,
@@ -97,14 +98,17 @@ export function dockerfileComposeFile(app: DockerfileApp) {
   if (name === "") throw new ComposeError("the app has no name with a letter or digit: give it one");
   const { root, buildContext, target, schedules } = app;
   const processes = processesOf(app);
-  const releaseCommand = app.releaseCommand ?? processes.get(releaseService);
+  const defaults = defaultsOf(app.dockerfile.text);
+  const releaseCommand = app.releaseCommand ?? processes.get(releaseService) ?? defaults.releaseCommand;
   const buildArgs = buildArgsOf(app);
   const context = buildContext ? posix.resolve(root, buildContext) : posix.dirname(app.dockerfile.path);
   const image = imageOfDockerfile(app.dockerfile.text);
   if (image !== undefined) checkImageSettings(app);
   const port = portOf(app);
   const databases = databasesOf(app.databases);
-  const mounts = Object.entries(app.volumes ?? {}).map(([path, text]) => mountOf(app, path, text));
+  const mounts = Object.entries({ ...defaults.volumes, ...app.volumes }).map(([path, text]) =>
+    mountOf(app, path, text),
+  );
   const hidesCode = mounts.some(({ type, target }) => type === "volume" && posix.resolve(target) === "/app");
   if (hidesCode && isGeneratedPath(app.dockerfile.path))
     throw new ComposeError(

@@ -36,6 +36,18 @@ export function frameworkOf(text: string): { name: Framework | undefined; hasMys
   return { name: frameworks.find((one) => one === word), hasMysqlDriver: mysql !== undefined };
 }
 
+/** Like `frameworkComment`, these two reach whatever has only the Dockerfile. */
+export const defaultVolumeComment = (name: string, path: string): string => `# Default volume: ${name}:${path}`;
+export const defaultReleaseComment = (command: string): string => `# Default release command: ${command}`;
+
+/** Returns the volumes by path, and the release command, that apply unless the app's settings have their own. */
+export function defaultsOf(text: string): { volumes: Record<string, string>; releaseCommand: string | undefined } {
+  const own = hasGeneratedHeading(text) ? text : "";
+  const [, name, path] = /^# Default volume: (\w+):(\/\S+)/m.exec(own) ?? [];
+  const releaseCommand = /^# Default release command: (.*\S)/m.exec(own)?.[1];
+  return { volumes: name && path ? { [path]: name } : {}, releaseCommand };
+}
+
 /** Precedes a CMD that comes from --start-command. */
 export const startCommandComment = "# From --start-command ";
 

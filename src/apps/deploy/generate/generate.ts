@@ -92,6 +92,7 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
       ...(start?.basis && { start: { basis: start.basis, command: start.command } }),
       ...(ignoresStartScript && { ignoresStartScript }),
       ...(versionAdvice && { versionAdvice }),
+      ...(recipe.hasDefaultStorage && { hasDefaultStorage: true }),
     },
     summary: [
       noteOf`Detected: Detected ${recipe.title}. wherry deploy --print-dockerfile shows how it is built`,

@@ -30,6 +30,8 @@ export interface Recipe {
   readonly expandedCommand?: string;
   /** See `Detected`. */
   readonly ignoresStartScript?: boolean;
+  /** See `Detected`. */
+  readonly hasDefaultStorage?: boolean | undefined;
   /** The directory that nginx serves. */
   readonly site?: string;
   readonly port: number;

@@ -84,6 +84,8 @@ export const Detected = z.object({
   ignoresStartScript: z.boolean().optional(),
   /** Follows the error of a build or of a first start. */
   versionAdvice: z.string().optional(),
+  /** True if the app began as Laravel on SQLite without a volume, and so has got one. */
+  hasDefaultStorage: z.boolean().optional(),
 });
 export type Detected = z.infer<typeof Detected>;
 

@@ -1,6 +1,7 @@
 /** What Laravel and Symfony need beyond Composer and Apache. */
 import { posix } from "node:path";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
+import { defaultReleaseComment, defaultVolumeComment } from "../../../compose/source_code/generated_dockerfile.ts";
 import type { Lines, Project } from "../recipe.ts";
 import type { Composer } from "./composer.ts";
 
@@ -15,6 +16,10 @@ export interface PhpFramework {
   readonly buildLines: Lines;
   /** A shell command that precedes that of each service. */
   readonly start: string;
+  /** See `Detected`. */
+  readonly hasDefaultStorage?: boolean;
+  /** The comments that stand in for settings which the owner has not given. */
+  readonly defaults?: Lines;
   readonly notes: readonly (Note | false)[];
 }
 
@@ -42,8 +47,15 @@ function laravelOf(project: Project): PhpFramework {
     !variables.DB_URL &&
     /^((\/app\/)?database\/database\.sqlite)?$/.test(variables.DB_DATABASE ?? "") &&
     !isInVolume(project, "database/database.sqlite");
-  const losesDatabase = hasDefaultSqlite && !isInVolume(project, "storage/database");
+  const lacksVolume = hasDefaultSqlite && !isInVolume(project, "storage/database");
+  const volumes = Object.entries(project.settings.volumes ?? {});
+  const isFree = !volumes.some(([path, source]) => source === "storage" || path.startsWith("/app/storage"));
+  // An existing app would restart, and one that has the volume must keep it, whatever its database is later.
+  const isNew = project.settings.detected === undefined;
+  const hasDefaultStorage = project.earlier?.hasDefaultStorage === true || (isNew && lacksVolume && isFree);
+  const losesDatabase = lacksVolume && !hasDefaultStorage;
   const migrate = "php artisan migrate --force";
+  const migrates = hasDefaultStorage && lacksRelease(project);
   const directories =
     "mkdir -p storage/app/public storage/framework/cache/data storage/framework/sessions storage/logs";
   const start = `${directories}${hasDefaultSqlite ? " storage/database" : ""}; [ -e public/storage ] || php artisan storage:link --quiet; php artisan config:cache >/dev/null`;
@@ -62,14 +74,23 @@ function laravelOf(project: Project): PhpFramework {
         ]
       : [],
     start,
+    hasDefaultStorage,
+    defaults: [
+      hasDefaultStorage && defaultVolumeComment("storage", "/app/storage"),
+      migrates && defaultReleaseComment(migrate),
+    ],
     notes: [
+      isNew &&
+        hasDefaultStorage &&
+        noteOf`LaravelStorage: the volume storage keeps Laravel's SQLite database and uploads${migrates ? ", and its migrations run before each release" : ""}`,
       losesDatabase &&
-        noteOf`LaravelDatabase: Laravel's SQLite database starts afresh at each restart, and workers do not share it. To keep it and the uploads, add --volume storage:/app/storage --release-command '${migrate}'. Or add that command and --with postgres`,
+        noteOf`LaravelDatabase: Laravel's SQLite database starts afresh at each release, and workers do not share it. To keep it and the uploads, add --volume storage:/app/storage --release-command '${migrate}'. Or add that command and --with postgres`,
       !losesDatabase &&
+        !migrates &&
         lacksRelease(project) &&
         project.paths.some((path) => path.startsWith("database/migrations/")) &&
         migrationsNote(migrate),
-      isInVolume(project, "storage/framework/views") &&
+      (hasDefaultStorage || isInVolume(project, "storage/framework/views")) &&
         project.read("config/view.php")?.includes("VIEW_COMPILED_PATH") === false &&
         noteOf`CompiledViewsInVolume: config/view.php compiles views into a volume, so a failed release can break the one that serves. Set 'compiled' => env('VIEW_COMPILED_PATH') there`,
       Boolean(host) &&

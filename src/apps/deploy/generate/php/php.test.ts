@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { textsOf } from "../../../../wherry_api/deploy/note.ts";
+import { dockerfileComposeFile } from "../../../compose/dockerfile_app.ts";
 import { selectInput } from "../../read/select.ts";
 import { generateFor } from "../../read/source_code.ts";
 import type { ConversionSettings } from "../../settings/schema.ts";
@@ -167,12 +168,29 @@ describe("the build", () => {
   });
 });
 
+test("a new Laravel app on SQLite gets a volume and a release command, and keeps them", () => {
+  const servicesOf = (settings: Settings) => {
+    const dockerfile = { path: "/shop/Dockerfile.wherry", text: generate(laravel(), settings).dockerfile };
+    return dockerfileComposeFile({ ...settings, name: "shop", root: "/shop", dockerfile }).services;
+  };
+  const shell = (command: string) => ["/bin/sh", "-c", command];
+  const volumes = [{ type: "volume", source: "storage", target: "/app/storage" }];
+  const expected = { web: { volumes }, release: { volumes, entrypoint: shell("php artisan migrate --force") } };
+  const { detected } = generate(laravel());
+  expect(servicesOf({})).toMatchObject(expected);
+  expect(servicesOf({ detected, databases: { postgres: "" } })).toMatchObject(expected);
+  expect(servicesOf({ detected, releaseCommand: "own" })).toMatchObject({ release: { entrypoint: shell("own") } });
+  for (const settings of [{ detected: { ...detected, hasDefaultStorage: undefined } }, { databases: { postgres: "" } }])
+    expect(JSON.stringify(servicesOf(settings))).not.toMatch(/"target":"\/app\/storage"|"release"/);
+});
+
 describe("notes", () => {
   const volumes = { "/app/storage": "storage" };
   const kept = { volumes, releaseCommand: "m" };
 
   test.each<[Files, Settings, string[]]>([
-    [laravel(), {}, ["LaravelDatabase"]],
+    [laravel(), {}, ["LaravelStorage"]],
+    [laravel(), { detected: { language: "php", version: "8.4" } }, ["LaravelDatabase"]],
     [laravel(), { volumes }, ["PhpMigrations"]],
     [laravel(), { databases: { pgvector: "" } }, ["PhpMigrations"]],
     [laravel({ "config/database.php": "  'default' => env('DB_CONNECTION', 'mysql')," }), {}, ["PhpMigrations"]],

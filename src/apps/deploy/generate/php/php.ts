@@ -65,6 +65,7 @@ export function phpRecipe(project: Project): Recipe {
     ownedDirectories(project, "app"),
     "COPY --from=build --chown=app:app /app .",
     project.has(inRoot(".user.ini")) && `COPY ${inRoot(".user.ini")} $PHP_INI_DIR/conf.d/zz-user.ini`,
+    ...(framework?.defaults ?? []),
     framework && "# These steps need the app's variables and volumes, which the build does not have.",
     framework && `ENTRYPOINT ${jsonArray(["/bin/sh", "-c", `${framework.start}; exec "$@"`, "sh"])}`,
     /^[^/#*\n]*define\(\s*["']YII_DEBUG["'],\s*true/m.test(project.read("web/index.php") ?? "") &&
@@ -77,6 +78,7 @@ export function phpRecipe(project: Project): Recipe {
     versionAdvice: versionAdviceOf("PHP", version, [["composer.json", allowed.join(" || ")]], ".php-version"),
     port: (root === undefined ? fixedPortIn([start.command]) : undefined) ?? 8080,
     ...{ version, start, lines, user: "app", framework: framework?.id },
+    hasDefaultStorage: framework?.hasDefaultStorage,
     notes: [
       ...notes,
       assets?.note ?? false,
