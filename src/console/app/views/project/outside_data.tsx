@@ -4,13 +4,14 @@ import { fetchJson } from "../../api.ts";
 import { Command, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { Notice, useAction } from "../../ui/index.ts";
+import { SavedData } from "./saved_data.tsx";
 import { strings } from "./strings.ts";
 import type { ProjectTabProps } from "./use_project.ts";
 
 const maxButtons = 5;
 
 export function OutsideDataNotices({ project: { id, may } }: Pick<ProjectTabProps, "project">) {
-  const urlOf = (action: string, query: Record<string, string>) =>
+  const urlOf = (action: string, query: Record<string, string> = {}) =>
     `/wherry/v1/files/${action}?${new URLSearchParams({ namespace: id?.namespace ?? "", app: id?.name ?? "", ...query })}`;
   const summaryUrl = id?.type === "compose" ? urlOf("summary", { maxAgeMs: "20000", waitMs: "2000" }) : undefined;
   const { value, refresh } = usePolled<FilesSummary>(summaryUrl, 60_000);
@@ -39,6 +40,14 @@ export function OutsideDataNotices({ project: { id, may } }: Pick<ProjectTabProp
           </div>
         </Notice>
       ))}
+      {may.operate && (
+        <SavedData
+          urlOf={urlOf}
+          hasData={value?.apps[0]?.data.some(({ expiresMs }) => expiresMs !== undefined) ?? false}
+          moves={value?.apps[0]?.moves ?? []}
+          onRestored={refresh}
+        />
+      )}
       {value?.unsupported.slice(0, 1).map(({ node, message }) => (
         <Notice key={node} tone="info">{`${node}: ${message}`}</Notice>
       ))}
