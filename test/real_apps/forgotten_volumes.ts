@@ -1,4 +1,4 @@
-/** Django and Express run without a volume, are deployed, killed and rebooted, and get every file back. */
+/** Django and Express run without a volume, are killed and rebooted, and keep every file when they get one. */
 import { Database } from "bun:sqlite";
 import assert from "node:assert/strict";
 import { readdir, readFile, writeFile } from "node:fs/promises";
@@ -15,7 +15,7 @@ const pngStart = Buffer.from("89504e470d0a1a0a0000000d49484452", "hex");
 
 class Site {
   readonly owner: Owner;
-  /** By path on the site, the oldest first. Each container gets one. */
+  /** By path on the site, the oldest first. Each container adds one. */
   readonly photos = new Map<string, Buffer>();
   readonly name: string;
   readonly #host: DockerInNamespace;
@@ -77,7 +77,9 @@ async function run(host: DockerInNamespace, dockerd: readonly string[]): Promise
     await owner.resetFiles();
     await owner.mustRun("deploy", "--host", `${name}.home.arpa`, "--tls", "internal", "--no-https-redirect");
     await site.upload();
-    assert.match(await owner.mustRun("deploy", "-e", "EDITION=2"), /--volume \S+:\/app\/(media|uploads)/);
+    const { code, output } = await owner.run("deploy", "-e", "EDITION=2");
+    assert.equal(code, 1, output);
+    assert.match(output, /--volume \S+:\/app\/(media|uploads)/);
     await site.upload();
     await site.kill();
     await site.upload();
@@ -88,22 +90,18 @@ async function run(host: DockerInNamespace, dockerd: readonly string[]): Promise
   for (const site of [django, express]) await site.upload();
 
   await express.download();
-  assert.match(await express.owner.mustRun("deploy", "--volume", "uploads:/app/uploads"), /wherry files .*--restore/);
-  await express.owner.mustRun("files", "gallery", "--restore");
+  assert.match(await express.owner.mustRun("deploy", "--volume", "uploads:/app/uploads"), /starts with the files/);
   await express.checkPhotos();
 
+  // Only the write-ahead log of the container that lost its power had the third row.
+  const rows = [...django.photos.keys()].join();
   const databases = (await django.download()).filter((path) => basename(path) === "db.sqlite3");
-  assert.deepEqual(databases.map(rowsOf).sort(), [...django.photos.keys()].sort());
-  // Only the write-ahead log of the container that lost its power has this row.
-  const row = [...django.photos.keys()][2];
-  const container =
-    /[0-9a-f]{12}(?=[^/]*\/app\/)/.exec(databases.find((path) => rowsOf(path) === row) ?? "")?.[0] ?? "";
+  assert(databases.map(rowsOf).includes(rows), "no copy of the database has every row");
   const volumes = ["--volume", "data:/data", "--volume", "media:/app/media", "-e", "SQLITE_PATH=/data/db.sqlite3"];
-  await django.owner.mustRun("deploy", ...volumes);
-  const restore = ["files", "album", "--restore", "--move", "/app/db.sqlite3=/data/db.sqlite3", "--yes"];
-  assert.match((await django.owner.run(...restore)).output, /nothing was changed.*--from CONTAINER/s);
-  await django.owner.mustRun(...restore, "--from", container);
-  assert.equal(await django.curl(""), row);
+  await django.owner.mustRun("deploy", ...volumes, "--allow", "data:web:/app/db.sqlite3");
+  await django.owner.mustRun("files", "album", "--restore", "--move", "/app/db.sqlite3=/data/db.sqlite3", "--yes");
+  const page = await django.curl("");
+  for (const row of django.photos.keys()) assert(page.includes(row), `the database has lost ${row}`);
   await django.checkPhotos();
 
   for (const site of [django, express]) {
@@ -124,7 +122,7 @@ export const forgottenVolumes = [false, true].map((classicStore) => {
     dockerd,
     async run(host: DockerInNamespace): Promise<boolean> {
       await run(host, dockerd());
-      console.log(`ok ${name}: every file is back after a deploy, a kill and a power cut`);
+      console.log(`ok ${name}: every file is back after a kill, a power cut and a new volume`);
       return true;
     },
   };

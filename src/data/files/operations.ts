@@ -61,11 +61,22 @@ const UnclaimedSet = z.object({
 });
 export type UnclaimedSet = z.infer<typeof UnclaimedSet>;
 
-/** Lists the saved data that no volume or container has got, and none is about to get. It scans nothing. */
-export const listUnclaimedOperation: Operation<object, { readonly sets: readonly UnclaimedSet[] }> = {
+const StoppedWorkload = z.object({ namespace: z.string(), name: z.string(), createdMs: z.number() });
+export type StoppedWorkload = z.infer<typeof StoppedWorkload>;
+
+const UnclaimedRequest = z.object({ stopped: z.array(StoppedWorkload) });
+
+/**
+ * Lists the saved data that no volume or container has got, and none is going to get. It scans nothing. The node keeps
+ * the saved files of the `stopped` workloads.
+ */
+export const listUnclaimedOperation: Operation<
+  z.infer<typeof UnclaimedRequest>,
+  { readonly sets: readonly UnclaimedSet[] }
+> = {
   name: "list-unclaimed-app-files",
   allowed: "servers",
-  request: z.object({}),
+  request: UnclaimedRequest,
   result: z.object({ sets: z.array(UnclaimedSet) }),
 };
 

@@ -58,6 +58,6 @@ export async function collectAppFindings(
     ...orphanDomainFindings(apps, domainChecks, nowMs).map((finding) =>
       finding.severity === "high" ? { ...finding, isOutage: true } : finding,
     ),
-    ...(await collectSavedDataFindings(client, nodeRpc)),
+    ...(await collectSavedDataFindings(client, nodeRpc, workloads)),
   ];
 }

@@ -8,7 +8,7 @@ import { isActivePod, type PutBackOptions, puttingBack } from "../../data/files/
 import type { Origin } from "../../data/files/node/records.ts";
 import { SavedSets } from "../../data/files/node/saved_sets.ts";
 import { filesTrashOf, serveFiles, shortIdOf } from "../../data/files/node/serve.ts";
-import { isStoppedService } from "../../data/files/node/stopped.ts";
+import { StoppedServices } from "../../data/files/node/stopped.ts";
 import { listUnclaimed } from "../../data/files/node/unclaimed.ts";
 import { listFilesOperation, listUnclaimedOperation, prepareFillOperation } from "../../data/files/operations.ts";
 import { serveFileRestores } from "../../data/files/restore/serve.ts";
@@ -86,13 +86,16 @@ export function startFiles(
   });
   serveFiles(handlers, files);
   handlers.handle(prepareFillOperation, (request) => fills.prepare(request));
+  const stopped = new StoppedServices(clock);
   const expiry: ExpiryOptions = {
     ...files,
-    isAwaited: async (origin) =>
-      pods.list().some((pod) => pod.metadata.uid === origin.podUid && isActivePod(pod)) ||
-      (await isStoppedService(client, origin)),
+    isAwaited: (origin) =>
+      pods.list().some((pod) => pod.metadata.uid === origin.podUid && isActivePod(pod)) || stopped.has(origin),
   };
-  handlers.handle(listUnclaimedOperation, async () => ({ sets: await listUnclaimed(expiry) }));
+  handlers.handle(listUnclaimedOperation, async (request) => {
+    stopped.set(request.stopped);
+    return { sets: await listUnclaimed(expiry) };
+  });
   const putBack: PutBackOptions = {
     ...files,
     signal,

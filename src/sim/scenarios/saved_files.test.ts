@@ -4,6 +4,7 @@ import { png, sqlite } from "../../data/files/node/node.test_support.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { oneOffLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { forkOfLabel } from "../../wherry_api/storage/fork_label.ts";
+import { filesNodeAnnotation } from "../../wherry_api/storage/kept_files.ts";
 import { SimLayers } from "../devices/layers.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
@@ -143,6 +144,24 @@ test("a stopped service's files outlast the retention, and come back at its star
     await wherry("scale deployment db --replicas=1");
     await until("the start", () => ids("running").length === 1);
     expect(layers.filesOf(ids("running")[0] ?? "")).toEqual({ "/app/uploads/a": png + first });
+  }));
+
+test("a replaced pod goes to the node with its files, unless that is cordoned", () =>
+  simulate(1, async (sim) => {
+    const { wherry, apply, nodes } = await boot(sim, 3);
+    const nodeOfNextPod = async () => {
+      await wherry("delete pods --all");
+      await sim.clock.advance(10_000);
+      return wherry("get pods -o jsonpath={.items[*].spec.nodeName}");
+    };
+    await apply(workload([], { labels: composeLabels }));
+    await sim.clock.advance(10_000);
+    for (const { name } of nodes) {
+      await wherry(`annotate replicasets --all --overwrite ${filesNodeAnnotation}=${name}`);
+      expect(await nodeOfNextPod()).toBe(name);
+    }
+    await wherry(`cordon ${nodes[2]?.name}`);
+    expect(nodes.slice(0, 2).map(({ name }) => name)).toContain(await nodeOfNextPod());
   }));
 
 test("nothing is saved under disk pressure, and an event says so", () =>

@@ -15,6 +15,8 @@ export const VolumeToFill = z.object({
   path: z.string(),
   claim: z.optional(z.object({ name: z.string(), uid: z.string() })),
   hostPath: z.optional(z.string()),
+  /** If false, the volume takes what there is, and may stay empty. */
+  isRequired: z.boolean(),
 });
 export type VolumeToFill = z.infer<typeof VolumeToFill>;
 

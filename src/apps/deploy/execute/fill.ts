@@ -29,8 +29,8 @@ export async function deleteRunsOnOutdatedClaims(context: DeployContext, { obser
 
 /** Marks the claim, and has it created on the node with the files. */
 async function prepareVolume(context: DeployContext, fill: Fill, release: number | undefined): Promise<VolumeToFill> {
-  const { path, backing, node, source } = fill;
-  if (backing.type === "hostPath") return { path, hostPath: backing.path };
+  const { path, backing, node, source, isRequired } = fill;
+  if (backing.type === "hostPath") return { path, isRequired, hostPath: backing.path };
   const claim = { kind: persistentVolumeClaimKind, namespace: source.namespace, name: backing.name };
   const live = await findObject(context.api, resourcePath(claim.kind, claim.namespace, claim.name));
   const uid = live?.metadata?.uid;
@@ -38,7 +38,7 @@ async function prepareVolume(context: DeployContext, fill: Fill, release: number
   const placement = fieldOf(live, "spec", "volumeName") ? {} : { [volumeAnnotations.selectedNode]: node };
   const annotations = { ...placement, [filledByAnnotation]: String(release ?? "") };
   await patchWorkload(context, claim, { metadata: { annotations } });
-  return { path, claim: { name: claim.name, uid } };
+  return { path, isRequired, claim: { name: claim.name, uid } };
 }
 
 /** `fills` are those of one service. Call this before it stops, so that its node keeps its container. */

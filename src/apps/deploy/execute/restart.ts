@@ -3,7 +3,9 @@ import { type AnyObject, readAnyList } from "../../../client/rest/object.ts";
 import { serviceCommand } from "../../../health/diagnosis/command_text.ts";
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
+import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { filesNodeAnnotation } from "../../../wherry_api/storage/kept_files.ts";
@@ -16,6 +18,7 @@ import type { RunStep } from "../plan/run_state.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { hasFailed, readinessOf } from "../readiness/judge.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
+import { LiveObjects } from "../record/live_objects.ts";
 import { containersOf } from "../record/workloads.ts";
 import { failureDetails } from "../trial/conclusion.ts";
 import { lastLogLines } from "../trial/last_log_lines.ts";
@@ -56,7 +59,10 @@ export async function restartWithFiles(
   if (containersOf(target.object).some(({ name = "" }) => images.has(name)))
     return startWorkload(context, step, images);
   await startWorkload(context, { ...step, replacesPods: false }, images);
-  await holdRequests(context, { observed, isComposeProject: true }, target, { keepsTemplate: true });
+  const routes = new LiveObjects(context.api);
+  await routes.list([serviceKind, ingressKind].map((kind) => ({ kind, namespace: target.namespace })));
+  const withRoutes = { ...observed, objects: [...observed.objects, ...routes.objects] };
+  await holdRequests(context, { observed: withRoutes, isComposeProject: true }, target, { keepsTemplate: true });
   for (const pod of podsOwnedBy(observed, target.object))
     await deleteObject(context.api, pod, { uid: pod.object.metadata?.uid }).catch(ignoreNotFound);
 }

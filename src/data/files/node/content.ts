@@ -10,6 +10,8 @@ const skippedDirectories = [
   // What package managers and frameworks download or compile.
   /\/(node_modules|site-packages|storage\/framework|go\/pkg)$/,
   /\/\.(npm|yarn|pnpm-store|bun|m2|gradle|cargo|bundle|composer|nuxt)$/,
+  // The state of s6 and runit, and what tools and runtimes keep in a home directory.
+  /\/(supervise|\.s6-svscan|\.pm2|\.java|\.fontconfig|\.config\/(psysh|nextjs-nodejs|configstore))$/,
   // Next.js regenerates pages there. Its own server works in .next/standalone.
   /\/\.next\/(?!standalone$)[^/]+$/,
 ];

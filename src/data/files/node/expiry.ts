@@ -9,8 +9,8 @@ export interface ExpiryOptions {
   readonly containers: AppContainers;
   readonly sets: SavedSets;
   readonly retentionMs: number;
-  /** Whether the container's workload still exists, and is stopped or still has its pod. Throws if that is unknown. */
-  isAwaited(origin: Origin): Promise<boolean>;
+  /** Whether the container's service is stopped, or its pod is waiting to restart. Undefined if that is unknown. */
+  isAwaited(origin: Origin): boolean | undefined;
 }
 
 /** An awaited set is renewed at half of its retention, so that it also outlasts a slow start. */
@@ -19,14 +19,9 @@ export async function expireSets({ clock, containers, sets, retentionMs, isAwait
     containers.all().some(({ record, stoppedMs }) => stoppedMs === undefined && isSameService(origin, record.origin));
   const isDue = ({ origin, savedMs, hasFilesToPutBack }: SetSummary) =>
     hasFilesToPutBack && clock.now() - savedMs >= retentionMs / 2 && !isRunning(origin);
-  const awaited: string[] = [];
-  const unknown: string[] = [];
-  for (const { origin } of sets.list().filter(isDue))
-    try {
-      if (await isAwaited(origin)) awaited.push(origin.id);
-    } catch {
-      unknown.push(origin.id);
-    }
-  if (awaited.length > 0) await sets.renew(awaited);
-  await sets.purgeExpired(({ origin }) => unknown.includes(origin.id));
+  const due = sets.list().filter(isDue);
+  const awaited = due.filter(({ origin }) => isAwaited(origin));
+  const unknown = due.filter(({ origin }) => isAwaited(origin) === undefined);
+  if (awaited.length > 0) await sets.renew(awaited.map(({ origin }) => origin.id));
+  await sets.purgeExpired(({ origin }) => unknown.some((set) => set.origin.id === origin.id));
 }

@@ -133,7 +133,7 @@ export class Fills {
             .run(origin.id, () => this.#fill(runtime, origin.id, { id, pod, config }))
             .catch(async (error: unknown) => {
               await runtime.removeContainer(id);
-              const message = `cannot fill the volume with the files of ${origin.service}: ${describeError(error)}`;
+              const message = `cannot fill the volume with the files of ${origin.service}: ${describeError(error)}. To go on without all of them, dismiss their path with wherry files --dismiss`;
               throw new RuntimeError("Unknown", message);
             });
         }
@@ -153,15 +153,16 @@ export class Fills {
       let hasOtherData = false;
       const copy = async (scan: Scan, open: OpenFound) => {
         const gap = scan.gaps.find(({ isData }) => isData);
-        if (gap !== undefined) throw new Error(gap.message);
-        hasOtherData = scan.files.some(({ path, place }) => place && !this.#covers(sourceId, path));
+        if (gap !== undefined && volume.isRequired) throw new Error(gap.message);
+        hasOtherData =
+          gap !== undefined || scan.files.some(({ path, place }) => place && !this.#covers(sourceId, path));
         await putContents(options, runtime, id, contentsFor(scan, open, volume.path, mountPath, config));
       };
       let isFilled = false;
       for (const read of readersOf(options, sourceId)) isFilled ||= await read(copy);
-      if (!isFilled) throw new Error("its container is gone, and they were not saved");
+      if (!isFilled && volume.isRequired) throw new Error("its container is gone, and they were not saved");
       const record = this.#records.get(sourceId);
-      const volumes = record?.volumes.map((one) => (one.path === volume.path ? { ...one, isFilled } : one)) ?? [];
+      const volumes = record?.volumes.map((one) => (one.path === volume.path ? { ...one, isFilled: true } : one)) ?? [];
       if (record !== undefined) await this.#write({ ...record, volumes });
       void options.containers.markPutBack(sourceId, !hasOtherData, volume.path);
     }

@@ -62,6 +62,7 @@ test.each([
 
 test("directories for temporary files, caches and logs are skipped", async () => {
   const skipped = ["/tmp", "/app/tmp", "/app/.next/server", "/root/.cache", "/var/log", "/app/storage/framework"];
+  skipped.push("/etc/s6/gitea/supervise", "/root/.java/fonts", "/home/app/.config/psysh");
   const files = Object.fromEntries([...skipped, "/app/templates"].map((directory) => [`${directory}/a`, png]));
   expect((await scan({ ...files, "/root/.bash_history": "ls" })).kinds).toEqual({ "/app/templates/a": "picture" });
 });

@@ -1,19 +1,27 @@
-/** Asks the API whether the service that a container belonged to is stopped. */
-import type { Client } from "../../../client/client.ts";
-import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
-import { deploymentKind } from "../../../kinds/apps/deployment.ts";
-import { isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
-import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
+/** Remembers which services the leader has last reported as stopped, because an agent may not read workloads. */
+import type { Clock } from "../../../env/clock.ts";
+import type { StoppedWorkload } from "../operations.ts";
 import type { Origin } from "./records.ts";
 
-const unlessMissing = (error: unknown) => (isNotFound(error) || isForbidden(error) ? undefined : Promise.reject(error));
+const maxAgeMs = 300_000;
 
-/** False if the service is removed, also if a later one has its name. */
-export async function isStoppedService(client: Client, origin: Origin): Promise<boolean> {
-  const name = { namespace: origin.namespace, name: origin.workload ?? origin.service };
-  const deployment = await client.get(deploymentKind, name).catch(unlessMissing);
-  const workload = deployment ?? (await client.get(daemonSetKind, name).catch(unlessMissing));
-  if (workload === undefined || (timeMs(workload.metadata.creationTimestamp) ?? 0) > origin.createdMs) return false;
-  return deployment?.spec.replicas === 0 || workload.spec.template.spec?.nodeSelector?.[stoppedKey] !== undefined;
+export class StoppedServices {
+  readonly #clock: Clock;
+  #report: { readonly workloads: readonly StoppedWorkload[]; readonly atMs: number } | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  set(workloads: readonly StoppedWorkload[]): void {
+    this.#report = { workloads, atMs: this.#clock.monotonicMs() };
+  }
+
+  /** Undefined without a recent report. False for the container of an earlier workload of the same name. */
+  has({ namespace, service, workload = service, createdMs }: Origin): boolean | undefined {
+    if (this.#report === undefined || this.#clock.monotonicMs() - this.#report.atMs > maxAgeMs) return undefined;
+    return this.#report.workloads.some(
+      (one) => one.namespace === namespace && one.name === workload && one.createdMs <= createdMs,
+    );
+  }
 }

@@ -12,7 +12,7 @@ export async function listUnclaimed(options: ExpiryOptions): Promise<UnclaimedSe
     // The storage driver is no fault of the app, and `status` has a note on it.
     const loss = gaps.find(({ isData, reason }) => isData && !isPutBack && reason !== "unsupported")?.message;
     if (origin.isReplaced || (paths.length === 0 && loss === undefined)) continue;
-    if (isLastOfService(options, origin) && (await isAwaited(origin).catch(() => false))) continue;
+    if (isLastOfService(options, origin) && isAwaited(origin)) continue;
     const { namespace, app, service, createdMs } = origin;
     unclaimed.push({ namespace, app, service, createdMs, expiresMs: savedMs + retentionMs, paths, loss });
   }

@@ -1,7 +1,9 @@
 /** Tests that a service keeps its files through restarts, and that no command discards them unasked. */
 import { expect } from "bun:test";
 import { sqlite } from "../../../data/files/node/node.test_support.ts";
+import { holdsPath } from "../../../wherry_api/networking/holds.ts";
 import { SimLayers } from "../../devices/layers.ts";
+import { Job } from "../access/people.test_support.ts";
 import { image, projectDir, type Shop, scenario } from "../shop.test_support.ts";
 
 const deploy = `deploy --image ${image} --name shop -e PROJECT=shop -e SERVICE=web`;
@@ -57,6 +59,18 @@ scenario("changed files come back after crashes, a reboot, a restart, and a stop
   expect(await findings()).not.toContain("SavedDataExpires");
 });
 
+scenario("a restart that stops first holds the service's requests", async (shop, { node }) => {
+  await setUp(shop, written, " --port 80 --host shop.example.com");
+  const holds: unknown[] = [];
+  const { fetch } = node.http;
+  node.http.fetch = async (port, request, peer) => {
+    if (request.url.endsWith(holdsPath)) holds.push(await request.clone().json());
+    return fetch.call(node.http, port, request, peer);
+  };
+  await shop.mustRun("restart shop");
+  expect(holds).toMatchObject([{ services: expect.arrayContaining(["web"]), keepsTemplate: true }]);
+});
+
 scenario("restart --fresh starts from the image, and an alert names the saved data", async (shop, cluster) => {
   const { currentFiles, findings } = await setUp(shop);
   await shop.mustRun("restart shop --fresh");
@@ -93,9 +107,11 @@ scenario("a deploy asks before it discards data, once, and a rollback never does
 });
 
 scenario("compose down and a stopped service's data raise the same question", async (shop) => {
-  await setUp(shop);
+  const { findings } = await setUp(shop);
   expect((await shop.run("compose -p shop down")).stderr).toContain(allow);
   await shop.mustRun("stop shop");
+  await shop.cluster.sleep(120_000);
+  expect(await findings()).not.toContain("SavedDataExpires");
   expect((await shop.run(`${deploy} -e LEVEL=2`)).stderr).toContain(allow);
 });
 
@@ -156,3 +172,24 @@ for (const [flag, failing, working] of [
     expect(mounting.map(([id]) => layers.filesOf(id))).toContainEqual(newer);
     expect(await shop.mustRun("volume list --trash -n shop")).toContain("pvc");
   });
+
+scenario("the role deploy can restart with the files, and fill a volume", async (shop) => {
+  const { currentFiles } = await setUp(shop, flows);
+  const job = await Job.invite(shop, "github --app shop --role deploy");
+  await job.checkOut({ "README.md": "" });
+  await job.mustRun("restart shop");
+  await job.mustRun("deploy --name shop --saved-files --volume data:/data");
+  expect(currentFiles()).toEqual([flows]);
+});
+
+scenario("a copy that lacks data fails, and its name says so", async (shop, cluster) => {
+  await setUp(shop, { ...flows, "/data/large": "a".repeat(9000) });
+  cluster.node.diskStats.stats = { ...cluster.node.diskStats.stats, sizeBytes: 60_000 };
+  await shop.mustRun("files shop --to running");
+  await shop.mustRun("stop shop --allow data:web:/data");
+  await cluster.sleep(5000);
+  expect(await shop.run("files shop --to saved")).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/incomplete.*1 file/),
+  });
+});
