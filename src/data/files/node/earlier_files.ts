@@ -39,7 +39,9 @@ export function readersOf(options: EarlierFilesOptions, id: string): Reader[] {
   const fromSet: Reader = async (use) => {
     await trackedOf(options, id)?.saving;
     const set = sets.has(id) ? await sets.read(id) : undefined;
-    if (set === undefined || (set.files.length === 0 && set.gaps.length > 0)) return false;
+    // Restored files give way without an alert, so what is left of them must not pass for the whole.
+    if (set === undefined || (set.gaps.length > 0 && returningOf(set.files).every(({ isRestored }) => isRestored)))
+      return false;
     await use(set, ({ digest = "" }) => sets.open(digest));
     return true;
   };
