@@ -129,6 +129,8 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/images", "object", "Holds the exact images that a Compose service's tags stand for", "[]"],
   ]),
   ...group("annotation", `${workloads}, CronJob`, "editor", [
+    ["wherry.io/files-node", "object", "Sends a restarted service to the node that has its changed files", "n1"],
+    ["wherry.io/filled-by-release", "object", "Names the release that has filled the claim with a container's files", "2"],
     ["compose.wherry.io/stopped-for", "object", "Names the one-shot services that a deploy has stopped the workload for", "Job/migrate"],
   ]),
   ...group("annotation", "Pod", "editor", [

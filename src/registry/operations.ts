@@ -106,6 +106,8 @@ export const operations: readonly NodeOperation[] = [
     "build-remove-caches": "Deletes the build caches of deleted namespaces",
     "source-build-log": "Returns the log of a Git source's running build from the leader",
     "source-checks": "Returns the times of the leader's last polls of Git sources",
+    "list-unclaimed-app-files": "Lists the saved data that no volume or container has got",
+    "prepare-volume-fill": "Promises the files of a service's last container to its new volumes",
     "inspect-restored-files": "Describes what a volume has at the paths of saved files",
     "stage-restored-files": "Takes pieces of saved files for a volume",
     "place-restored-files": "Moves those files into place, and saves what they replace",

@@ -113,6 +113,7 @@ export const routes: readonly Route[] = [
 
     ["GET /wherry/v1/files/summary", "users", "`list` on pods in each app's namespace", "Names the places with data outside volumes"],
     ["POST /wherry/v1/files/dismiss", "users", callerRights, "Ends the notices about a path, or brings them back"],
+    ["POST /wherry/v1/files/fill", "users", execInPods, "Promises a service's files to its new, empty volumes"],
     ["POST /wherry/v1/files/list", "users", execInPods, "Lists an app's files outside volumes, running and saved"],
     ["POST /wherry/v1/files/read", "users", execInPods, "Streams one container's files"],
     ["POST /wherry/v1/files/plan-restore", "users", execInPods, "Lists the saved files that can go into the app's volumes"],

@@ -151,6 +151,7 @@ const replication = {
   VolumeConflict: withAlert("high", "The cluster's record disagrees with the pools", "[Choose a copy](replication.md#conflicts)"),
   ReplicaRecordUnreadable: withAlert("high", "The annotation `wherry.io/replica` was edited, or is from a later release", "Undo the edit, or upgrade"),
   VolumeNearlyFull: withAlert("medium", "A volume uses 90% of its size", "Raise the claim's request, or delete files"),
+  SavedDataExpires: withAlert("medium; high if some was not saved", "Only an alert: a service runs without [data that it wrote outside its volumes](../guides/files-outside-volumes.md), and the saved copy will expire", "`wherry files NAME`, with `--to`, `--restore` or `--dismiss`"),
   VolumeDataKept: withAlert("low", "A node keeps data that a promotion, rollback or restore has replaced", "Copy what you need from the path in `wherry volume copies CLAIM`, then add `--delete-kept`"),
   VolumeDataStranded: withAlert("medium", "A former holder cannot set its data aside, usually because of a nested subvolume", "Copy what you need from the path in the message, then remove the subvolume"),
   PoolNearlyFull: withAlert("high", "The pool has little free space, and cannot grow", "Delete snapshots or kept data, or free space on the disk"),

@@ -13,7 +13,7 @@ export const strings = {
     columns: ["Volume", "App", "Used", "Server", "Replica", "Last backup"],
     emptyTitle: "No volumes",
     emptyText: "A volume appears here when an app keeps files in one.",
-    appHasNoVolumes: "This app has no volumes, so the files that it writes are lost when it restarts.",
+    appHasNoVolumes: "This app has no volumes, so the files that it writes are lost at each deploy.",
     ofCapacity: (capacity: string) => `of ${capacity}`,
     neverBackedUp: (volumes: number) => `${pluralize(volumes, "volume")} ${volumes === 1 ? "has" : "have"} no backup.`,
     openBackups: "Open backups",
