@@ -1,4 +1,5 @@
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { quoted } from "../../wherry_api/deploy/shell_argument.ts";
 import type { Subject } from "./observation.ts";
 
 /** Builds a wherry command line, quoted so that it can be pasted into a shell. */
@@ -53,10 +54,7 @@ export function workloadCommand(
 export const whyCommand = (workload: string, namespace: string | undefined, object: Labelled): string =>
   workloadCommand("why", workload, namespace, object);
 
-/** Quotes one shell argument if necessary. */
-export function quoted(arg: string): string {
-  return /^[\w@%+=:,./-]+$/.test(arg) ? arg : `'${arg.replaceAll("'", "'\\''")}'`;
-}
+export { quoted };
 
 /** Formats an object as a command argument, such as "deployment/web". */
 export function resourceArgument({ typeName, name }: Pick<Subject, "typeName" | "name">): string {

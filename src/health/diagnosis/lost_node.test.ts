@@ -135,6 +135,26 @@ test("reports a missing volume directory, unless the container has since started
   expect(diagnoseWithContainerState(creating, "earlier").findings).toEqual([]);
 });
 
+test("reports a bind mount whose disk is missing, until the container has started", () => {
+  const missing = JSON.stringify({ path: "/mnt/nas/db", mountPoint: "/mnt/nas", node: "n2" });
+  const event = {
+    metadata: { name: "db-0.1", creationTimestamp: atMinute(2), annotations: { "wherry.io/missing-mount": missing } },
+    involvedObject: { kind: "Pod", namespace: "shop", name: "db-0", uid: "db-0" },
+    reason: "FailedMount",
+  };
+  const diagnoseWith = (state: object) =>
+    diagnoseCluster({
+      nodes: [n1, n2],
+      events: [event],
+      pods: [pod("db-0", { nodeName: "n2" }, {}, { containerStatuses: [{ name: "app", state }] })],
+    });
+  const { cause, findings } = diagnoseWith({ waiting: { reason: "ContainerCreating" } });
+  expect(cause?.summary).toBe("the disk of the bind mount /mnt/nas/db is not mounted at /mnt/nas on the server n2");
+  expect(cause?.remedy.text).toContain("wherry volume adopt /mnt/nas/db --node n2");
+  expect(findings).toMatchObject([{ id: "VolumeDirectoryMissing", about: "n2:/mnt/nas/db", severity: "high" }]);
+  expect(diagnoseWith({ running: { startedAt: atMinute(3) } }).findings).toEqual([]);
+});
+
 const annotatedVolume = (name: string, value: object, spec: object = volume().spec) => ({
   ...volume(),
   metadata: { name: "pv1", annotations: { [name]: JSON.stringify({ version: 1, ...value }) } },

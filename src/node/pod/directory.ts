@@ -15,6 +15,7 @@ import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { type AnyContainer, ConfigError, type EnvironmentSources } from "../container/environment.ts";
 import type { Mount } from "../container/runtime.ts";
 import { terminationFile } from "../container/termination_messages.ts";
+import { type MountRecorder, recordMountsOfPod, throwIfMountsMissing } from "../volumes/bind_mounts.ts";
 import { CertificateSources } from "../volumes/certificate_sources.ts";
 import { throwIfPathsHeld } from "../volumes/path_holds.ts";
 import type { MountedStorage } from "../volumes/pod_storage.ts";
@@ -80,6 +81,7 @@ export class PodDirectory {
   #reloading: Promise<EnvironmentSources> | undefined;
   /** True once the API has confirmed that none of the pod's host paths is on hold. */
   #hasCheckedPathHolds = false;
+  #hasRecordedMounts = false;
   #preparedVolumeCount = 0;
   /** When the volumes are next compared with the API, on the monotonic clock. */
   #refreshDueMs = 0;
@@ -125,8 +127,9 @@ export class PodDirectory {
     // Check for holds before setting up the volumes, because setup would create a missing host path as an empty
     // directory. A pod's first setup requires a response from the API. Later setups use `checkHolds`, which passes if
     // the API is slow or unreachable.
-    await (this.#hasCheckedPathHolds ? this.checkHolds(pod) : throwIfPathsHeld(context.client, files, pod));
+    await (this.#hasCheckedPathHolds ? this.#checkHolds(pod) : throwIfPathsHeld(context.client, files, pod));
     this.#hasCheckedPathHolds = true;
+    await this.#checkMounts(pod);
     const certificates = await this.#certificates.prepare(pod);
     const sources = {
       ...(await readSources(context, pod, podIp, (currentPod) => this.#tokens.fetch(currentPod))),
@@ -176,11 +179,37 @@ export class PodDirectory {
   }
 
   /**
-   * Throws VolumeError if one of the pod's volumes is on hold. Call it if a container starts some time after the
-   * volumes were prepared. If the API does not respond within a second, the check passes. Missing a hold is safe,
-   * because the component that placed the hold stops the pod before it changes the data.
+   * Throws VolumeError if one of the pod's volumes is on hold, or if a bind mount's disk is missing. Call it if a
+   * container starts some time after the volumes were prepared.
    */
   async checkHolds(pod: Observed<Pod>): Promise<void> {
+    await this.#checkHolds(pod);
+    // An unresponsive storage server must not block the pod's termination.
+    await Promise.race([this.#checkMounts(pod), this.#podContext.terminationRejection]);
+  }
+
+  async #checkMounts(pod: Observed<Pod>): Promise<void> {
+    await throwIfMountsMissing(this.#mountRecorder(pod), pod);
+    await this.#recordMounts(pod);
+  }
+
+  async #recordMounts(pod: Observed<Pod>): Promise<void> {
+    this.#hasRecordedMounts = true;
+    await recordMountsOfPod(this.#mountRecorder(pod), pod).catch((error: unknown) => {
+      this.#podContext.log.warn("cannot record the disks of the pod's bind mounts", { error: describeError(error) });
+    });
+  }
+
+  #mountRecorder({ spec }: Observed<Pod>): MountRecorder {
+    const { files, kubeletRoot } = this.#podContext.context;
+    return { files, kubeletRoot, nodeName: spec.nodeName ?? "" };
+  }
+
+  /**
+   * If the API does not respond within a second, the check passes. Missing a hold is safe, because the component that
+   * placed the hold stops the pod before it changes the data.
+   */
+  async #checkHolds(pod: Observed<Pod>): Promise<void> {
     const { context, podDirectory } = this.#podContext;
     const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
     if (storageVolumes.length === 0 && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
@@ -281,6 +310,8 @@ export class PodDirectory {
    */
   async refresh(pod: Observed<Pod>, podIp: string): Promise<number | undefined> {
     const { context, podDirectory, log, terminationSignal } = this.#podContext;
+    // An earlier version may have started the pod. This is not awaited, because a share can hang.
+    if (!this.#hasRecordedMounts) void this.#recordMounts(pod);
     const apiVolumes = mountedVolumes(pod).filter(hasContentFromApi);
     const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));
     if (apiVolumes.length + storageVolumes.length === 0) return undefined;

@@ -6,6 +6,7 @@
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
 import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts";
+import { serveBindMountAdoption } from "../../data/volumes/move/adopt_bind_mounts.ts";
 import {
   type ClusterPlan,
   clusterPlanFile,
@@ -25,6 +26,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { mutableCopy } from "../../kinds/kind.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
+import { findMissingMount } from "../../node/volumes/bind_mounts.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import { readPathHolds } from "../../node/volumes/path_holds.ts";
 import { formatHexId } from "../../store/membership/members_file.ts";
@@ -41,6 +43,8 @@ export function registerRestoreHandlers(context: VolumeContext, trash: Trash, { 
   const { nodeName, dataDir, localStoragePath } = config;
   const log = env.log.with({ area: "restore" });
   const { restic, restoreFiles: files, clock, random, pool } = env;
+  const host = { files: env.podFiles, kubeletRoot: new KubeletRoot(dataDir), nodeName };
+  serveBindMountAdoption(handlers, host);
   if (restic === undefined || files === undefined) return;
   const docker = env.dockerVolumes?.(clusterUid);
   const isInUse = async ({ volume, dockerVolume }: Target) => {
@@ -63,6 +67,7 @@ export function registerRestoreHandlers(context: VolumeContext, trash: Trash, { 
   serveHostPathRestore(handlers, {
     ...{ nodeName, restic, files, clock, random, trash, log, replayLog },
     protectedDirectories,
+    findMissingMount: (path) => findMissingMount(host, path),
     findPodsUsingPath: (path) => findPathUse({ nodeName, client, runtime, files }, path),
     // A hold keeps pods from using a path while its data is being restored.
     isHeld: async (path) => (await readPathHolds(client, nodeName)).some((hold) => hold.path === path),

@@ -1,6 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { releaseHold } from "../../../data/volumes/hold/hold.ts";
 import { adoptDirectory } from "../../../data/volumes/move/adopt.ts";
+import { adoptBindMountsOperation } from "../../../data/volumes/move/adopt_bind_mounts.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -11,9 +13,12 @@ export function define(cli: Cli) {
   const cancelOption = new Option("--cancel", "Cancel an interrupted adoption, and let the pods start again");
   return new Command()
     .description(
-      "Point a local volume at a directory that already has its data, such as after a node was renamed or restored. No data is copied or deleted",
+      "Point a local volume at a directory that already has its data, such as after a node was renamed or restored, or accept that a bind mount has left its disk. No data is copied or deleted",
     )
-    .argument("<claim>", "PersistentVolumeClaim, or pv/NAME")
+    .argument(
+      "<claim>",
+      "PersistentVolumeClaim, pv/NAME, or the absolute path of a bind mount or of a directory above it",
+    )
     .option("--node <node>", "Node that has the directory")
     .option(
       "--path <directory>",
@@ -24,9 +29,14 @@ export function define(cli: Cli) {
     .addOption(cancelOption.conflicts(["node", "path", "allowEmpty", "force"]))
     .addHelpText(
       "after",
-      "\nExamples:\n  wherry volume adopt data-db-0 -n shop --node node4\n  wherry volume adopt data-db-0 -n shop --node node2 --path /srv/rescued/db",
+      "\nExamples:\n  wherry volume adopt data-db-0 -n shop --node node4\n  wherry volume adopt data-db-0 -n shop --node node2 --path /srv/rescued/db\n  wherry volume adopt /mnt/nas/db",
     )
     .action(async (claim, { node, cancel, ...flags }) => {
+      if (claim.startsWith("/")) {
+        if (cancel || flags.force || flags.path !== undefined)
+          throw new UsageError("--path, --force and --cancel cannot be used with a bind mount");
+        return adoptBindMounts(cli, claim, node, flags.allowEmpty);
+      }
       if (node === undefined && !cancel) throw new UsageError("specify the node that has the directory with --node");
       const cluster = await connectVolumeCluster(cli);
       const volume = await resolveVolumeArgument(cli, cluster.client, claim);
@@ -43,4 +53,16 @@ export function define(cli: Cli) {
       });
       await cli.print(`volume "${claim}" uses ${path} on ${node}`);
     });
+}
+
+async function adoptBindMounts(cli: Cli, path: string, node: string | undefined, allowEmpty: boolean | undefined) {
+  const { client, nodeRpc } = await connectVolumeCluster(cli);
+  const nodeNames = node ? [node] : (await client.listAll(nodeKind)).items.map(({ metadata }) => metadata.name);
+  const [nodeName] = nodeNames;
+  if (nodeName === undefined || nodeNames.length > 1)
+    throw new UsageError("specify the node that has the bind mount with --node");
+  const { paths } = await nodeRpc.call(nodeName, adoptBindMountsOperation, { path, allowEmpty });
+  if (paths.length === 0)
+    throw new Error(`nothing was adopted, because no bind mount in ${path} on ${nodeName} is missing its disk`);
+  for (const adopted of paths) await cli.print(`bind mount ${adopted} uses the files that are now on ${nodeName}`);
 }

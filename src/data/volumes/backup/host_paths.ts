@@ -5,6 +5,8 @@
 
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { PodFiles } from "../../../node/host.ts";
+import { KubeletRoot } from "../../../node/kubelet_root.ts";
+import { findMissingMount, mountPointOf } from "../../../node/volumes/bind_mounts.ts";
 import {
   exactExcludePattern,
   isBelow,
@@ -12,6 +14,7 @@ import {
   isWithin,
   restoreDirectoryName,
 } from "../../../wherry_api/storage/host_paths.ts";
+import { describeMissingMount } from "../../../wherry_api/storage/missing_mount.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { StorageJob } from "./operations.ts";
 
@@ -37,7 +40,9 @@ export async function inspectHostPath(
   job: Extract<StorageJob, { kind: "path" }>,
   destinationUrl: string,
 ): Promise<InspectedPath> {
-  const { files, runtime } = effects;
+  const { files, runtime, nodeName } = effects;
+  const missing = await findMissingMount({ files, nodeName, kubeletRoot: new KubeletRoot(effects.dataDir) }, job.path);
+  if (missing !== undefined) throw new BackupError(describeMissingMount(missing));
   const path = await files.resolve(job.path);
   const reasonPrefix = path === job.path ? "it is" : `it is a link to ${path}, which is`;
   if (isSystemPath(path)) return { skipped: `${reasonPrefix} part of the host's system` };
@@ -65,13 +70,6 @@ export async function inspectHostPath(
 /** The exclude patterns for every bind mount and host path. They match only Wherry's own files. */
 export const standardExcludes = [restoreDirectoryName];
 
-/** Mount points identify a disk better than device numbers, which can change at every boot. */
-async function mountPointOf(files: PathEffects["files"], path: string): Promise<string> {
-  for (let directory = path; directory.length > 1; directory = directory.slice(0, directory.lastIndexOf("/")))
-    if (await files.isMounted(directory)) return directory;
-  return "/";
-}
-
 /**
  * Returns the mount point that contains `path`. Throws BackupError if the path is missing, or if it has lost its data
  * and is not known to be on the same disk. On the same disk, a path that empties, such as an inbox, is no error.
@@ -84,7 +82,7 @@ export async function checkDataExists(
   const kind = await files.kindOf(path);
   if (kind === undefined)
     throw new BackupError(`${path} does not exist on node ${nodeName}: mount its disk, or restore it`);
-  const mountPoint = await mountPointOf(files, await files.resolve(path));
+  const mountPoint = await mountPointOf(files, path);
   if (!mustHaveFiles || lastMountPoint === mountPoint) return mountPoint;
   const isEmpty =
     kind === "directory"

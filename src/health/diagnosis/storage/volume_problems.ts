@@ -3,6 +3,8 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
+import { adoptPathCommand, MissingMount, missingMountAnnotation } from "../../../wherry_api/storage/missing_mount.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
 import { quoted, wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
@@ -26,13 +28,13 @@ import type { StorageState, VolumeProblem } from "./storage_state.ts";
 export function volumeCauses(state: StorageState): Cause[] {
   return [
     ...[...unavailableNodeProblems(state), ...lostHolderProblems(state)].filter(({ pods }) => pods.length > 0),
-    ...missingDirectoryProblems(state),
+    ...missingDataProblems(state),
   ].map(({ cause }) => cause);
 }
 
 /** Returns findings for unusable volumes. Unlike `volumeCauses`, this includes PVCs that no pod currently uses. */
 export function volumeFindings(state: StorageState): Finding[] {
-  return [...unavailableNodeProblems(state), ...lostHolderProblems(state), ...missingDirectoryProblems(state)].map(
+  return [...unavailableNodeProblems(state), ...lostHolderProblems(state), ...missingDataProblems(state)].map(
     ({ cause, about, pods, riskSuffix, hint, endsByItself, subject }) => ({
       id: cause.id,
       about,
@@ -161,8 +163,14 @@ const missingPathPattern = /for volume "([^"]+)" : path "(.+)" does not exist$/;
 /** The reasons that a container may report while it waits for a mount. */
 const mountWaitReasons = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
 
-function missingDirectoryProblems({ pods, volumes = [], events = [] }: StorageState): VolumeProblem[] {
-  const blockedPods = pods.flatMap((pod) => {
+const missingDataProblems = (state: StorageState) => [
+  ...missingDirectoryProblems(state),
+  ...missingMountProblems(state),
+];
+
+/** Lists the pods that wait for a mount, each with its newest FailedMount event. */
+function failedMounts({ pods, events = [] }: StorageState) {
+  return pods.flatMap((pod) => {
     const { name, namespace, uid } = pod.metadata;
     const node = pod.spec.nodeName;
     if (!node || isReady(pod) || isSucceededOrDeleting(pod)) return [];
@@ -170,9 +178,46 @@ function missingDirectoryProblems({ pods, volumes = [], events = [] }: StorageSt
     const event = eventsOf({ events }, "Pod", name, "FailedMount").find(
       ({ involvedObject }) => involvedObject.namespace === namespace && (involvedObject.uid ?? uid) === uid,
     );
-    const [evidence, volume, path] = missingPathPattern.exec(event?.message ?? "") ?? [];
-    if (event === undefined || evidence === undefined || volume === undefined || path === undefined) return [];
-    return hasMountedSince(pod, lastSeenMs(event)) ? [] : [{ pod, node, volume, path, evidence: event.message }];
+    return event === undefined || hasMountedSince(pod, lastSeenMs(event)) ? [] : [{ pod, node, event }];
+  });
+}
+
+function missingMountProblems(state: StorageState): VolumeProblem[] {
+  const blockedPods = failedMounts(state).flatMap(({ pod, node, event }) => {
+    const missing = tryParseJsonAs(MissingMount, event.metadata.annotations?.[missingMountAnnotation]);
+    return missing === undefined ? [] : { pod, missing: { ...missing, node } };
+  });
+  const groups = Map.groupBy(blockedPods, ({ missing }) => `${missing.node}:${missing.path}`);
+  return [...groups].flatMap(([about, group]): VolumeProblem[] => {
+    const missing = group[0]?.missing;
+    if (missing === undefined) return [];
+    const { path, mountPoint, node } = missing;
+    const ifMoved = `you have moved the data, run "${adoptPathCommand(missing)}"`;
+    const problem: VolumeProblem = {
+      about,
+      subject: `the bind mount ${path}`,
+      pods: group.map(({ pod }) => pod),
+      cause: {
+        id: "VolumeDirectoryMissing",
+        summary: `the disk of the bind mount ${path} is not mounted at ${mountPoint} on the server ${node}`,
+        evidence: undefined,
+        remedy: {
+          text: `The container waits, so that it does not start on empty data, and starts when the disk is back. If ${ifMoved}. To mount the disk, run on ${node}`,
+          command: `mount ${quoted(mountPoint)}`,
+        },
+      },
+      riskSuffix: " until the disk is back",
+      hint: `on ${node}; if ${ifMoved}`,
+    };
+    return [problem];
+  });
+}
+
+function missingDirectoryProblems(state: StorageState): VolumeProblem[] {
+  const { volumes = [] } = state;
+  const blockedPods = failedMounts(state).flatMap(({ pod, node, event }) => {
+    const [, volume, path] = missingPathPattern.exec(event.message ?? "") ?? [];
+    return volume === undefined || path === undefined ? [] : [{ pod, node, volume, path, evidence: event.message }];
   });
   return [...Map.groupBy(blockedPods, ({ volume }) => volume).values()].flatMap((group): VolumeProblem[] => {
     const [first] = group;

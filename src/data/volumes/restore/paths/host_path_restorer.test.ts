@@ -76,6 +76,7 @@ function nodeWithBackup(
     protectedDirectories: async () => [`${testRoot}/wherry`],
     findPodsUsingPath: async () => ({ podUids: [] }),
     isHeld: async () => true,
+    findMissingMount: async () => undefined,
     ...{ clock: realClock, random: new SeededRandom(1), log, ...options },
   });
   const snapshot = { id: "a", time: "", tags: [], root: "saved" };
@@ -87,6 +88,15 @@ function nodeWithBackup(
   };
   return { node, restore };
 }
+
+test("neither inspects nor restores a path whose disk is not mounted", async () => {
+  const path = `${testRoot}/nas/db`;
+  const findMissingMount = async () => ({ path, mountPoint: `${testRoot}/nas`, node: "n1" });
+  const { node, restore } = nodeWithBackup({ rows: "saved" }, {}, { findMissingMount });
+  await expect(node.inspect({ path })).rejects.toThrow(`is not mounted at ${testRoot}/nas`);
+  await expect(restore({ path })).rejects.toThrow(`wherry volume adopt ${path} --node n1`);
+  expect(readdirSync(testRoot)).toEqual([]);
+});
 
 test("moves a replaced directory or file to the trash, from where it can be restored", async () => {
   for (const name of ["", "sub/file"]) {

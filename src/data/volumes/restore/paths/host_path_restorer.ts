@@ -14,6 +14,7 @@ import {
   isWithin,
   restoreDirectoryName,
 } from "../../../../wherry_api/storage/host_paths.ts";
+import { describeMissingMount, type MissingMount } from "../../../../wherry_api/storage/missing_mount.ts";
 import type { Restic } from "../../backup/restic.ts";
 import { parentOf } from "../../paths.ts";
 import type { Trash } from "../../trash/trash.ts";
@@ -51,6 +52,7 @@ export interface HostPathRestorerOptions {
   readonly findPodsUsingPath: (path: string) => Promise<{ podUids: string[]; running?: string | undefined }>;
   /** Whether the path has a hold, which keeps pods that use it from starting during a restore. */
   readonly isHeld: (path: string) => Promise<boolean>;
+  readonly findMissingMount: (path: string) => Promise<MissingMount | undefined>;
   readonly replayLog?: ReplayLog;
   readonly clock: Clock;
   readonly random: Random;
@@ -267,7 +269,9 @@ export class HostPathRestorer {
 
   /** Resolves symbolic links in the path. Throws if a restore must not write there. */
   async #resolveSafeTarget(path: string): Promise<string> {
-    const { files, nodeName, protectedDirectories } = this.#options;
+    const { files, nodeName, protectedDirectories, findMissingMount } = this.#options;
+    const missing = await findMissingMount(path);
+    if (missing !== undefined) throw nothingChangedError(describeMissingMount(missing));
     const target = await files.resolve(path);
     const unsafePathError = (why: string) => {
       const subject = target === path ? "it" : `it resolves to ${target}, which`;
