@@ -28,6 +28,7 @@ export const operations: readonly NodeOperation[] = [
     "wal-newest": "Names the newest segments that the node has stored",
     "restore-fork-space": "Removes the stages of interrupted forks, and reports the free space",
     "restore-stage-copy": "Copies a host path beside a fork's new volume",
+    "restore-stage-trashed": "Links a file of the trash beside the volume that it came from",
     "restore-stage": "Writes a saved volume beside its target",
     "restore-dump": "Returns a saved dump",
     health: "Reports the state of the node's storage",

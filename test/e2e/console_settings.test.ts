@@ -195,8 +195,8 @@ test("a deletion without every permission changes nothing, and a project's volum
   await checkLayout("delete");
   await confirm("Delete app", "shop");
   await until("the project is gone", async () => (await objects()) === "service/kubernetes");
-  await until("the volume is in the trash", async () =>
-    (await ui.server.wherry("undelete", "--list")).stdout.includes("files"),
+  await until("the app and its volume are in the trash", async () =>
+    /app\/shop +deleted +1\/1/.test((await ui.server.wherry("undelete", "--list")).stdout),
   );
 });
 

@@ -1,6 +1,7 @@
 /** Removes a Compose project or individual apps, for `compose down`, `delete -f` and the web console. */
 
 import { noteOf } from "../../wherry_api/deploy/note.ts";
+import type { TrashAppRequest } from "../../wherry_api/storage/app_trash.ts";
 import { objectName } from "../compose/names.ts";
 import { type ApplyResult, requireApproved, withErrorCollection } from "./apply.ts";
 import type { DeployContext } from "./context.ts";
@@ -19,11 +20,18 @@ import { podTemplateOf } from "./plan/usage.ts";
 import type { Preview, PreviewOptions } from "./preview.ts";
 import { observeRemoval } from "./record/observe.ts";
 import type { DeploymentId, RecordedMount } from "./record/record.ts";
+import { recordName } from "./record/store.ts";
 import { deleteReleases } from "./releases/content.ts";
 import { recordPodStates } from "./releases/recorder.ts";
-import { savedSettingsSecretName } from "./route/protocol.ts";
+import { generatedValuesSecret, savedSettingsSecretName } from "./route/protocol.ts";
+import { trashApp, trashedAppNote, untrashedAppNote } from "./trash_app.ts";
 
 export type RemovalOptions = Pick<PreviewOptions, "digest" | "graceSeconds">;
+
+export interface RemovalResult extends Omit<ApplyResult, "isComplete"> {
+  /** Whether `wherry undelete app` can bring the app back. */
+  readonly isInTrash: boolean;
+}
 
 export async function previewRemoval(context: DeployContext, request: RemovalRequest): Promise<Preview> {
   return (await checkRemoval(context, request, {})).preview;
@@ -34,7 +42,7 @@ export async function applyRemoval(
   baseContext: DeployContext,
   given: RemovalRequest,
   options: RemovalOptions = {},
-): Promise<Omit<ApplyResult, "isComplete">> {
+): Promise<RemovalResult> {
   const { context, errors } = withErrorCollection(baseContext);
   const { namespace, project: name } = given;
   const app = name === undefined ? undefined : { namespace, name };
@@ -51,6 +59,8 @@ export async function applyRemoval(
     for (const note of data && lost ? dataNotes(data, lost) : []) await context.report(note);
     const removed = fullyRemovedDeployments(checkedPlan, request);
     const apps = request.forgets ? removed.map((id) => id.name) : [];
+    const forgotten = forgottenApp(checkedPlan, request, removed);
+    const isInTrash = forgotten !== undefined && (await trashApp(lockedContext, forgotten));
     return withoutInvitations(context, { namespace, apps }, async () => {
       if (name !== undefined && checkedPlan.plan.record !== undefined)
         await recordPodStates(lockedContext, checkedPlan.plan.record.id);
@@ -64,9 +74,25 @@ export async function applyRemoval(
         await deleteGeneratedValues(lockedContext.api, { namespace, name });
       if (errors.length === 0) for (const id of removed) await deleteReleases(lockedContext.api, id);
       if (isFullyRemoved) await endAccess(lockedContext, namespace, checkedPlan);
-      return { isOk: errors.length === 0, errors, preview: checkedPlan.preview, record };
+      if (forgotten !== undefined) await context.report(isInTrash ? trashedAppNote(forgotten) : untrashedAppNote);
+      return { isOk: errors.length === 0, errors, preview: checkedPlan.preview, record, isInTrash };
     });
   });
+}
+
+/** Describes the app that the request removes permanently, if it does. */
+function forgottenApp(
+  checkedPlan: CheckedPlan,
+  { namespace, project, workloads, forgets }: RemovalRequest,
+  removed: readonly DeploymentId[],
+): TrashAppRequest | undefined {
+  const name = removed[0]?.name ?? (project === undefined ? workloads?.[0]?.name : undefined);
+  const deleted = checkedPlan.plan.steps.flatMap((step) => (step.type === "delete" ? refOf(step.target) : []));
+  if (!forgets || name === undefined || deleted.length === 0) return undefined;
+  const objects = deleted.map((one) => ({ kind: one.kind, name: one.name }));
+  if (project !== undefined && !mayLeaveDataBehind(checkedPlan))
+    objects.push({ kind: "Secret", name: generatedValuesSecret(objectName(project)) });
+  return { namespace, name, objects, records: removed.map(recordName) };
 }
 
 /**

@@ -59,7 +59,7 @@ export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFla
   // The line below covers the saved variables.
   await printKeptObjects(cli, { ...result, kept: result.kept.filter(({ object }) => object.kind !== "Secret") });
   for (const { name } of deletedObjectsOf(result).filter(isClaim))
-    if (!skipsTrash(result, name))
+    if (!result.isInTrash && !skipsTrash(result, name))
       await showNotices(
         cli,
         noteOf`VolumeInTrash: to get the volume back, run: ${wherryCommand(["undelete", "pvc", name], id.namespace)}`,
@@ -111,8 +111,8 @@ function consequences(
   return [
     ...(names.length > 0 ? [`Services to remove: ${names.join(", ")}`] : []),
     volumes ? `Volumes to delete: ${claims.join(", ") || "none"}` : "The volumes, variables and releases stay.",
-    ...(forgets ? ["The variables, passwords and releases are deleted, and cannot be brought back."] : []),
-    ...(forgets && source ? [`The Git source ${source} is deleted, with its credentials.`] : []),
+    ...(forgets ? ["The variables and releases go to the trash too, unless it is turned off."] : []),
+    ...(forgets && source ? [`The Git source ${source} goes with them.`] : []),
     ...preview.notes.map((note) => `warning: ${note}`),
   ].join("\n");
 }

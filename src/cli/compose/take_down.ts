@@ -141,10 +141,10 @@ export async function performRemoval(
   context: DeployContext,
   request: RemovalRequest,
   graceSeconds?: number,
-): Promise<Preview> {
-  const { isOk, preview } = await withAllowFlagHints(applyRemoval(context, request, { graceSeconds }));
+): Promise<Preview & { readonly isInTrash: boolean }> {
+  const { isOk, preview, isInTrash } = await withAllowFlagHints(applyRemoval(context, request, { graceSeconds }));
   if (!isOk) throw new ExitError(1);
-  return preview;
+  return { ...preview, isInTrash };
 }
 
 export async function printNotes(cli: Cli, { notes }: Preview): Promise<void> {

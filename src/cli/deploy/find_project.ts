@@ -25,12 +25,14 @@ import {
   readForLookup,
 } from "../compose/definition.ts";
 import {
+  listObjects,
   projectExists,
   resolveTarget,
   type TargetProject,
   type TargetWithFiles,
   warnAboutOverriddenVariables,
   withGeneratedValues,
+  workloadKinds,
 } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
@@ -148,6 +150,8 @@ async function checkNameIsUnambiguous(
   const id = { type: "compose", name, namespace } as const;
   const record = await readRecord(api, id);
   if (record?.owner.type === "source" || !(await projectExists(cli, target))) return;
+  // Only undeleted volumes are left, which wait for this deploy.
+  if (record === undefined && (await listObjects(cli, target, workloadKinds)).length === 0) return;
   // The Compose commands save no settings, but their releases name the directory.
   if ((await readSavedDefinition(api, id))?.origin?.directory === directory) return;
   const origin = saved?.directories.length

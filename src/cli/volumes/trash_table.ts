@@ -4,6 +4,7 @@
  */
 
 import { describeKeepReason } from "../../cluster/inventory/gate.ts";
+import { listDeletionRecords } from "../../data/volumes/trash/deletion_records.ts";
 import {
   type Deletion,
   type NodeTrashedFiles,
@@ -18,10 +19,11 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { rejectEmptyNamespace } from "../global_flags.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";
+import { connectVolumeCluster } from "./volume_cluster.ts";
 
 /**
- * Parses the arguments that name a deleted item. Accepts "TYPE NAME" and "TYPE/NAME" for a namespace or a PVC, and
- * "path DIRECTORY" for an absolute host path.
+ * Parses the arguments that name a deleted item. Accepts "TYPE NAME" and "TYPE/NAME" for an app, a namespace or a
+ * PVC, "path DIRECTORY" for an absolute host path, and "file VOLUME/FILE" for a part of a volume.
  */
 export async function parseTrashTarget(cli: Cli, first: string, second: string | undefined) {
   if (first === "path") {
@@ -29,14 +31,31 @@ export async function parseTrashTarget(cli: Cli, first: string, second: string |
     rejectEmptyNamespace(cli.flags);
     return { kind: "path", namespace: (await cli.session()).namespace, name: second.replace(/\/+$/, "") } as const;
   }
+  const file = first === "file" ? second : /^file\/(.*)/s.exec(first)?.[1];
+  if (file) {
+    rejectEmptyNamespace(cli.flags);
+    return { kind: "file", namespace: (await cli.session()).namespace, name: file.replace(/^\/+|\/+$/g, "") } as const;
+  }
   const [type = "", name, ...extraArgs] = [...first.split("/"), ...(second === undefined ? [] : [second])];
   const isNamespace = /^(ns|namespaces?)$/.test(type);
-  if (!isNamespace && !/^(pvcs?|persistentvolumeclaims?)$/.test(type))
-    throw new UsageError(`the trash has no objects of type "${type}": use namespace, pvc or path`);
+  if (!isNamespace && !/^(apps?|file|pvcs?|persistentvolumeclaims?)$/.test(type))
+    throw new UsageError(`the trash has no objects of type "${type}": use app, namespace, pvc, path or file`);
   if (!name || extraArgs.length > 0) throw new UsageError(`give one name, as in "${type} NAME"`);
   if (isNamespace) return { kind: "namespace", namespace: name, name } as const;
   rejectEmptyNamespace(cli.flags);
+  if (type.startsWith("app")) return { kind: "app", namespace: await namespaceOfApp(cli, name), name } as const;
   return { kind: "pvc", namespace: (await cli.session()).namespace, name } as const;
+}
+
+/** As in other commands, an app's name is enough if only one namespace has it. */
+async function namespaceOfApp(cli: Cli, name: string): Promise<string> {
+  if (cli.flags.namespace !== undefined) return cli.flags.namespace;
+  const { summaries } = await listDeletionRecords((await connectVolumeCluster(cli)).client);
+  const apps = summaries.filter((each) => each.kind === "app" && each.name === name);
+  const namespaces = [...new Set(apps.map(({ namespace }) => namespace))];
+  if (namespaces.length > 1)
+    throw new UsageError(`the trash has an app ${name} of the namespaces ${namespaces.join(", ")}: choose one with -n`);
+  return namespaces[0] ?? (await cli.session()).namespace;
 }
 
 export function trashTable(
@@ -87,7 +106,7 @@ export async function printTrashTable(
     const { id, keptBecause, entries } = deletion;
     if (keptBecause === undefined) continue;
     const unclaimedEntry = entries.find(
-      ({ volume, hostPath }) => hostPath === undefined && !volume.spec.claimRef?.name,
+      ({ volume, hostPath, file }) => (hostPath ?? file) === undefined && !volume.spec.claimRef?.name,
     );
     const recoveryHint = unclaimedEntry
       ? `copy it from ${unclaimedEntry.path} on node ${unclaimedEntry.nodeName}`

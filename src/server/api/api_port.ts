@@ -143,7 +143,10 @@ export async function serveApi(
     upgrades: options.upgrades,
     images: options.images,
     runVolumeOperation: rpc.route,
-    routes: withCallerClient([...createCallerRoutes(api, env, lifecycle, clientAs), ...options.routes], clientAs),
+    routes: withCallerClient(
+      [...createCallerRoutes(api, config, env, lifecycle, clientAs), ...options.routes],
+      clientAs,
+    ),
     checks: healthChecks({
       store: datastore.store,
       clock,

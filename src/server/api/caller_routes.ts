@@ -15,6 +15,8 @@ import { alertsPath } from "../../wherry_api/cluster/alerts.ts";
 import { limitBoundsPath } from "../../wherry_api/deploy/limit_values.ts";
 import { appsDomainPath } from "../../wherry_api/networking/apps_domain.ts";
 import { ceilingNodeOf, ceilingsPath } from "../../wherry_api/node/memory_ceiling.ts";
+import { trashAppPath } from "../../wherry_api/storage/app_trash.ts";
+import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { ApiServer } from "./api_server.ts";
 import type { IdentityClientFactory } from "./identity_client.ts";
@@ -43,6 +45,7 @@ export interface CallerRoutesEnv extends Env {
 /** Returns the routes. Each route loads its code on first use. */
 export function createCallerRoutes(
   { admin: client, core }: Pick<ApiServer, "admin" | "core">,
+  { trashRetentionMs: retentionMs }: Pick<Config, "trashRetentionMs">,
   env: CallerRoutesEnv,
   lifecycle: Lifecycle,
   clientAs: IdentityClientFactory,
@@ -74,6 +77,14 @@ export function createCallerRoutes(
       path: alertsPath,
       handle: async (request, { api }) =>
         (await import("../alerts/alert_route.ts")).serveAlerts(env.clock, request, api),
+    },
+    {
+      path: trashAppPath,
+      handle: async (request, caller) => {
+        const { serveTrashApp } = await import("../volumes/trash_app_route.ts");
+        const { clock, log } = env;
+        return serveTrashApp({ api: { admin: client, core }, clock, log, retentionMs }, request, caller.identity);
+      },
     },
     publicFact(appsDomainPath, async (api) =>
       (await import("../../apps/deploy/settings/auto_host.ts")).findAppsDomain(api),

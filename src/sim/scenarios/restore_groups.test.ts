@@ -142,6 +142,22 @@ test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
     }),
 );
 
+test("a file that a restore has replaced is undeleted by its name, even after an interruption", () =>
+  simulate(1, async (sim) => {
+    const { wherry, startCommand, contentsAfterRestart } = await startBackedUpDatabase(sim);
+    const output = await wherry("restore /mnt/backups -n shop --volume data --path f --in-place");
+    expect(output).toContain("wherry undelete file data/f -n shop");
+    expect(await contentsAfterRestart()).toEqual(["old new"]);
+    expect(await wherry("undelete --list")).toContain("file/data/f");
+    await wherry("undelete file data/f -n shop");
+    expect(await contentsAfterRestart()).toEqual(["new new"]);
+    const [, id] = /^(\w+) +shop +file/m.exec(await wherry("undelete --list")) ?? [];
+    await sim.clock.complete(startCommand("undelete file f -n shop", { killAfterMs: 300 }), 60_000);
+    await sim.clock.advance(10_000);
+    await wherry(`undelete file f -n shop --id ${id}`);
+    expect(await contentsAfterRestart()).toEqual(["old new"]);
+  }));
+
 test("a restore that would mix data from different times is rejected, unless the user allows it", () =>
   simulate(1, async (sim) => {
     const { wherry, runExpectingFailure, apply, remove, contentsAfterRestart, write, archive } =

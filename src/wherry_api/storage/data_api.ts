@@ -58,7 +58,7 @@ export interface VolumeSummary {
 export interface TrashItem {
   readonly id: string;
   /** "files" are what a stopped container wrote outside its volumes. They cannot be undeleted. */
-  readonly kind: "namespace" | "pvc" | "path" | "files";
+  readonly kind: "namespace" | "app" | "pvc" | "path" | "file" | "files";
   readonly namespace: string;
   readonly name: string;
   /** Why the item is in the trash: "deleted", or the name of the operation that replaced the data. */

@@ -9,13 +9,13 @@ export function define(cli: Cli) {
   return new Command()
     .description("Remove an app or one service, after asking. Its volumes and variables stay for the next deploy")
     .argument("<app>", selectionHelp)
-    .option("--volumes", "Also delete the volumes, which go to the trash, and the whole app's variables and releases")
+    .option("--volumes", "Also put the volumes into the trash, with the whole app's variables and releases")
     .option("-y, --yes", "Do not ask for confirmation")
     .addOption(allowOption)
     .addOption(eventsOption("removed"))
     .addHelpText(
       "after",
-      "\nIf a Git source deploys the app, it is paused. With --volumes, it is removed.\n\nExamples:\n  wherry remove shop\n  wherry remove shop --volumes",
+      '\nIf a Git source deploys the app, it is paused. With --volumes, it is removed, and "wherry undelete app NAME" brings everything back.\n\nExamples:\n  wherry remove shop\n  wherry remove shop --volumes',
     )
     .action(async (argument, flags) =>
       removeApp(cli, await selectForChange(cli, argument, { mayBeGone: flags.volumes }), flags),

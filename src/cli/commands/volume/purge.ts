@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
 import { readLines } from "../../../client/rest/watch.ts";
-import { isMissingPrimaryData, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
+import { type Deletion, isMissingPrimaryData, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
 import { purgeFromTrash } from "../../../data/volumes/trash/operations.ts";
-import { selectForPurge } from "../../../data/volumes/trash/purge_selection.ts";
+import { claimOfApp, selectForPurge } from "../../../data/volumes/trash/purge_selection.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
@@ -14,8 +14,11 @@ export function define(cli: Cli) {
     .description(
       "Permanently delete volumes, and the objects that were kept with them, from the trash. This includes the files that were saved from containers, and data that never expires, such as data that a restore from a backup replaced",
     )
-    .argument("[type]", "namespace (includes its saved files, and claims that were deleted separately), pvc or path")
-    .argument("[name]", "Name of the deleted namespace or claim, or the path")
+    .argument(
+      "[type]",
+      "namespace (includes its saved files, and claims that were deleted separately), app, pvc, path or file",
+    )
+    .argument("[name]", "Name of the namespace, app or claim, the path, or VOLUME/FILE")
     .option("--id <id>", 'Purge one entry, as listed by "wherry volume list --trash"')
     .option("--all", "Purge the trash of all namespaces, or of the one given with -n")
     .option("-y, --yes", "Do not ask for confirmation")
@@ -31,10 +34,13 @@ export function define(cli: Cli) {
       const isInScope = (each: { readonly id: string; readonly namespace: string }) =>
         (id === undefined || each.id === id) && (namespace === undefined || each.namespace === namespace);
       const isWholeNamespace = target === undefined || target.kind === "namespace";
-      const { trash, selected, pendingIds } = await selectForPurge(
-        { ...cluster, print: cli.print, warn: cli.warn },
-        (each) => isInScope(each) && (isWholeNamespace || (each.kind === target.kind && each.name === target.name)),
-      );
+      const select = (each: Deletion) => {
+        if (!isInScope(each)) return undefined;
+        if (isWholeNamespace || (each.kind === target.kind && each.name === target.name)) return each;
+        return target.kind === "pvc" && each.kind === "app" ? claimOfApp(each, target.name) : undefined;
+      };
+      const context = { ...cluster, print: cli.print, warn: cli.warn };
+      const { trash, selected, pendingIds } = await selectForPurge(context, select);
       await warnAboutUnreachableNodes(cli, trash);
       const files = isWholeNamespace ? trash.savedFiles.filter(isInScope) : [];
       const isEmpty = selected.length + files.length === 0;

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { listDeletions } from "../../../data/volumes/trash/deletions.ts";
+import { hasWorkloads, listDeletions } from "../../../data/volumes/trash/deletions.ts";
 import { undelete } from "../../../data/volumes/trash/undelete.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -8,9 +8,9 @@ import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Bring back a deleted namespace or PersistentVolumeClaim with the data of its volumes")
-    .argument("[type]", "namespace, pvc, or path for a bind mount that a restore replaced")
-    .argument("[name]", "Name of the deleted namespace or claim, or the path")
+    .description("Bring back a removed app, a deleted namespace or volume, or data that a restore replaced")
+    .argument("[type]", "app, namespace or pvc; after a restore, path for a bind mount, or file for a part of a volume")
+    .argument("[name]", "Name of the app, namespace or claim, the path, or VOLUME/FILE")
     .option("--list", "List the trash of all namespaces, or of the one given with -n")
     .addOption(new Option("-o, --output <format>", "Output format of --list").choices(["json"]))
     .option("--id <id>", "Deletion to bring back, if the name is in the trash more than once")
@@ -21,24 +21,26 @@ export function define(cli: Cli) {
     .option("--allow-new-users", "Continue if the namespace was created again and has other users")
     .addHelpText(
       "after",
-      "\nExamples:\n  wherry undelete --list\n  wherry undelete namespace shop\n  wherry undelete pvc data-db-0 -n shop --replace",
+      "\nExamples:\n  wherry undelete --list\n  wherry undelete app shop\n  wherry undelete file data/uploads/logo.png -n shop\n  wherry undelete namespace shop\n  wherry undelete pvc data-db-0 -n shop --replace",
     )
     .action(async (type, name, { list, output, id, replace, partial, allowMixed, ...namespaceUndeleteFlags }) => {
-      // These two flags are valid only when undeleting a whole namespace.
+      // These two flags are valid only when undeleting a whole app or namespace.
       const usedNamespaceOnlyFlag = namespaceUndeleteFlags.allowNewUsers
         ? "--allow-new-users"
         : namespaceUndeleteFlags.allowSecondWriter && "--allow-second-writer";
-      const namespaceOnlyError = new UsageError(`${usedNamespaceOnlyFlag} can be used only with "namespace NAME"`);
+      const namespaceOnlyError = new UsageError(
+        `${usedNamespaceOnlyFlag} can be used only with "namespace NAME" or "app NAME"`,
+      );
       if (list) {
         if (usedNamespaceOnlyFlag) throw namespaceOnlyError;
         if (type !== undefined || id !== undefined || replace || partial || allowMixed)
           throw new UsageError("--list cannot be combined with a name, --id, --replace, --partial or --allow-mixed");
         return printTrash(cli, output === "json");
       }
-      if (type === undefined) throw new UsageError('give "namespace NAME" or "pvc NAME", or use --list');
+      if (type === undefined) throw new UsageError('give "app NAME", "namespace NAME" or "pvc NAME", or use --list');
       if (output !== undefined) throw new UsageError("--output can be used only with --list");
       const target = await parseTrashTarget(cli, type, name);
-      if (usedNamespaceOnlyFlag && target.kind !== "namespace") throw namespaceOnlyError;
+      if (usedNamespaceOnlyFlag && !hasWorkloads(target.kind)) throw namespaceOnlyError;
       const context = { ...(await connectVolumeCluster(cli)), print: cli.print, warn: cli.warn };
       if (!(await undelete(context, { ...target, id, replace, partial, allowMixed, ...namespaceUndeleteFlags })))
         throw new ExitError(1);

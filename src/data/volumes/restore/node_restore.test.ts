@@ -68,6 +68,7 @@ function createHost(overrides: Partial<NodeRestoreOptions> = {}) {
     pool: {} as Pool,
     isInUse: async () => false,
     trash: {
+      list: async () => [],
       markRestored: async () => {},
       async put({ path, volume }) {
         if (!fs.existsSync(path)) return undefined;
@@ -134,6 +135,32 @@ test.each([
   },
 );
 
+test("a replaced file comes back from the trash, with the modes of the directories that the volume has lost", async () => {
+  const entries: TrashEntry[] = [];
+  const trash: NodeRestoreOptions["trash"] = {
+    list: async () => entries,
+    markRestored: async () => {},
+    async put({ path, file }) {
+      if (!fs.existsSync(path)) return undefined;
+      const entry = { id: "1", file, path: `${path}-trashed` } as TrashEntry;
+      fs.renameSync(path, entry.path);
+      entries.push(entry);
+      return entry;
+    },
+  };
+  const { options, directory, restore } = createHost({ trash });
+  fs.chmodSync(join(directory, "orders"), 0o751);
+  await restore({ path: "orders/1" });
+  expect(entries).toMatchObject([{ file: { claim: "data", path: "orders/1" } }]);
+  fs.rmSync(join(directory, "orders"), { recursive: true });
+  const node = new NodeRestore(options);
+  const target = { volume: "pv", directory };
+  const { stageId } = await node.stageTrashedFile({ target, trashId: "1" });
+  await node.commit({ target, stageId, path: "orders/1", volume });
+  expect(readTree(directory)).toEqual({ "orders/1": "live 1", note: "live note" });
+  expect(fs.statSync(join(directory, "orders")).mode & 0o777).toBe(0o751);
+});
+
 test("preserves files that backups exclude, even if the restore crashes at any step", async () => {
   const excludes = ["/videos", "*.log"];
   const excludedFiles = { "videos/a": "film", "orders/x.log": "log", "new/deep/y.log": "log" };
@@ -148,7 +175,7 @@ test("preserves files that backups exclude, even if the restore crashes at any s
     const node = new NodeRestore({
       ...options,
       files: { ...files, rename: (from, to) => maybeCrash().then(() => files.rename(from, to)) },
-      trash: { markRestored: async () => {}, put: (item) => maybeCrash().then(() => trash.put(item)) },
+      trash: { ...trash, put: (item) => maybeCrash().then(() => trash.put(item)) },
     });
     hasCrashed = await restore({ excludes }, node).then(
       () => false,

@@ -26,6 +26,7 @@ import {
   type RestoreProgress,
   type StageRequest,
   type Target,
+  type TrashedFileRequest,
 } from "./operations.ts";
 import { longestExistingPrefix, replacePath } from "./replace_path.ts";
 import { checkFreeSpace, type ReplayLog, withProgress } from "./staging.ts";
@@ -35,7 +36,7 @@ export interface NodeRestoreOptions {
   readonly restic: Restic;
   readonly files: RestoreFiles;
   readonly directories: Pick<StorageDirectories, "setQuota">;
-  readonly trash: Pick<Trash, "put" | "markRestored">;
+  readonly trash: Pick<Trash, "put" | "list" | "markRestored">;
   readonly pool: Pool;
   /** Wherry's and Docker's own directories, which are never copied into a volume. */
   readonly protectedDirectories?: () => Promise<readonly string[]>;
@@ -154,7 +155,7 @@ export class NodeRestore {
   }
 
   stageCopy({ target: requested, path, entry }: CopyRequest) {
-    const { files, random, clock, protectedDirectories } = this.#options;
+    const { files, protectedDirectories } = this.#options;
     return this.#exclusively(requested.volume, async () => {
       const [target, source] = [await this.#resolve(requested), await files.resolve(path)];
       const protectedPaths = await Promise.all(
@@ -165,19 +166,37 @@ export class NodeRestore {
         throw restoreError(
           `${source} overlaps the files of the system, Wherry or Docker. Leave the mount out with the label wherry.io/backup-skip-mounts`,
         );
-      try {
-        const [directory, id] = [await this.#createStage(target, 0), Buffer.from(random.bytes(8)).toString("hex")];
-        const root = `${directory}/${id}`;
+      return this.#stageLocalData(target, async (root) => {
         await files.makeDirectory(root);
         await files.copyTree(source, entry === undefined ? root : `${root}/${entry}`);
-        await files.sync(directory);
-        this.#stages.set(target.volume, { id, target, directory, root, excludes: [], stagedAtMs: clock.monotonicMs() });
-        return { stageId: id, bytes: 0 };
-      } catch (error) {
-        await this.#tryRemoveStage(target);
-        throw error;
-      }
+      });
     });
+  }
+
+  stageTrashedFile({ target, trashId }: TrashedFileRequest) {
+    const { files, trash } = this.#options;
+    return this.#exclusively(target.volume, async () => {
+      const entry = (await trash.list()).find(({ id }) => id === trashId);
+      if (entry?.file === undefined) throw new StatusError(410, "Gone", `the trash entry ${trashId} was purged`, {});
+      return this.#stageLocalData(await this.#resolve(target), (root) => files.linkOrCopyTree(entry.path, root));
+    });
+  }
+
+  /** `write` creates the stage's root directory. */
+  async #stageLocalData(target: Target, write: (root: string) => Promise<void>) {
+    const { files, random, clock } = this.#options;
+    try {
+      const directory = await this.#createStage(target, 0);
+      const id = Buffer.from(random.bytes(8)).toString("hex");
+      const root = `${directory}/${id}`;
+      await write(root);
+      await files.sync(directory);
+      this.#stages.set(target.volume, { id, target, directory, root, excludes: [], stagedAtMs: clock.monotonicMs() });
+      return { stageId: id, bytes: 0 };
+    } catch (error) {
+      await this.#tryRemoveStage(target);
+      throw error;
+    }
   }
 
   async #requireKeptData(path: string): Promise<void> {
@@ -279,18 +298,20 @@ export class NodeRestore {
       await files.rename(source, directory);
       return { trashPath };
     }
-    const moveToTrash = async (old: string) =>
-      (await trash.put({ path: old, ...trashFields, volume: volumeWithoutClaim }))?.path;
     // Keep the replaced files outside the staging directory, so that cleaning up after a crash cannot delete them.
     const replacedPath = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
-    await moveToTrash(replacedPath);
+    const replacedItem = { path: replacedPath, ...trashFields, volume: volumeWithoutClaim };
+    // An interrupted restore may have left the files of any path here.
+    await trash.put(replacedItem);
     await replacePath(files, {
       restoredRoot: stage.root,
       volumeRoot: directory,
       path,
       replacedDirectory: replacedPath,
     });
-    return { trashPath: await moveToTrash(replacedPath) };
+    const claim = volume.spec.claimRef?.name;
+    const entry = await trash.put({ ...replacedItem, file: claim ? { claim, path } : undefined });
+    return { trashPath: entry?.path };
   }
 
   /**

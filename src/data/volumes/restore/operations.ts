@@ -178,6 +178,12 @@ export type CopyRequest = z.infer<typeof CopyRequest>;
  */
 export const stageCopy = operation("restore-stage-copy", CopyRequest, StageResult);
 
+const TrashedFileRequest = z.object({ target: Target, trashId: z.string() });
+export type TrashedFileRequest = z.infer<typeof TrashedFileRequest>;
+
+/** Stages the file or directory of a trash entry, for a commit with its path. The entry stays in the trash. */
+export const stageTrashedFile = operation("restore-stage-trashed", TrashedFileRequest, StageResult);
+
 /** Begins the name of a volume that is restored for a fork. Nobody repeats such a restore. */
 export const forkVolumePrefix = "fork-";
 

@@ -69,6 +69,11 @@ export async function replacePath(
     if (replacedDirectory === undefined) await files.remove(`${volumeRoot}/${replacedPath}`);
     else if (existingPrefix === path) {
       await files.makeDirectory(`${replacedDirectory}/${parent}`);
+      // An undelete takes these directories from the trash if the volume no longer has them.
+      for (let count = 1; count < parts.length; count++) {
+        const ancestor = parts.slice(0, count).join("/");
+        await files.copyAttributes(`${volumeRoot}/${ancestor}`, `${replacedDirectory}/${ancestor}`);
+      }
       await files.rename(`${volumeRoot}/${path}`, `${replacedDirectory}/${path}`);
     }
     await files.rename(temporaryPath, `${volumeRoot}/${replacedPath}`);

@@ -45,6 +45,7 @@ import {
   ensureDockerVolume,
   type RestoreProgress,
   stageData,
+  stageTrashedFile,
 } from "./operations.ts";
 import {
   directoryName,
@@ -91,6 +92,13 @@ export interface VolumeRestoreRequest {
   readonly runId?: string | undefined;
 }
 
+/** Takes the data of `path` from a trash entry on the node. */
+export interface TrashedFileRestoreRequest extends Omit<VolumeRestoreRequest, "repository" | "snapshot"> {
+  readonly trashId: string;
+}
+
+type AnyRestoreRequest = VolumeRestoreRequest | TrashedFileRestoreRequest;
+
 export function getIfExists<T extends KubeObject>(
   client: Client,
   kind: Kind<T>,
@@ -108,11 +116,12 @@ export async function checkRestorable(client: Client, volume: Volume, path: stri
 /** Writes the data to a staging location next to the volume, unless an interrupted restore has already committed it. */
 export async function stageVolume(
   cluster: VolumeCluster,
-  request: VolumeRestoreRequest,
+  request: AnyRestoreRequest,
   listener: RestoreListener,
 ): Promise<StagedMember> {
   const { client, nodeRpc, clock } = cluster;
-  const { repository, snapshot, replay, volume, nodeName, path, epoch, backupTimeMs, runId } = request;
+  const { replay, volume, nodeName, path, epoch, backupTimeMs, runId } = request;
+  const sourceId = "trashId" in request ? request.trashId : request.snapshot.id;
   const { name } = volume.metadata;
   const { signal, onProgress, report } = listener;
   const target = restoreTargetOf(volume);
@@ -121,14 +130,17 @@ export async function stageVolume(
   const earlierHoldData = existing && holdOf(existing)?.data;
   // After a commit, the hold's `committed` field is "SNAPSHOT@NODE", so that a repeated restore can skip the volume.
   const isCommitted =
-    earlierHoldData?.committed === `${snapshot.id}@${nodeName}` &&
+    earlierHoldData?.committed === `${sourceId}@${nodeName}` &&
     earlierHoldData.path === path &&
     earlierHoldData.replay === replayTargetOf(request);
   const excludes = existing === undefined || request.excludes?.length === 0 ? undefined : request.excludes;
   const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
-  const stage = isCommitted
-    ? undefined
-    : await nodeRpc.call(nodeName, stageData, { repository, snapshot, target, path, excludes, replay }, options);
+  const writeStage = () => {
+    if ("trashId" in request) return nodeRpc.call(nodeName, stageTrashedFile, { target, trashId: request.trashId });
+    const { repository, snapshot } = request;
+    return nodeRpc.call(nodeName, stageData, { repository, snapshot, target, path, excludes, replay }, options);
+  };
+  const stage = isCommitted ? undefined : await writeStage();
   const discard = async () => {
     if (stage !== undefined) await nodeRpc.call(nodeName, discardStage, { target, stageId: stage.stageId });
   };
@@ -142,7 +154,7 @@ export async function stageVolume(
     );
   }
   const bytes = stage?.bytes ?? Number(earlierHoldData?.bytes ?? 0);
-  const commitMarker = { committed: `${snapshot.id}@${nodeName}`, bytes: String(bytes) };
+  const commitMarker = { committed: `${sourceId}@${nodeName}`, bytes: String(bytes) };
   return {
     bytes,
     replayed: stage?.replayed,
@@ -219,14 +231,14 @@ async function clearSetupMark(client: Client, { spec: { claimRef: { namespace, n
     );
 }
 
-const replayTargetOf = ({ replay }: VolumeRestoreRequest) => replay && (replay.at ?? "end");
+const replayTargetOf = ({ replay }: AnyRestoreRequest) => replay && (replay.at ?? "end");
 
 /** Whether an interrupted restore was replaying the volume's log to its end. */
 export const wasReplayingToEnd = (volume: Volume): boolean => holdOf(volume)?.data?.replay === "end";
 
-function holdRequest(request: VolumeRestoreRequest, data: Readonly<Record<string, string>>): HoldRequest {
+function holdRequest(request: AnyRestoreRequest, data: Readonly<Record<string, string>>): HoldRequest {
   const [{ path, finishCommand, runId }, replay] = [request, replayTargetOf(request)];
-  const reason = `${path ?? "its data"} is being restored from a backup`;
+  const reason = `${path ?? "its data"} is being restored from ${"trashId" in request ? "the trash" : "a backup"}`;
   return {
     operation: restoreOperationName,
     reason,
@@ -241,7 +253,7 @@ function holdRequest(request: VolumeRestoreRequest, data: Readonly<Record<string
  */
 async function putHold(
   { client, clock }: VolumeCluster,
-  request: VolumeRestoreRequest,
+  request: AnyRestoreRequest,
   commitMarker: { readonly committed: string } | undefined,
 ): Promise<boolean> {
   const { name } = request.volume.metadata;

@@ -296,6 +296,10 @@ function describeResult({ namespace, request }: DataPlan, member: PreparedMember
     lines.push(`The replaced data is in the trash of node ${write?.nodeName} until you purge it: ${trashPath}`);
     if (request.path === undefined)
       lines.push(`To get it back, run: wherry undelete ${subject} -n ${namespace} --replace`);
+    else if (claimName !== undefined)
+      lines.push(
+        `To get it back, run: wherry undelete file ${shellQuote(`${claimName}/${request.path}`)} -n ${namespace}`,
+      );
   }
   if (keptSnapshot !== undefined)
     lines.push(

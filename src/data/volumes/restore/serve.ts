@@ -22,6 +22,7 @@ import {
   prepareForFork,
   stageCopy,
   stageData,
+  stageTrashedFile,
 } from "./operations.ts";
 import { hasPostgresLinks } from "./upgrades/postgres_links.ts";
 
@@ -69,6 +70,7 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
   });
   handlers.handle(stageData, (request, context) => nodeRestore.stage(request, context));
   handlers.handle(stageCopy, (request) => nodeRestore.stageCopy(request));
+  handlers.handle(stageTrashedFile, (request) => nodeRestore.stageTrashedFile(request));
   handlers.handle(prepareForFork, async () => {
     await nodeRestore.removeAbandonedForkStages(baseDirectory);
     return { freeBytes: await files.freeBytes(baseDirectory) };

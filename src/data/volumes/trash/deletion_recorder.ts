@@ -1,7 +1,7 @@
 /**
  * Saves the API objects of a namespace or claim just before they are deleted, so that `wherry undelete` can re-create
  * them. The objects of one deletion form a "deletion record" (deletion_records.ts), which is removed when it expires.
- * This runs on the leader.
+ * This runs on the leader, except for an app, which the server that receives the request saves.
  */
 
 import { createHash } from "node:crypto";
@@ -24,6 +24,7 @@ import {
   type DeletionSummary,
   listDeletionRecords,
   packContents,
+  readDeletionRecord,
   removeDeletionRecord,
   saveDeletionRecord,
 } from "./deletion_records.ts";
@@ -45,6 +46,8 @@ const maxTotalBytes = 24 * 2 ** 20;
 const maxRecords = 200;
 /** If saving keeps failing for this long, the deletion goes ahead, and the objects that could not be saved are lost. */
 const retryForMs = 30_000;
+/** A removal that is repeated within this time continues the earlier one. */
+const resumeWithinMs = 86_400_000;
 const expireEveryMs = 3_600_000;
 const skippedResources = new Set([
   "events",
@@ -109,9 +112,33 @@ export class DeletionRecorder {
     await this.#save({ kind: "pvc", namespace, name, uid }, async () => {
       const { metadata } = await this.#options.client.get(namespaceKind, { name: namespace });
       const isSavedWithNamespace = metadata.deletionTimestamp !== undefined;
+      const isSavedWithApp = (await this.#recentApps(namespace)).some(({ claims }) =>
+        claims.some((each) => each.uid === uid),
+      );
       const object = { plural: persistentVolumeClaimKind.plural, object: { ...claim } };
-      return { objects: isSavedWithNamespace || isFork({ metadata }) ? [] : [object], omitted: [] };
+      return { objects: isSavedWithNamespace || isSavedWithApp || isFork({ metadata }) ? [] : [object], omitted: [] };
     });
+  }
+
+  /** Saves the objects of an app that is about to be removed. Returns whether the trash has them. */
+  async saveApp(app: Pick<DeletionSummary, "namespace" | "name">, objects: readonly RestorableObject[]) {
+    const { client, clock } = this.#options;
+    const { namespace, name } = app;
+    const versions = objectsToSave(objects).map(versionOf);
+    for (const earlier of (await this.#recentApps(namespace)).filter((each) => each.name === name)) {
+      const saved = new Set((await readDeletionRecord(client, earlier)).objects.map(versionOf));
+      if (versions.every((version) => saved.has(version))) return true;
+    }
+    const uid = `${namespace}/${name}@${clock.now()}`;
+    await this.#save({ kind: "app", namespace, name, uid }, async () => ({ objects, omitted: [] }));
+    return (await listDeletionRecords(client)).summaries.some(({ id }) => id === recordIdOf(uid));
+  }
+
+  async #recentApps(namespace: string): Promise<DeletionSummary[]> {
+    const { client, clock } = this.#options;
+    return (await listDeletionRecords(client)).summaries.filter(
+      (each) => each.kind === "app" && each.namespace === namespace && clock.now() - each.deletedAtMs < resumeWithinMs,
+    );
   }
 
   /** Removes expired records until `signal` is aborted. */
@@ -199,6 +226,12 @@ export class DeletionRecorder {
   }
 }
 
+/** Identifies an object, and for a Secret also its data. A removal itself changes only the Secrets of releases. */
+function versionOf({ plural, object }: RestorableObject): string {
+  const { uid, resourceVersion, ownerReferences } = metadataOf(object);
+  return plural === "secrets" && ownerReferences === undefined ? `${uid}@${resourceVersion}` : uid;
+}
+
 /** Drops the largest objects until the record fits the size limit, but never drops a claim. */
 function trimToSizeLimit({ objects, omitted }: CollectedObjects): CollectedObjects {
   const sized = objects.map((each) => ({ each, bytes: stringifyJson(each.object).length }));
@@ -222,8 +255,8 @@ function trimToSizeLimit({ objects, omitted }: CollectedObjects): CollectedObjec
  * Returns the records to drop to make space for a new record. They are dropped in this order, oldest first within each
  * category:
  * 1. Records of PVCs, because a PVC can be reconstructed from its volume.
- * 2. Records of namespaces without volumes.
- * 3. Records of namespaces with volumes.
+ * 2. Records of namespaces and apps without volumes.
+ * 3. Records of namespaces and apps with volumes.
  */
 function recordsToDrop(summaries: readonly DeletionSummary[], newBytes: number): DeletionSummary[] {
   const rank = ({ kind, claims }: DeletionSummary) => (kind === "pvc" ? 0 : claims.length === 0 ? 1 : 2);

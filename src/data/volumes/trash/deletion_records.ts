@@ -1,5 +1,5 @@
 /**
- * Stores the API objects of a deleted namespace or claim for `wherry undelete`. Each deletion has one record, which is
+ * Stores the objects of a deleted namespace, app or claim for `wherry undelete`. Each deletion has one record, which is
  * compressed into Secrets in kube-system. The record is therefore replicated and encrypted like any other Secret, and
  * covered by key rotation. `wherry undelete` also saves a "resume record" before it takes data out of a node's trash,
  * so that it can continue after an interruption.
@@ -21,7 +21,7 @@ const maxBytesPerSecret = 512 * 1024;
 const Summary = z.object({
   version: z.literal(1),
   id: z.string(),
-  kind: z.enum(["namespace", "pvc", "path"]),
+  kind: z.enum(["namespace", "app", "pvc", "path"]),
   namespace: z.string(),
   name: z.string(),
   deletedAtMs: z.number(),

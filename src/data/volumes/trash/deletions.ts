@@ -8,6 +8,7 @@ import { describeError } from "../../../env/log.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { quoted } from "../../../wherry_api/deploy/shell_argument.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { type DeletionSummary, listDeletionRecords, removeDeletionRecord } from "./deletion_records.ts";
 import { dataKeyOf, holderStateOf, isSecondaryCopy, replacementInfoOf, whyKeepEntry } from "./keep.ts";
@@ -28,8 +29,11 @@ export type NodeTrashEntry = TrashListing["entries"][number] & {
 
 export interface Deletion {
   readonly id: string;
-  /** What was deleted. "path" means a bind mount or a host path, in which case `name` is that path. */
-  readonly kind: "namespace" | "pvc" | "path";
+  /**
+   * What was deleted. "path" means a bind mount or a host path, in which case `name` is that path. "file" means a part
+   * of a volume, in which case `name` is CLAIM/PATH.
+   */
+  readonly kind: "namespace" | "app" | "pvc" | "path" | "file";
   readonly namespace: string;
   readonly name: string;
   /** Why the data is in the trash (a TrashReason value). */
@@ -165,12 +169,17 @@ function ungroupIfRepeated(deletion: Deletion, index: number, all: readonly Dele
   return group !== undefined && all.findLastIndex(isSameMember) > index ? { ...deletion, group: undefined } : deletion;
 }
 
-function subjectOf({ volume, hostPath, originalPath }: NodeTrashEntry): Pick<Deletion, "kind" | "namespace" | "name"> {
+function subjectOf(entry: NodeTrashEntry): Pick<Deletion, "kind" | "namespace" | "name"> {
+  const { volume, hostPath, file, originalPath } = entry;
   if (hostPath !== undefined)
     return { kind: "path", namespace: hostPath.namespace, name: hostPath.path ?? originalPath };
   const { namespace = "", name = volume.metadata.name } = volume.spec.claimRef ?? {};
+  if (file !== undefined) return { kind: "file", namespace, name: `${file.claim}/${file.path}` };
   return { kind: "pvc", namespace, name };
 }
+
+/** Whether a deletion of this kind has workloads and several claims, which all come back together. */
+export const hasWorkloads = (kind: Deletion["kind"]): boolean => kind === "namespace" || kind === "app";
 
 /** Returns one trash entry for each volume. For a replicated volume, it prefers the entry on the primary node. */
 export function oneEntryPerVolume({ entries }: Pick<Deletion, "entries">): NodeTrashEntry[] {
@@ -183,7 +192,7 @@ export const isMissingPrimaryData = ({ recordSummary, entries }: Deletion): bool
 
 /** Returns the command that undoes the deletion. */
 export const undeleteCommand = ({ kind, namespace, name, id }: Deletion): string =>
-  `wherry undelete ${kind} ${name}${kind === "namespace" ? "" : ` -n ${namespace}`} --id ${id}`;
+  `wherry undelete ${kind} ${quoted(name)}${kind === "namespace" ? "" : ` -n ${namespace}`} --id ${id}`;
 
 /**
  * Permanently removes a deletion's data and its saved API objects. The objects are removed last, so that an interrupted
@@ -191,8 +200,9 @@ export const undeleteCommand = ({ kind, namespace, name, id }: Deletion): string
  */
 export async function purgeDeletion(
   { client, nodeRpc }: VolumeCluster,
-  { entries, recordSummary }: Deletion,
+  { kind, entries, recordSummary }: Deletion,
 ): Promise<void> {
   for (const { nodeName, id } of entries) await nodeRpc.call(nodeName, purgeFromTrash, { id });
-  if (recordSummary !== undefined) await removeDeletionRecord(client, recordSummary.id);
+  // The kinds differ if only one claim of an app is purged.
+  if (recordSummary?.kind === kind) await removeDeletionRecord(client, recordSummary.id);
 }

@@ -14,10 +14,10 @@ export interface PurgeSelection {
 /** Waits for the selected deletions' volumes, except for those whose node is unreachable or was removed. */
 export async function selectForPurge(
   context: UndeleteContext,
-  isSelected: (deletion: Deletion) => boolean,
+  select: (deletion: Deletion) => Deletion | undefined,
 ): Promise<PurgeSelection> {
   const first = await listDeletions(context, { withSizes: true });
-  const selected = first.deletions.filter(isSelected);
+  const selected = first.deletions.flatMap((each) => select(each) ?? []);
   let pending = selected.filter(isMissingPrimaryData);
   if (pending.length === 0) return { trash: first, selected, pendingIds: [] };
   await waitWhile(context, async () => {
@@ -32,5 +32,14 @@ export async function selectForPurge(
   const trash = await listDeletions(context, { withSizes: true });
   // Anything that was deleted during the wait was still in use when the user gave the command.
   const ids = new Set(selected.map(({ id }) => id));
-  return { trash, selected: trash.deletions.filter(({ id }) => ids.has(id)), pendingIds: pending.map(({ id }) => id) };
+  const selectedNow = trash.deletions.flatMap((each) => (ids.has(each.id) ? (select(each) ?? []) : []));
+  return { trash, selected: selectedNow, pendingIds: pending.map(({ id }) => id) };
+}
+
+/** Returns the part of a removed app that is one claim. Purging it leaves the app's other volumes and its objects. */
+export function claimOfApp(app: Deletion, name: string): Deletion | undefined {
+  const claims = app.recordSummary?.claims.filter((claim) => claim.name === name) ?? [];
+  if (app.recordSummary === undefined || claims.length === 0) return undefined;
+  const entries = app.entries.filter(({ volume }) => volume.spec.claimRef?.name === name);
+  return { ...app, kind: "pvc", name, entries, recordSummary: { ...app.recordSummary, claims } };
 }

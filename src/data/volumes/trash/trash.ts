@@ -46,6 +46,9 @@ const HostPath = z.object({
   keep: z.array(z.string()).readonly().optional(),
 });
 
+/** Describes a file or directory of a claim's volume. The entry is a directory that has the data at `path`. */
+const VolumeFile = z.object({ claim: z.string(), path: z.string() });
+
 /** The contents of a replicated volume's directory. */
 const PoolContents = z.object({
   /** The names of the intact standby copies, oldest first. */
@@ -65,6 +68,8 @@ export interface TrashItem {
   readonly volume?: Observed<PersistentVolume> | undefined;
   /** Set instead of `volume` for a host path. `wherry undelete` swaps the data back to `path`. */
   readonly hostPath?: z.infer<typeof HostPath> | undefined;
+  /** Set if the data is only a part of `volume`, which a restore with `--path` replaced. */
+  readonly file?: z.infer<typeof VolumeFile> | undefined;
   readonly replacement?: Replacement | undefined;
   /** An ID that links the items replaced by one operation. An undelete restores these items together. */
   readonly group?: string | undefined;
@@ -99,6 +104,7 @@ export const TrashEntry = z.object({
    */
   volume: z.custom<Observed<PersistentVolume>>(isVolume),
   hostPath: HostPath.optional(),
+  file: VolumeFile.optional(),
   replacement: Replacement.optional(),
   group: z.string().optional(),
   pool: PoolContents.optional(),

@@ -1,5 +1,5 @@
 /**
- * Implements `wherry undelete`: restores a deleted namespace, claim or host path from the trash, together with the
+ * Implements `wherry undelete`: restores a deleted namespace, app, claim or host path from the trash, together with the
  * other data that the same pods used. Nothing changes until all checks pass, and every step is safe to repeat. While
  * data is replaced, a hold (an annotation on the volume) keeps pods from using it.
  */
@@ -24,11 +24,13 @@ import { describeHostAndPortConflicts, describeOwnershipChange } from "../restor
 import { inventoryInputOf } from "../restore/saved_inventory.ts";
 import { createObjects } from "./create_objects.ts";
 import { packContents, removeDeletionRecord, saveDeletionRecord } from "./deletion_records.ts";
-import { undeleteCommand } from "./deletions.ts";
+import { hasWorkloads, undeleteCommand } from "./deletions.ts";
 import { type ReplacementInfo, replacedAnnotationOf, undeleteOperation } from "./marks.ts";
 import { purgeFromTrash } from "./operations.ts";
+import { checkAppIsGone, describeUndeletedApp, removeLeftoverRecords } from "./undelete_app.ts";
 import { checkPlan, describeUnrestorableItems, hasConflictingClaim } from "./undelete_checks.ts";
 import { type UndeleteContext, type UndeleteRequest, undefinedIfNotFound, waitOrThrow } from "./undelete_context.ts";
+import { undeleteFile } from "./undelete_file.ts";
 import {
   NotInTrashError,
   type PlannedClaim,
@@ -55,19 +57,21 @@ export type { UndeleteRequest };
  */
 export async function undelete(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
   const { client } = context;
+  if (request.kind === "file") return undeleteFile(context, request).then(() => true);
   await waitForPendingDeletion(context, request);
   const plan = await planUndelete(context, request).catch(async (error: unknown) => {
     if (error instanceof NotInTrashError && (await reportIfUndeletedTogether(context, request))) return undefined;
     throw error;
   });
   if (plan === undefined) return true;
-  if (request.kind === "namespace" && !request.allowNewUsers) {
+  if (request.kind === "app") await checkAppIsGone(context, plan.sources[0]);
+  if (hasWorkloads(request.kind) && !request.allowNewUsers) {
     const userConflict = await describeOwnershipChange(client, request.namespace, plan.sources[0].objects);
     if (userConflict !== undefined) throw new Error(`nothing was undeleted: ${userConflict}`);
   }
   const warnings = checkPlan(plan, request);
   const { sources, claims } = plan;
-  if (request.kind === "namespace" && !request.allowSecondWriter) await checkNoOtherWriter(context, sources[0]);
+  if (hasWorkloads(request.kind) && !request.allowSecondWriter) await checkNoOtherWriter(context, sources[0]);
   const claimsWithData = claims.filter((each) => "volume" in each.plan);
   for (const each of claimsWithData) if (each.plan.action === "swap") await checkStoppable(client, volumeNameOf(each));
   for (const { deletion, deletedClaims } of sources.slice(1)) {
@@ -79,6 +83,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   // A deletion without `recordSummary` has only data in the trash, and no record of its API objects yet.
   for (const source of sources)
     if (source.deletion.recordSummary === undefined) await saveResumeRecord(context, source);
+  if (request.kind === "app") await removeLeftoverRecords(context, sources[0]);
   const areObjectsCreated = await executePlan(context, plan, request);
   for (const each of claimsWithData) await waitUntilVolumeUsable(context, each, plan.trash.retentionMsByNode);
   // Wait until the new data of each replicated volume has been copied from its primary node (`holder`) to its standby.
@@ -87,7 +92,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   );
   for (const warning of await waitForReplacedVolumesOnStandbys(context, undeleteOperation, swappedVolumes))
     await context.warn(warning);
-  if (request.kind === "namespace")
+  if (hasWorkloads(request.kind))
     for (const line of await describeHostAndPortConflicts(client, request.namespace))
       await context.warn(`warning: ${line}`);
 
@@ -101,6 +106,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   await markUndeletedTogether(context, claimsWithData, request);
   for (const { deletion, isEntireDeletion } of sources.toReversed())
     if (isEntireDeletion) await removeDeletionRecord(client, deletion.id);
+  if (request.kind === "app") await context.print(describeUndeletedApp(sources[0]));
   return true;
 }
 
@@ -175,7 +181,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
     replacement: {
       timeMs: source.deletion.deletedAtMs,
       // If several claims are undeleted together, `along` names the one that the user asked for.
-      along: request.kind === "namespace" ? undefined : requestedName,
+      along: hasWorkloads(request.kind) ? undefined : requestedName,
     },
   });
   const report = (line: string) => void context.warn(line);
@@ -262,7 +268,7 @@ async function waitForPendingDeletion(
     const namespaceObject = await undefinedIfNotFound(client.get(namespaceKind, { name: namespace }));
     if (namespaceObject?.metadata.deletionTimestamp !== undefined)
       return `the namespace ${namespace} is still being deleted`;
-    if (kind === "namespace") return undefined;
+    if (hasWorkloads(kind)) return undefined;
     if (namespaceObject === undefined)
       throw new Error(
         `the namespace ${namespace} does not exist. Create it, or bring it back with: wherry undelete namespace ${namespace}`,
@@ -288,7 +294,8 @@ function saveResumeRecord(
   { client }: UndeleteContext,
   { deletion, objects, deletedClaims }: UndeleteSource,
 ): Promise<void> {
-  const { id, kind, namespace, name, deletedAtMs, expiresAtMs, group, entries } = deletion;
+  const { id, namespace, name, deletedAtMs, expiresAtMs, group, entries } = deletion;
+  const kind: "path" | "pvc" = deletion.kind === "path" ? "path" : "pvc";
   const claims = deletedClaims.map(({ claim, key }) => ({ name, uid: key, volumeName: claim.spec.volumeName ?? "" }));
   const times = { deletedAtMs, retentionMs: expiresAtMs - deletedAtMs };
   const summary = { id, kind, namespace, name, ...times, objectCount: objects.length, claims, omitted: [] };

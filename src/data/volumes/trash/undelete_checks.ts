@@ -4,7 +4,7 @@ import { workloadsOf } from "../../../cluster/inventory/workloads.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { volumeHeldError } from "../hold/hold.ts";
 import { describeFallback, trashNodeOf, wouldBind } from "./claim_plan.ts";
-import { undeleteCommand } from "./deletions.ts";
+import { hasWorkloads, undeleteCommand } from "./deletions.ts";
 import { undeleteOperation } from "./marks.ts";
 import type { UndeleteRequest } from "./undelete_context.ts";
 import type { PlannedClaim, UndeletePlan } from "./undelete_plan.ts";
@@ -36,7 +36,7 @@ export function describeUnrestorableItems({
 export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[] {
   const problems = describeUnrestorableItems(plan);
   if (problems.length > 0 && !request.partial) {
-    const hint = request.kind === "namespace" ? "\nTo bring back the rest, add --partial" : "";
+    const hint = hasWorkloads(request.kind) ? "\nTo bring back the rest, add --partial" : "";
     throw new Error(`nothing was undeleted:\n  ${problems.join("\n  ")}${hint}`);
   }
   const warnings = plan.claims.flatMap((each) => checkReplaceable(each, request, plan));
@@ -58,8 +58,9 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
   const blockingItems = plan.mismatchedItems.filter((item) => !warningOnlyItems.includes(item));
   // `plan.lostClaimNames` lists related claims that cannot be restored from the same point in time. They do not block
   // the undelete of a namespace, because the re-created pods do not start without those claims.
-  const lostVolumeTitles =
-    request.kind === "namespace" ? [] : plan.lostClaimNames.map((name) => `volume ${request.namespace}/${name}`);
+  const lostVolumeTitles = hasWorkloads(request.kind)
+    ? []
+    : plan.lostClaimNames.map((name) => `volume ${request.namespace}/${name}`);
   const mismatchedTitles = [
     ...new Set([
       ...blockingItems.map(({ title }) => title),
@@ -85,7 +86,14 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
       ({ deletion, name }) =>
         `the same pods also need the claim ${name}. Bring it back too: ${undeleteCommand({ ...deletion, kind: "pvc", name })}`,
     ),
-    ...(request.kind === "pvc" ? describePossiblyRelated(plan.possiblyRelatedNames) : []),
+    ...(request.kind === "pvc" ? describeWhatStays(plan) : []),
+  ];
+}
+
+function describeWhatStays({ sources: [{ deletion }], possiblyRelatedNames }: UndeletePlan): string[] {
+  if (deletion.kind !== "app") return describePossiblyRelated(possiblyRelatedNames);
+  return [
+    `the rest of the app ${deletion.name} stays in the trash, including the variables that its data may need. To bring back all of it, run: ${undeleteCommand(deletion)}`,
   ];
 }
 

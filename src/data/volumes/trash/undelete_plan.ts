@@ -21,7 +21,14 @@ import {
   type Volume,
 } from "./claim_plan.ts";
 import { readDeletionRecord } from "./deletion_records.ts";
-import { type Deletion, listDeletions, oneEntryPerVolume, type TrashContents, undeleteCommand } from "./deletions.ts";
+import {
+  type Deletion,
+  hasWorkloads,
+  listDeletions,
+  oneEntryPerVolume,
+  type TrashContents,
+  undeleteCommand,
+} from "./deletions.ts";
 import {
   type GroupPlan,
   type NamespaceState,
@@ -147,7 +154,7 @@ const interruptedClaimsOf = ({ id }: Deletion, volumes: readonly Volume[]) =>
     .map(holdOf)
     .flatMap((hold) => (hold?.operation === undeleteOperation && hold.data?.requested === id ? [hold.data] : []));
 
-function chooseDeletion(
+export function chooseDeletion(
   trash: TrashContents,
   volumes: readonly Volume[],
   request: UndeleteRequest,
@@ -155,18 +162,26 @@ function chooseDeletion(
 ): Deletion {
   const { deletions, unreachableNodes } = trash;
   const { kind, namespace, name, id } = request;
-  const matches = deletions.filter(
+  const named = deletions.filter(
     (each) =>
       each.namespace === namespace &&
       (id === undefined || each.id === id) &&
       ((each.kind === kind && each.name === name) ||
+        (kind === "file" && each.entries.some(({ file }) => file?.path === name)) ||
         (kind === "pvc" && each.recordSummary?.claims.some((claim) => claim.name === name))),
   );
+  // An app stays in the trash after one of its claims was undeleted or purged.
+  const hasClaimData = ({ entries, recordSummary }: Deletion) => {
+    const uid = recordSummary?.claims.find((claim) => claim.name === name)?.uid;
+    return entries.some((entry) => dataKeyOf(entry) === uid) || volumes.some(({ spec }) => spec.claimRef?.uid === uid);
+  };
+  const withData = named.filter((each) => kind !== "pvc" || each.kind !== "app" || hasClaimData(each));
+  const matches = withData.length > 0 ? withData : named;
   const subject =
     kind === "namespace"
       ? `the namespace ${name}`
-      : `the ${kind === "pvc" ? "claim" : "path"} ${name} of namespace ${namespace}`;
-  const interrupted = matches.find((each) => interruptedClaimsOf(each, volumes).length > 0);
+      : `the ${kind === "pvc" ? "claim" : kind} ${name} of namespace ${namespace}`;
+  const interrupted = named.find((each) => interruptedClaimsOf(each, volumes).length > 0);
   if (interrupted !== undefined) return interrupted;
   const [first] = matches;
   if (first === undefined) {
@@ -199,7 +214,7 @@ function chooseDeletion(
  */
 function replacedTogetherWith(deletion: Deletion, deletions: readonly Deletion[]): Deletion[] {
   return deletions
-    .filter(({ group, kind }) => group !== undefined && group === deletion.group && kind !== "namespace")
+    .filter(({ group, kind }) => group !== undefined && group === deletion.group && !hasWorkloads(kind))
     .filter(({ name, kind, entries }) => name !== deletion.name && (kind === "path" || entries.every(hasClaim)));
 }
 
@@ -215,7 +230,7 @@ async function readSource(
   claimName: string | undefined,
 ): Promise<UndeleteSource> {
   const { recordSummary, kind } = deletion;
-  const isEntireDeletion = kind !== "namespace" || claimName === undefined;
+  const isEntireDeletion = !hasWorkloads(kind) || claimName === undefined;
   if (kind === "path") return { deletion, isEntireDeletion, objects: [], deletedClaims: [] };
   // `recordSummary` summarizes the saved API objects. If none were saved, reconstruct the claims from their volumes.
   if (recordSummary === undefined) {

@@ -6,6 +6,7 @@
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
+import { hasWorkloads } from "./deletions.ts";
 import { originAnnotation, originOf } from "./marks.ts";
 import { type UndeleteContext, type UndeleteRequest, undefinedIfNotFound } from "./undelete_context.ts";
 import type { PlannedClaim } from "./undelete_plan.ts";
@@ -17,7 +18,7 @@ export async function markUndeletedTogether(
   claims: readonly PlannedClaim[],
   { kind, name }: UndeleteRequest,
 ): Promise<void> {
-  if (kind === "namespace") return;
+  if (hasWorkloads(kind)) return;
   for (const each of claims.filter(({ claim }) => claim.metadata.name !== name)) {
     const origin = originOf(await context.client.get(persistentVolumeKind, { name: volumeNameOf(each) }));
     if (origin === undefined) continue;

@@ -96,7 +96,7 @@ export class DataService {
         const { kind, namespace, name } = deletion;
         const cluster = volumeClusterFromApi(caller.api, clock);
         return startJob("undelete", {
-          subject: kind === "namespace" ? `namespace ${name}` : kind === "path" ? name : `volume ${namespace}/${name}`,
+          subject: kind === "namespace" ? `namespace ${name}` : kind === "pvc" ? `volume ${namespace}/${name}` : name,
           work: ({ print, warn }) => undelete({ ...cluster, print, warn }, { kind, namespace, name, ...options }),
         });
       }

@@ -114,7 +114,7 @@ for (const entry of ["a directory", "the console", "Git"])
 
     cluster.typedInput = "\n";
     expect(await shop.run("remove shop")).toMatchObject(failure("variables and releases stay"));
-    if (entry === "Git") expect(await shop.run("remove shop --volumes")).toMatchObject(failure("Git source shop is"));
+    if (entry === "Git") expect(await shop.run("remove shop --volumes")).toMatchObject(failure("Git source shop goes"));
     await shop.mustRun(`remove ${entry === "the console" ? "shop/web" : "shop"} --yes`);
     await cluster.sleep(10_000);
     expect(await shop.containerIds()).toEqual([]);
@@ -177,7 +177,7 @@ scenario("remove asks first, and keeps the volumes unless it gets --volumes", as
   await shop.mustRun("deploy");
   const restarted = (await cluster.containers("shop")).find((one) => one.environment.SERVICE === "web");
   expect(await restarted?.read("/data/a")).toBe("kept");
-  expect(await shop.mustRun("remove shop --yes --volumes")).toContain("wherry undelete pvc data");
+  expect(await shop.mustRun("remove shop --yes --volumes")).toContain("wherry undelete app shop -n shop");
   expect(await claims()).toBe("");
 });
 

@@ -152,6 +152,8 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
         query: `namespace=${namespace}&id=none`,
         ...(method === "POST" && { body: { namespace, claims: [], needsFailover: false, isDryRun: true } }),
       }));
+    case "trash-app":
+      return perNamespace((namespace) => ({ body: { namespace, name: "absent", objects: [], records: [] } }));
     case "end-access":
       return perNamespace((namespace) => ({ body: { namespace, apps: ["absent"] } }));
     case "release-backups":

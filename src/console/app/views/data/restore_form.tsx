@@ -60,7 +60,9 @@ export function RestoreForm({ access, scope, isForApp, cancel }: RestoreFormProp
           beside: text.asNewApp,
         }
       : { beside: text.asNewVolume, inPlace: text.inPlace };
-  const [mode, setMode] = useState(isForApp ? "inPlace" : claim === undefined ? "missing" : "beside");
+  // A file in a new volume would be out of reach, because no service mounts that volume.
+  const isInPlaceByDefault = isForApp || path !== undefined;
+  const [mode, setMode] = useState(isInPlaceByDefault ? "inPlace" : claim === undefined ? "missing" : "beside");
   const [newName, setNewName] = useState(`${claim ?? namespace}-restored`);
   const [lastPreview, setLastPreview] = useState<RestorePreview & { readonly settingsKey: string }>();
   const [overrides, setOverrides] = useState({

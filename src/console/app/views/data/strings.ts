@@ -22,15 +22,17 @@ export const strings = {
     title: "Trash",
     columns: ["Name", "Contents", "Deleted", "Expires", ""],
     emptyTitle: "The trash is empty",
-    emptyText:
-      "Deleted apps with volumes, deleted volumes and replaced data stay here until they expire or are purged.",
+    emptyText: "Deleted apps, deleted volumes and replaced data stay here until they expire or are purged.",
     kinds: {
       namespace: "App",
+      app: "App",
       pvc: "Volume",
+      file: "File in a volume",
       path: "Bind mount",
       files: "Files outside volumes. Get them with wherry files",
     },
     files: (count: number) => pluralize(count, "file"),
+    replacedFile: "1 file or directory",
     replacedBy: (operation: string) => `old data (${operation})`,
     contents: (volumes: number, objects: number) =>
       `${pluralize(volumes, "volume")}${objects === 0 ? "" : " and configuration"}`,
@@ -40,6 +42,10 @@ export const strings = {
     undelete: "Undelete",
     undeleteTitle: (name: string) => `Undelete ${name}?`,
     undeleteText: "It comes back with the data that it had. What exists again is not changed.",
+    undeleteAppText: "The app comes back with its volumes, variables, domains and releases.",
+    undeleteReplacedText:
+      "The old data takes the place of the current data, which goes to the trash. The services that use it restart.",
+    moreOptions: "More options",
     replace: "Replace volumes that exist again (--replace). Their services restart, and their data goes to the trash.",
     partial: "Continue if some data or configuration is missing (--partial).",
     allowMixed: "Continue if the same services also use a volume whose data is from another time (--allow-mixed).",

@@ -14,8 +14,22 @@ import { ListingNotices } from "./volumes.tsx";
 const text = strings.trash;
 const dayMs = 86_400_000;
 
-const describeContents = ({ volumes, objects, fileCount, bytes }: TrashItem) =>
-  `${fileCount === undefined ? text.contents(volumes.length, objects) : text.files(fileCount)}${bytes === undefined ? "" : ` (${formatBytes(bytes)})`}`;
+const volumeOptions = ["replace", "partial", "allowMixed"] as const;
+const appOptions = [...volumeOptions, "allowSecondWriter", "allowNewUsers"] as const;
+const optionsByKind = {
+  namespace: appOptions,
+  app: appOptions,
+  pvc: volumeOptions,
+  path: volumeOptions,
+  file: [],
+  files: [],
+} as const;
+
+function describeContents({ kind, volumes, objects, fileCount, bytes }: TrashItem): string {
+  const size = bytes === undefined ? "" : ` (${formatBytes(bytes)})`;
+  if (kind === "file") return `${text.replacedFile}${size}`;
+  return `${fileCount === undefined ? text.contents(volumes.length, objects) : text.files(fileCount)}${size}`;
+}
 
 export function Trash({ namespace, nowMs }: ViewProps) {
   const listing = usePolled<DataList<TrashItem>>(`${dataPath}/trash`, 15_000);
@@ -25,17 +39,26 @@ export function Trash({ namespace, nowMs }: ViewProps) {
   const isDisabled = isBusy || jobs.some(({ state }) => state === "running");
   const undelete = async ({ id, name, kind }: TrashItem) => {
     const options = { replace: false, partial: false, allowMixed: false };
-    const namespaceOptions = kind === "namespace" ? (["allowSecondWriter", "allowNewUsers"] as const) : [];
-    const dialogBody = (
-      <>
-        <p>{text.undeleteText}</p>
-        {(["replace", "partial", "allowMixed", ...namespaceOptions] as const).map((option) => (
-          <Choice key={option} onChange={(checked) => Object.assign(options, { [option]: checked })}>
-            {text[option]}
-          </Choice>
-        ))}
-      </>
-    );
+    const choices = optionsByKind[kind].map((option) => (
+      <Choice key={option} onChange={(checked) => Object.assign(options, { [option]: checked })}>
+        {text[option]}
+      </Choice>
+    ));
+    const dialogBody =
+      kind === "app" ? (
+        <>
+          <p>{text.undeleteAppText}</p>
+          <details>
+            <summary>{text.moreOptions}</summary>
+            {choices}
+          </details>
+        </>
+      ) : (
+        <>
+          <p>{kind === "file" ? text.undeleteReplacedText : text.undeleteText}</p>
+          {choices}
+        </>
+      );
     if (
       await confirmAction({
         title: text.undeleteTitle(name),
@@ -76,7 +99,7 @@ export function Trash({ namespace, nowMs }: ViewProps) {
               return (
                 <tr key={item.id}>
                   <td>
-                    <b>{item.kind === "pvc" ? `${item.namespace}/${item.name}` : item.name}</b>
+                    <b>{item.kind === "pvc" || item.kind === "file" ? `${item.namespace}/${item.name}` : item.name}</b>
                     <small>
                       {text.kinds[item.kind]}
                       {item.reason !== "deleted" && `, ${text.replacedBy(item.reason)}`}

@@ -170,13 +170,13 @@ export const strings = {
     volumesStay: "Its volumes stay.",
     withVolumes: (names: readonly string[]) =>
       names.length > 0 ? `Also delete the volumes: ${names.join(", ")}` : "Also delete its variables and releases",
-    permanent: "The app cannot be brought back. Its files, variables, passwords and releases are deleted.",
-    trashHint: (names: readonly string[]) =>
-      `These volumes go to the trash: ${names.join(", ")}. Unless that is turned off, an administrator can restore them, by default for seven days.`,
+    permanent:
+      "The app goes to the trash, with its files, variables and releases. Unless the trash is turned off, an administrator can bring it back, by default for seven days.",
+    trashHint: (names: readonly string[]) => `These volumes go to the trash: ${names.join(", ")}.`,
     warning: (note: string) => `Warning: ${note}.`,
     volume: "The volume",
     sourcePaused: (name: string) => `The Git source ${name} is paused.`,
-    sourceDeleted: (name: string) => `The Git source ${name} is deleted, with its credentials.`,
+    sourceDeleted: (name: string) => `The Git source ${name} goes to the trash too.`,
     helmWarning: (release: string) =>
       `The Helm release ${release} stays installed, and its next upgrade creates the app again.`,
     nothingDeleted: (cause: string) => `Nothing was deleted: ${cause}`,
@@ -188,7 +188,7 @@ export const strings = {
     title: (name: string) => `${name} was deleted`,
     hint: "Its volumes, variables, passwords and releases are kept.",
     bringBack: "Bring it back",
-    deleteVolumes: "Delete permanently",
+    deleteVolumes: "Move to the trash",
   },
   create: {
     title: "Create an object",
