@@ -24,7 +24,7 @@ import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import type { BunPlugin } from "bun";
-import { buildVersion } from "../packaging/build_version.ts";
+import { buildVersion, lastCommit } from "../packaging/build_version.ts";
 import { unpackBunRuntime } from "../packaging/bun_runtime.ts";
 import { withValidSignature } from "../packaging/mach_o.ts";
 import { collectNotices } from "../packaging/notices.ts";
@@ -176,6 +176,10 @@ try {
   for (const file of ["package.json", "tsconfig.json"]) cpSync(join(root, file), join(directory, file));
   const version = JSON.stringify(values.version ?? buildVersion(root, release));
   writeFileSync(join(directory, "src/server/version.ts"), `export const version = ${version};\n`);
+  writeFileSync(
+    join(directory, "src/env/real/built_at.ts"),
+    `export const builtAtMs: number | undefined = ${lastCommit(root)?.time.getTime()};\n`,
+  );
   const packages = neededPackages();
   for (const path of packages) cpSync(join(root, path), join(directory, path), { recursive: true });
   const notices = JSON.stringify(collectNotices(root, packages));

@@ -66,6 +66,20 @@ test("certificates are valid after the clock is corrected, even if it was 30 day
   expect(await pki.isIssuedBy(serverCertificate.certificatePem, ca.certificatePem)).toBe(true);
 });
 
+test("a clock that is behind keeps the certificate, or replaces it with one that is valid at the real time", async () => {
+  const now = realClock.now();
+  const ca = await loadCa(pki, options());
+  const first = await loadServerCertificate(pki, ca, names, { ...options(), nowMs: now });
+  const nowMs = now - 400 * dayMs;
+  const slowPki = realPki({ ...realClock, now: () => nowMs }, realRandom);
+  const load = (builtAtMs: number) =>
+    loadServerCertificate({ ...slowPki, builtAtMs }, ca, names, { ...options(), nowMs });
+  expect(await load(now - dayMs)).toEqual(first);
+  const { notBefore, notAfter } = await pki.inspect((await load(now - 500 * dayMs)).certificatePem);
+  expect(notBefore).toBeLessThan(nowMs);
+  expect(notAfter).toBeGreaterThan(now + 364 * dayMs);
+});
+
 test("a certificate from another CA is re-issued", async () => {
   const load = async (ca: KeyPair) => loadServerCertificate(pki, ca, names, { ...options(), nowMs: realClock.now() });
   const [oldCa, newCa] = [await pki.createCa("one", 1), await pki.createCa("one", 1)];

@@ -6,6 +6,7 @@
 import type { Disk } from "../env/disk.ts";
 import type { CertificateTemplate, KeyPair, PeerIdentity, Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
+import { isClockBehind, successorDays } from "../env/wrong_clock.ts";
 import { ipFamily } from "../lib/ip.ts";
 import { isJoinToken } from "../wherry_api/cluster/bootstrap_token.ts";
 
@@ -160,8 +161,8 @@ export async function loadCertificate(
   options: CredentialOptions & { readonly nowMs: number; readonly mustReissue?: boolean },
 ): Promise<KeyPair> {
   const { dnsNames = [], ipAddresses = [] } = request;
-  const renew = async () => {
-    const renewed = await pki.issue(ca, { ...request, validDays: serverValidityDays });
+  const renew = async (validDays = serverValidityDays) => {
+    const renewed = await pki.issue(ca, { ...request, validDays });
     await writePair(options, file, renewed);
     return renewed;
   };
@@ -177,13 +178,14 @@ export async function loadCertificate(
   const hasAllNames =
     dnsNames.every((name) => info.dnsNames.includes(name)) &&
     ipAddresses.every((address) => info.ipAddresses.map(canonicalIp).includes(canonicalIp(address)));
-  // If the current time is before the CA's notBefore, the clock is wrong. Keep the certificate, which will be valid
-  // again once the clock is set.
-  const isClockUnset = options.nowMs < issuer.notBefore;
+  // If the clock is behind, keep the certificate, which is valid for the clients.
+  const isClockUnset = isClockBehind(pki, issuer.notBefore, options.nowMs);
   const hasUsableDates =
     isClockUnset || (info.notAfter - options.nowMs > renewBeforeMs && info.notBefore <= options.nowMs);
   if (hasAllNames && hasUsableDates && isIssuedByCa) return stored;
-  return renew();
+  return renew(
+    info.notBefore > options.nowMs ? successorDays(serverValidityDays, info.notAfter, options.nowMs) : undefined,
+  );
 }
 
 function serverDnsNames({ nodeName, clusterDomain }: ServerNames): string[] {

@@ -62,6 +62,8 @@ export interface SigningOptions {
 
 /** Certificate operations. Keys are ECDSA P-256. The simulator has its own implementation. */
 export interface Pki {
+  /** When this executable was built. A clock that shows an earlier time is behind. */
+  readonly builtAtMs?: number | undefined;
   /**
    * Creates a CA. Its notBefore is far in the past, so that the certificate stays valid if the host's clock is later
    * set back.

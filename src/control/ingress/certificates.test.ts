@@ -6,6 +6,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { internalCaConfigMap } from "../../wherry_api/networking/tls_annotation.ts";
+import { isBackoffActive, nextBackoff } from "./acme/account_store.ts";
 import { startTestCa } from "./acme/ca.test_support.ts";
 import { certificateId } from "./acme/renewal_info.ts";
 import { CertificateCluster, certificateFor, dayMs, nodeAddress, pki } from "./certificates.test_support.ts";
@@ -81,6 +82,8 @@ test.concurrent.each([400, -0.25, -30])("reissues an internal certificate if the
   offsetMs = days * dayMs;
   const { notBefore, notAfter } = await pki.inspect((await cluster.waitForCertificate("web", old.pem)).pem);
   expect([notBefore < clock.now(), clock.now() < notAfter]).toEqual([true, true]);
+  // The clock may be the wrong one now, so the new certificate is valid whenever the old one was.
+  expect(notAfter).toBeGreaterThanOrEqual((await pki.inspect(old.pem)).notAfter);
 });
 
 test.concurrent("keeps an internal certificate while the clock is unset", async () => {
@@ -88,6 +91,13 @@ test.concurrent("keeps an internal certificate while the clock is unset", async 
   const { notBefore } = await pki.inspect((await issueFromInternalCa(cluster.client, pki, [host])).certificatePem);
   const isReplacedAt = (nowMs: number) => wasIssuedAhead(cluster.client, pki, { notBeforeMs: notBefore }, nowMs);
   expect(await Promise.all([0, notBefore - 1, notBefore].map(isReplacedAt))).toEqual([false, true, false]);
+  const builtLater = { ...pki, builtAtMs: notBefore };
+  expect(await wasIssuedAhead(cluster.client, builtLater, { notBeforeMs: notBefore }, notBefore - dayMs)).toBe(false);
+});
+
+test("ignores a back-off that a clock which was ahead has stored", () => {
+  const backoff = nextBackoff(undefined, { kind: "refused", message: "", retryAfterMs: 30 * dayMs }, [], 400 * dayMs);
+  expect([400 * dayMs, 0].map((nowMs) => isBackoffActive(backoff, [], nowMs))).toEqual([true, false]);
 });
 
 test.concurrent("postpones the DNS check until a node is serving Ingresses", async () => {

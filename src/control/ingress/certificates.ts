@@ -107,10 +107,13 @@ export async function runCertificates(
       events.reportState(spec, "Warning", "CertificateFailed", message);
       return minReissueMs;
     }
+    const { current } = state;
+    const nowMs = clock.now();
+    const notYetValid = current && current.notBeforeMs > nowMs ? { notAfterMs: current.notAfterMs, nowMs } : undefined;
     await storeCertificate(
       client,
       spec,
-      await issueFromInternalCa(client, acmeOptions.pki, spec.hosts),
+      await issueFromInternalCa(client, acmeOptions.pki, spec.hosts, notYetValid),
       acmeOptions.directoryUrl,
     );
     issuedAtMs.set(issueKey, clock.monotonicMs());

@@ -1,5 +1,6 @@
 import type { Client } from "../../client/client.ts";
 import type { KeyPair, Pki } from "../../env/pki.ts";
+import { isClockBehind, successorDays } from "../../env/wrong_clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { internalCaConfigMap } from "../../wherry_api/networking/tls_annotation.ts";
@@ -14,13 +15,14 @@ export async function issueFromInternalCa(
   client: Client,
   pki: Pick<Pki, "createCa" | "issue">,
   hosts: readonly string[],
+  replaced?: { readonly notAfterMs: number; readonly nowMs: number },
 ): Promise<KeyPair> {
   const ca = await ensureCa(client, pki);
   const request = {
     commonName: hosts[0] ?? "",
     dnsNames: hosts,
     usages: ["server"],
-    validDays: certificateDays,
+    validDays: replaced ? successorDays(certificateDays, replaced.notAfterMs, replaced.nowMs) : certificateDays,
   } as const;
   const { certificatePem, privateKeyPem } = await pki.issue(ca, request);
   await publishCa(client, ca.certificatePem);
@@ -28,18 +30,18 @@ export async function issueFromInternalCa(
 }
 
 /**
- * Whether the certificate is not valid yet, because the clock has been set back since it was issued. A clock that is
- * before the CA's own start is certainly wrong, and a certificate issued by it would have expired for every client.
+ * Whether the certificate is not valid yet, and may have been issued by a clock that was ahead. False if the clock is
+ * certainly behind, because clients then still accept the certificate.
  */
 export async function wasIssuedAhead(
   client: Client,
-  pki: Pick<Pki, "inspect">,
+  pki: Pick<Pki, "inspect" | "builtAtMs">,
   certificate: { readonly notBeforeMs: number } | undefined,
   nowMs: number,
 ): Promise<boolean> {
   if (certificate === undefined || certificate.notBeforeMs <= nowMs) return false;
   const caPem = secretText(await readSecret(client, caSecretRef), "tls.crt");
-  return caPem !== undefined && (await pki.inspect(caPem)).notBefore <= nowMs;
+  return caPem !== undefined && !isClockBehind(pki, (await pki.inspect(caPem)).notBefore, nowMs);
 }
 
 async function ensureCa(client: Client, pki: Pick<Pki, "createCa">): Promise<KeyPair> {

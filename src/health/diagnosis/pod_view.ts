@@ -149,6 +149,9 @@ export function lastSeenMs(event: Observed<Event>): number {
   return timeMs(series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? metadata.creationTimestamp) ?? 0;
 }
 
+/** Whether a clock that was ahead has dated the event. It would otherwise pass for the newest one until that date. */
+export const isFromFuture = (event: Observed<Event>, nowMs: number): boolean => lastSeenMs(event) - nowMs > 3_600_000;
+
 /** The events about one object, the newest first. */
 export function eventsOf(
   { events }: Pick<Observation, "events">,

@@ -61,9 +61,12 @@ export function nextBackoff(
 
 /**
  * Whether the back-off still applies. It ends when its delay has passed, or if `retryTokens` contains an unused token.
+ * One that would last longer than any delay was stored by a clock that was ahead.
  */
 export function isBackoffActive(backoff: Backoff, retryTokens: readonly string[], nowMs: number): boolean {
-  return backoff.notBeforeMs > nowMs && retryTokens.every((token) => backoff.retryTokens.includes(token));
+  const remainingMs = backoff.notBeforeMs - nowMs;
+  if (remainingMs <= 0 || remainingMs > maxRetryAfterMs) return false;
+  return retryTokens.every((token) => backoff.retryTokens.includes(token));
 }
 
 const accountSecret = { namespace: "kube-system", name: "wherry-acme-account" };

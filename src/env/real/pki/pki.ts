@@ -2,6 +2,7 @@ import { createHash, createPublicKey, generateKeyPairSync, X509Certificate } fro
 import type { Clock } from "../../clock.ts";
 import type { CertificateInfo, KeyPair, Pki } from "../../pki.ts";
 import type { Random } from "../../random.ts";
+import { builtAtMs } from "../built_at.ts";
 import { createStubRequest } from "./stub_request.ts";
 
 /**
@@ -14,6 +15,7 @@ export function realPki(clock: Clock, random: Random): Pki {
     return (await import("./certificates.ts")).certificateIssuer(clock, random);
   };
   return {
+    builtAtMs,
     createCa: async (commonName, validDays) => (await loadIssuer()).createCa(commonName, validDays),
     issue: async (ca, request) => (await loadIssuer()).issue(ca, request),
     createKey: async () =>

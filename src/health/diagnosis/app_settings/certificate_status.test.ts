@@ -7,7 +7,8 @@ const host = "shop.example.com";
 const paths = [host, `www.${host}`].map((one) => ({ host: one, to: "web" }));
 const withManagedCertificate = ingressOf("web", { paths, annotations: { "wherry.io/tls": "auto" } });
 const withUserSecret = ingressOf("own", { paths, tls: [{ hosts: [host], secretName: "mine" }] });
-const atMinute = (minute: number) => `2026-01-01T00:0${minute}:00Z`;
+const createdMs = Date.parse(withManagedCertificate.metadata.creationTimestamp);
+const atMinute = (minute: number) => new Date(createdMs + minute * 60_000).toISOString();
 
 /**
  * Returns the certificate's state, or the reason if it is failing. `secret` is the Secret's metadata: null if the
@@ -72,4 +73,21 @@ test("a user-provided certificate is failing while its Secret is missing or unus
   expect(stateOrFailure(withUserSecret, {}, unusable)).toBe("wrong key");
   expect(stateOrFailure(withUserSecret, { managedFields: [{ time: atMinute(5) }] }, unusable)).toBe("ready");
   expect(stateOrFailure(ingressOf("plain", { paths }), null)).toBe("none");
+});
+
+test("ignores a failure that a clock which was ahead has dated", () => {
+  const ingress = withManagedCertificate;
+  const nowMs = Date.parse(ingress.metadata.creationTimestamp);
+  const stateWithFailureAt = (atMs: number) => {
+    const lastTimestamp = new Date(atMs).toISOString();
+    const involvedObject = { uid: ingress.metadata.uid };
+    const event = stored<Event>({
+      metadata: { name: "a" },
+      involvedObject,
+      reason: "CertificateFailed",
+      lastTimestamp,
+    });
+    return certificateStatus({ ingress, host, events: [event], secret: {}, nowMs }).state;
+  };
+  expect([nowMs, nowMs + 400 * 86_400_000].map(stateWithFailureAt)).toEqual(["failing", "ready"]);
 });

@@ -8,7 +8,7 @@ import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { eventHostsAnnotation, tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
-import { lastSeenMs } from "../pod_view.ts";
+import { isFromFuture, lastSeenMs } from "../pod_view.ts";
 
 export type CertificateStatus =
   { readonly state: "none" | "pending" | "ready" } | { readonly state: "failing"; readonly reason: string };
@@ -63,6 +63,7 @@ export function certificateStatus(input: CertificateInput): CertificateStatus {
   // Event timestamps have a resolution of one second. If a success and a failure tie, the success wins.
   const [latestEvent] = events
     .filter((event) => event.involvedObject.uid === uid && (isFailure(event) || isSuccess(event)) && isAboutHost(event))
+    .filter((event) => !isFromFuture(event, nowMs))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a) || Number(isSuccess(b)) - Number(isSuccess(a)));
   if (latestEvent !== undefined && isFailure(latestEvent))
     return { state: "failing", reason: latestEvent.message ?? "" };
@@ -77,8 +78,8 @@ export function certificateStatus(input: CertificateInput): CertificateStatus {
   // A Secret that is older than the Ingress was left by an earlier Ingress of the same name, and may be for another
   // host. Do not report it as ready until an event confirms it or `firstEventTimeoutMs` has passed.
   const isLeftOver = (secret?.creationTimestamp ?? creationTimestamp) < creationTimestamp;
-  const isUnconfirmed =
-    isLeftOver && latestEvent === undefined && nowMs - Date.parse(creationTimestamp) < firstEventTimeoutMs;
+  const isNew = Math.abs(nowMs - Date.parse(creationTimestamp)) < firstEventTimeoutMs;
+  const isUnconfirmed = isLeftOver && latestEvent === undefined && isNew;
   // The Secret's label records the `issuerMode` with which its certificate was issued. If the Ingress now has a
   // different mode, a new certificate is pending.
   const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? issuerMode) === issuerMode;

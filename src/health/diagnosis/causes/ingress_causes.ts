@@ -10,7 +10,7 @@ import {
 } from "../../../wherry_api/networking/host_record.ts";
 import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import { wherryCommand } from "../command_text.ts";
-import { isWithinGracePeriod, lastSeenMs } from "../pod_view.ts";
+import { isFromFuture, isWithinGracePeriod, lastSeenMs } from "../pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
 import { backendsOf, backendTargetsPort } from "../routing.ts";
 
@@ -123,6 +123,7 @@ function certificateProblems(
       ({ involvedObject, reason = "" }) =>
         involvedObject.uid === uid && (isFailure(reason) || successReasons.has(reason)),
     )
+    .filter((event) => !isFromFuture(event, nowMs))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a) || Number(isFailure(b.reason)) - Number(isFailure(a.reason)));
   const secretNames = (tls.length === 0 ? [undefined] : tls).map((one) => one?.secretName || `${name}-tls`);
   const exists = (secret: string) =>
