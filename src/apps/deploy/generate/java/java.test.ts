@@ -199,6 +199,7 @@ const spring = (text: string, others: Files = {}) =>
     ...others,
   });
 const quarkus = (text: string) => resources("<groupId>io.quarkus</groupId>", { "application.properties": text });
+const micronaut = (files: Files) => resources("<groupId>io.micronaut</groupId>", files);
 const ddl = "spring.jpa.hibernate.ddl-auto";
 
 const dev = { "application-dev.properties": `${ddl}=create` };
@@ -238,6 +239,17 @@ test.each<[string, string, Files, Record<string, string>?]>([
   ["", "DropsTables", spring("spring.liquibase.drop-first=true\nspring.jpa.generate-ddl=true")],
   ["", "DropsTables", quarkus("quarkus.flyway.clean-at-start=true")],
   ["", "", quarkus("%dev.quarkus.flyway.clean-at-start=true\nquarkus.flyway.clean-at-start=false")],
+  ["", "DropsTables", quarkus("quarkus.liquibase.clean-at-start=true")],
+  ["", "DropsTables", micronaut({ "application.properties": "jpa.default.properties.hibernate.hbm2ddl.auto=create" })],
+  ["", "DropsTables", micronaut({ "application.yml": "datasources:\n  default:\n    schema-generate: CREATE_DROP" })],
+  ["", "DropsTables", micronaut({ "hibernate.properties": "hibernate.hbm2ddl.auto=create-drop" })],
+  ["", "", micronaut({ "application.properties": "datasources.default.schema-generate=CREATE" })],
+  [
+    "",
+    "",
+    micronaut({ "application.properties": "datasources.default.schema-generate=CREATE_DROP" }),
+    { DATASOURCES_DEFAULT_SCHEMA_GENERATE: "NONE" },
+  ],
   ["", "NoTables", spring("")],
   ["", "NoTables", spring(`${ddl}=none`)],
 ])("no profile drops tables: the image has %p, with the note %p (%#)", (...row) => {

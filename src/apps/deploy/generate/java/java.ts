@@ -54,7 +54,7 @@ export function javaRecipe(project: Project): Recipe {
   const words = commands.split(/\s+/).map((word) => word.replace(/^(\.|\/app)\//, ""));
   const link = [jarStart, scriptStart].find(({ basis }) => words.includes(basis));
   const config = applicationConfig(project, framework === "quarkus");
-  const schema = schemaOf(project, config, tool.text);
+  const schema = schemaOf(project, config, tool.text, framework);
   const [proxyKey = "", proxyValue] = proxySetting.split("=");
   const { stages, run } = tool.steps(Number(version), framework);
   const settingsXml = ["settings.xml", ".mvn/settings.xml"].map((path) => project.read(path)?.replaceAll("{env.", "{"));

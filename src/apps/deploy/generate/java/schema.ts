@@ -23,16 +23,40 @@ function mayDrop({ paths, read }: Project, ending: string, safe: RegExp): boolea
   return [...values].some(([, value = ""]) => !safe.test(withoutPlaceholder(value)));
 }
 
+/** What deletes the data in any framework, with its values that keep it. No variable of Wherry's overrides these. */
+const otherSettings = [
+  ["hbm2ddl.auto", "hbm2ddl(?:\\.|:\\s+)auto", /^(none|validate|update|create[-_]only|)$/i],
+  ["schema-generate", "schema[-_]?generate", /^(none|create|)$/i],
+] as const;
+
+/** Returns such a setting, unless the framework's own takes its place or the owner has overridden it. */
+function otherDroppingSetting(project: Project, framework: string): string | undefined {
+  const variables = Object.entries(project.settings.variables ?? {});
+  const isOverridden = (key: string, safe: RegExp) =>
+    variables.some(([name, value]) => name.endsWith(`_${variableOf(key)}`) && value !== "" && safe.test(value));
+  return otherSettings.find(
+    ([key, ending, safe]) => framework !== "spring" && mayDrop(project, ending, safe) && !isOverridden(key, safe),
+  )?.[0];
+}
+
+const droppingSwitches = [
+  "quarkus.flyway.clean-at-start",
+  "quarkus.liquibase.clean-at-start",
+  "spring.liquibase.drop-first",
+];
+
 /** The lines apply without --with too, because a database can be added without a build. */
-export function schemaOf(project: Project, config: ReadonlyMap<string, string>, buildText: string) {
+export function schemaOf(project: Project, config: ReadonlyMap<string, string>, buildText: string, framework: string) {
   const { variables = {}, databases = {} } = project.settings;
   const valueFor = (key: string) => settingOf(project, config, key);
   const hasMigrations = /flyway|liquibase/.test(buildText);
-  const written = schemaSettings.map(([key]) => valueFor(key)).find(Boolean) ?? "";
+  // Only Spring Boot reads a SPRING_ variable, and only Quarkus a QUARKUS_ one.
+  const ownSettings = schemaSettings.filter(([key]) => key.startsWith(`${framework}.`));
+  const written = ownSettings.map(([key]) => valueFor(key)).find(Boolean) ?? "";
   const lines: Lines[number][] = [];
   const notes: (Note | false)[] = [];
   let effective = written;
-  for (const [key, ending, safe] of schemaSettings) {
+  for (const [key, ending, safe] of ownSettings) {
     const [variable, own] = [variableOf(key), inFiles(config, key)];
     const [, reference] = placeholder.exec(own) ?? [];
     const given = [variable, reference ?? variable].find((name) => variables[name]);
@@ -69,7 +93,8 @@ export function schemaOf(project: Project, config: ReadonlyMap<string, string>, 
     [...config].find(
       ([key, value]) => /^spring\..*schema-generation\.database\.action$/.test(key) && /drop/.test(value),
     )?.[0] ||
-    ["quarkus.flyway.clean-at-start", "spring.liquibase.drop-first"].find((key) => /^true$/i.test(valueFor(key)));
+    droppingSwitches.find((key) => /^true$/i.test(valueFor(key))) ||
+    otherDroppingSetting(project, framework);
   const hasSqlDatabase = Object.keys(databases).some((name) => name !== "redis");
   const lacksTables =
     hasSqlDatabase &&
