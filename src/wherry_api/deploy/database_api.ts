@@ -50,13 +50,24 @@ export const DatabaseFacts = z.object({
 });
 export type DatabaseFacts = z.infer<typeof DatabaseFacts>;
 
-/** Many apps create their own database, and leave the one of the variables empty. */
-export const mayUseOtherDatabase = ({ database, databases, hasTables }: DatabaseFacts): boolean =>
-  !hasTables && databases.some((name) => name !== database && !/^(postgres$|wherry_import_)|_before_\d/.test(name));
+/** The service's databases besides `database`, without PostgreSQL's own and those that an import has left. */
+export const otherDatabases = ({ database, databases }: DatabaseFacts): string[] =>
+  databases.filter((name) => name !== database && !/^(postgres$|wherry_import_)|_before_\d/.test(name));
 
-/** The databases to offer, if the owner has to choose one. */
+/** Many apps create their own database, and leave the one of the variables empty. */
+export const mayUseOtherDatabase = (facts: DatabaseFacts): boolean =>
+  !facts.hasTables && otherDatabases(facts).length > 0;
+
+/** Returns undefined if a dump of `database` leaves nothing out. */
+export function describeUndumped(service: string, facts: DatabaseFacts): string | undefined {
+  const others = otherDatabases(facts);
+  if (others.length === 0) return undefined;
+  return `this dump has only the database ${facts.database}, and ${service} also has ${others.join(", ")}`;
+}
+
+/** The databases to offer, if the owner has a choice. */
 export const databaseChoices = (facts: DatabaseFacts): string[] | undefined =>
-  !facts.databases.includes(facts.database) || mayUseOtherDatabase(facts) ? facts.databases : undefined;
+  !facts.databases.includes(facts.database) || otherDatabases(facts).length > 0 ? facts.databases : undefined;
 
 /** The answer to `settle`: the views, triggers, routines and events that could not be created, and where they are. */
 export const Settled = z.object({ missing: z.array(z.string()), savedIn: z.optional(z.string()) });

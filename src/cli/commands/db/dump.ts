@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { deserializeError } from "../../../cluster/rpc/wire.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { downloadedData } from "../../../protocols/download_frames.ts";
-import { databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
+import { DatabaseFacts, databaseRequest, describeUndumped } from "../../../wherry_api/deploy/database_api.ts";
 import { selectionHelp } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { databaseOption, rethrowPlainly, selectDatabase } from "../../databases/select.ts";
@@ -37,6 +37,9 @@ export function define(cli: Cli) {
       if (to !== undefined) await checkDestination(cli, to, path);
       const { target } = await selectDatabase(cli, argument, database);
       const { api } = await cli.session();
+      // The dump itself reports any failure.
+      const inspection = database === undefined ? api.json(databaseRequest("inspect", target)) : undefined;
+      const facts = await inspection?.then(DatabaseFacts.parse).catch(() => undefined);
       const frames = await api.stream(databaseRequest("dump", target, { format })).catch(rethrowPlainly);
       const dump = downloadedData(frames, (error) => {
         const cause = error === undefined ? "the connection was lost" : deserializeError(error).message;
@@ -45,9 +48,11 @@ export function define(cli: Cli) {
       });
       if (to !== undefined) {
         const bytes = await writeWhole(cli, path, withProgress(cli, "Dumping", undefined, dump));
-        return cli.warn(`Wrote ${to} (${formatBytes(bytes)})`);
-      }
-      for await (const bytes of terminal.outputIsTerminal ? dump : withProgress(cli, "Dumping", undefined, dump))
-        await terminal.write(bytes);
+        await cli.warn(`Wrote ${to} (${formatBytes(bytes)})`);
+      } else
+        for await (const bytes of terminal.outputIsTerminal ? dump : withProgress(cli, "Dumping", undefined, dump))
+          await terminal.write(bytes);
+      const undumped = facts && describeUndumped(target.service, facts);
+      if (undumped) await cli.warn(printableLines(`warning: ${undumped}. To dump another one, add --database NAME`));
     });
 }

@@ -8,6 +8,7 @@ import {
   type DatabaseTarget,
   databaseChoices,
   databaseRequest,
+  describeUndumped,
   pieceBytes,
 } from "../../../../wherry_api/deploy/database_api.ts";
 import {
@@ -40,7 +41,11 @@ const connection: ImportConnection = {
 };
 
 /** The file is saved only if the dump is complete. */
-async function download(target: DatabaseTarget, show: (text: string) => void): Promise<void> {
+async function download(
+  target: DatabaseTarget,
+  { database }: DatabaseFacts,
+  show: (text: string) => void,
+): Promise<void> {
   const reader = (await fetchApi(urlOf(databaseRequest("dump", target)), { method })).body?.getReader();
   async function* frames() {
     for (let next = await reader?.read(); next?.value; next = await reader?.read()) yield next.value;
@@ -54,7 +59,7 @@ async function download(target: DatabaseTarget, show: (text: string) => void): P
     show(formatBytes(bytes));
   }
   const href = URL.createObjectURL(new Blob(parts));
-  const name = `${target.app}-${new Date().toISOString().slice(0, 10)}.sql`;
+  const name = `${target.app}-${target.service}-${database}-${new Date().toISOString().slice(0, 10)}.sql`;
   Object.assign(document.createElement("a"), { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
@@ -126,13 +131,18 @@ export function DatabaseCard({ target: service, mayTransfer, backups, isNeverSav
     if (file) await start((facts) => importFile(target, facts, file, setProgress, setLines));
     input.value = "";
   };
+  const dump = async (facts: DatabaseFacts) => {
+    await download(target, facts, setProgress);
+    const undumped = describeUndumped(target.service, facts);
+    if (undumped !== undefined) setLines([`T${undumped.slice(1)}.`]);
+  };
   if (!mayTransfer && status === undefined) return null;
   return (
     <Card
       title={texts.title(target.service)}
       actions={
         mayTransfer && (
-          <button type="button" disabled={isBusy} onClick={() => start(() => download(target, setProgress))}>
+          <button type="button" disabled={isBusy} onClick={() => start(dump)}>
             {texts.download}
           </button>
         )
