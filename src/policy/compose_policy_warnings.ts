@@ -9,6 +9,7 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { matchesSelector } from "../kinds/meta/label_selector.ts";
 import { isLimitsPolicy } from "../wherry_api/access/names.ts";
+import { isQuarantinePolicy } from "../wherry_api/storage/quarantine.ts";
 import { hasGeneratedAndUserPolicies, isGenerated } from "./generated_policies.ts";
 import { type PolicyInputs, restrictsDirection } from "./policy_plan.ts";
 
@@ -30,7 +31,7 @@ export class ComposePolicyWarnings {
     const previouslyReported = this.#reported;
     this.#reported = new Set();
     const byNamespace = Map.groupBy(
-      policies.filter((policy) => !isLimitsPolicy(policy)),
+      policies.filter((policy) => !isLimitsPolicy(policy) && !isQuarantinePolicy(policy)),
       ({ metadata }) => metadata?.namespace,
     );
     for (const pod of pods) {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import type { NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
+import type { NetworkPolicy, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
 import { limitsPolicy } from "../wherry_api/access/limits.ts";
+import { copyQuarantine, practiceQuarantine } from "../wherry_api/storage/quarantine.ts";
 import { buildPolicyView, type PolicyPod } from "./policy_plan.ts";
 
 const pod = (name: string, labels: Record<string, string>, overrides: Partial<PolicyPod> = {}): PolicyPod => ({
@@ -155,4 +156,25 @@ test("a packet must pass both an app's limits and the app's own policies", () =>
   const next = /goto (\S+)$/.exec(rulesOf(web)[0] ?? "")?.[1] ?? "";
   expect(rulesOf(web)).toEqual(rulesOf(checkoutPod).map((rule) => rule.replace("return", `goto ${next}`)));
   expect(chains.get(next)).toEqual(["return", "drop"]);
+});
+
+test("no other policy widens a quarantine, and a copy's is narrower than that of a practice cluster", () => {
+  const open = { metadata: { name: "open", namespace: "shop" }, spec: { policyTypes: ["Egress"], egress: [{}] } };
+  const practice = practiceQuarantine("shop", "192.0.2.7");
+  const egressOf = (...policies: NetworkPolicy[]) => {
+    const { sets, chains } = buildPolicyView({
+      node,
+      policies,
+      pods: [web, guest],
+      namespaces,
+      clusterDns: "10.43.0.10",
+    });
+    expect(sets.get("nameless")?.elements.size).toBe(0);
+    const expandSet = (_: string, name: string) => `[${[...(sets.get(name)?.elements.keys() ?? [])].join(" ")}]`;
+    const rules = chains.get(sets.get("egress")?.elements.get(web.address)?.slice(5) ?? "") ?? [];
+    return rules.map((rule) => rule.replace(/@(\S+)/g, expandSet)).filter((rule) => !rule.includes("dport"));
+  };
+  expect(egressOf(open, practice, copyQuarantine("shop"))).toEqual([`ip daddr [${web.address}] return`, "drop"]);
+  expect(egressOf(open, practice)).toEqual(egressOf(practice));
+  expect(egressOf(practice)).toContain(`ip daddr [${web.address} ${guest.address}] return`);
 });

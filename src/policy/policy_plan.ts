@@ -9,6 +9,7 @@ import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kin
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { limitsOf } from "../wherry_api/access/limits.ts";
 import { isLimitsPolicy } from "../wherry_api/access/names.ts";
+import { type QuarantineScope, quarantineScopeOf } from "../wherry_api/storage/quarantine.ts";
 import { blockedDnsProtocols } from "./dns_access.ts";
 import { enforcedPolicies } from "./generated_policies.ts";
 import { type Frontend, type ProxyInputs, proxyNftRules } from "./ingress_proxy.ts";
@@ -88,9 +89,10 @@ export function buildPolicyView(inputs: PolicyInputs): PolicyView {
       if (applicablePolicies.length === 0) continue;
       // An app's limits do not add to its other policies, which its users can write: a packet must pass both.
       const limits = applicablePolicies.map(({ policy }) => policy).filter(isLimitsPolicy);
-      const policiesToEnforce = enforcedPolicies(
-        applicablePolicies.map(({ policy }) => policy).filter((policy) => !limits.includes(policy)),
-      );
+      const others = applicablePolicies.map(({ policy }) => policy).filter((policy) => !limits.includes(policy));
+      // A quarantine takes the place of the other policies, which would add to it. That of a copy is the narrower one.
+      const quarantine = quarantineIn(others, "copy") ?? quarantineIn(others, "practice");
+      const policiesToEnforce = quarantine === undefined ? enforcedPolicies(others) : [quarantine];
       const addChains = () => {
         const own = policiesToEnforce.length === 0 ? undefined : addChain(direction, policiesToEnforce);
         return own !== undefined && limits.length === 0 ? own : addChain(direction, limits, own);
@@ -116,6 +118,9 @@ export function buildPolicyView(inputs: PolicyInputs): PolicyView {
   for (const { namespace } of limitsIn(policies)) sets.set(refusalsSetName(namespace), refusalsSet);
   return { node, sets, chains };
 }
+
+const quarantineIn = (policies: PolicyInputs["policies"], scope: QuarantineScope) =>
+  policies.find((policy) => quarantineScopeOf(policy) === scope);
 
 const limitsIn = (policies: PolicyInputs["policies"]) =>
   policies.filter(isLimitsPolicy).map((policy) => limitsOf(policy.metadata?.namespace ?? "", policy));

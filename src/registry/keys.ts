@@ -253,6 +253,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/load-balancer-address", "cluster", "Names the load balancer IP that the Lease's holder announces"],
   ]),
   ...group("label", "RoleBinding, ClusterRoleBinding, NetworkPolicy", "admin", [["wherry.io/access", "namespace", "Marks what an invitation has set up, which copies and forks do not get"]]),
+  ...group("label", "NetworkPolicy", "editor", [["wherry.io/quarantine", "namespace", "Marks the egress policy of a restored copy or practice cluster. It replaces the others, except an app's limits, and stops CronJobs and alerts", "copy"]]),
   ...group("annotation", "NetworkPolicy", "admin", [["wherry.io/limits", "namespace", "On the policy `wherry-limits`, lists what an app with a `deploy` user may have beyond its own containers"]]),
   ...group("label", "Secret in kube-system", "admin", [
     ["wherry.io/deletion", "cluster", "Groups the saved objects of a deleted namespace"],

@@ -43,6 +43,7 @@ import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
+import { endQuarantineCommand } from "../../wherry_api/storage/quarantine.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { directoryOf } from "../path.ts";
@@ -52,6 +53,7 @@ export interface ClusterRestoreFlags {
   readonly dataDir: string;
   readonly revision?: number | undefined;
   readonly mapNode?: readonly string[] | undefined;
+  readonly practice?: boolean | undefined;
   /** True if `wherry up --restore` is running this command and will start the server afterwards. */
   readonly starting?: boolean | undefined;
 }
@@ -129,9 +131,11 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const nonDefaultSettings = Object.entries(manifest.settings).filter(
     ([name, value]) => defaultSettings[name] !== value,
   );
-  const replacesOriginal = await askIfReplacesOriginal(cli);
+  const answer = flags.practice ? "no" : await askIfReplacesOriginal(cli);
+  const replacesOriginal = answer === "yes";
+  const isPractice = answer === "no";
   const files = {
-    [clusterPlanFile]: encodeClusterPlan({ ...plan, replacesOriginal }),
+    [clusterPlanFile]: encodeClusterPlan({ ...plan, replacesOriginal, isPractice }),
     [restoredSettingsFile]: new TextEncoder().encode(`${JSON.stringify(Object.fromEntries(nonDefaultSettings))}\n`),
   };
 
@@ -147,6 +151,10 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
       `Nodes in the backup: ${restored.nodeNames.join(", ")}. On a new host, the server replaces every node that ${flags.starting ? "--restore-map-node" : "--map-node"} does not name, and uses the backup's data even if that node has survived. On one of these nodes, it waits for the others; if one is permanently lost, run: wherry delete node NAME`,
     );
   for (const line of credentials) await cli.print(line);
+  if (isPractice)
+    await cli.print(
+      `This cluster is for practice, so it starts in quarantine: its apps reach no outside services, and no CronJobs, Git sources or alerts run. To end that, run: ${endQuarantineCommand()}`,
+    );
   if (!replacesOriginal)
     await cli.print(
       "Backups to the original's destination are paused. If this cluster replaces the original, run this when the server is up: wherry backup adopt",
@@ -180,14 +188,20 @@ async function readLogs(cli: Cli, { repository, until, bases = [], backup }: Res
   return recovery;
 }
 
-/** False without a terminal. Ctrl-C ends the command, which has written nothing yet. */
-async function askIfReplacesOriginal({ env: { terminal } }: Cli): Promise<boolean> {
-  if (!terminal.inputIsTerminal || !terminal.outputIsTerminal) return false;
+/**
+ * Returns undefined unless the owner types an answer, because a real recovery must never be taken for practice. Ctrl-C
+ * ends the command, which has written nothing yet.
+ */
+async function askIfReplacesOriginal({ env: { terminal } }: Cli): Promise<"yes" | "no" | undefined> {
+  if (!terminal.inputIsTerminal || !terminal.outputIsTerminal) return undefined;
   await terminal.write(
-    "Does this cluster replace the original? It then continues the original's backups, and its schedule prunes the old ones. If you only practise, answer no. [y/N] ",
+    "Does this cluster replace the original? It then continues the original's backups, and its schedule prunes the old ones. If you only practise, type no: its apps then reach no outside services. Enter only pauses the backups. [y/N] ",
   );
-  for await (const line of readLines(terminal.input())) return /^y(es)?$/i.test(line.trim());
-  return false;
+  for await (const line of readLines(terminal.input())) {
+    if (/^y(es)?$/i.test(line.trim())) return "yes";
+    return /^no?$/i.test(line.trim()) ? "no" : undefined;
+  }
+  return undefined;
 }
 
 function requireRestoreTools({ env: { restic, restoreFiles: files } }: Cli) {

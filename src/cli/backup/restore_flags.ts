@@ -6,7 +6,7 @@ import { rejectEmptyNamespace } from "../global_flags.ts";
 import type { SourceFlags } from "./restore_source.ts";
 
 type Scope = "cluster" | "namespace" | "volume" | "dump";
-type Switch = "dryRun" | "fromOtherCluster" | `allow${"Mixed" | "SecondWriter" | "NewUsers" | "Empty"}`;
+type Switch = "dryRun" | "practice" | "fromOtherCluster" | `allow${"Mixed" | "SecondWriter" | "NewUsers" | "Empty"}`;
 
 export interface RestoreFlags extends SourceFlags, Readonly<Partial<Record<Switch, true>>> {
   readonly dataDir?: string;
@@ -16,6 +16,7 @@ export interface RestoreFlags extends SourceFlags, Readonly<Partial<Record<Switc
   readonly mapNode?: readonly string[];
   readonly revision?: number;
   readonly timeout?: number;
+  readonly quarantine?: boolean;
 }
 
 function scopeOf(cli: Cli, { volume, dump }: RestoreFlags): Scope {
@@ -28,6 +29,7 @@ function scopeOf(cli: Cli, { volume, dump }: RestoreFlags): Scope {
 const flagRules: readonly (readonly [key: keyof RestoreFlags, flag: string, scopes: readonly Scope[], rule: string])[] =
   [
     ["dataDir", "--data-dir", ["cluster"], "a namespace or volume is restored into the running cluster"],
+    ["practice", "--practice", ["cluster"], "it is for a whole cluster. To try an app's backup, use --new-name"],
     ["volume", "--volume", ["volume"], "a dump belongs to a pod"],
     ["path", "--path", ["volume"], "it requires --volume"],
     ["inPlace", "--in-place", ["namespace", "volume"], "it requires --namespace or --volume"],
@@ -60,6 +62,8 @@ export function checkedScopeOf(cli: Cli, flags: RestoreFlags): Scope {
       : (flags.inPlace && "--in-place") || (flags.recoverKey && "--recover-key");
   if (flags.volumes === false && flagNeedingData)
     throw new UsageError(`--no-volumes and ${flagNeedingData} cannot be used together`);
+  if (flags.quarantine === false && scope !== "namespace")
+    throw new UsageError("--no-quarantine requires --namespace, without --volume or --dump");
   if (flags.fromOtherCluster && !flags.inPlace)
     throw new UsageError("--from-other-cluster requires --in-place: a restore that replaces nothing needs neither");
   if (flags.timeout !== undefined && !flags.inPlace)

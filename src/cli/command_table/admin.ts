@@ -94,6 +94,11 @@ export const adminCommands: readonly CommandEntry[] = [
         load: () => import("../commands/backup/adopt.ts"),
       },
       {
+        name: "end-quarantine",
+        summary: "Let a restored copy or practice cluster use outside services",
+        load: () => import("../commands/backup/end_quarantine.ts"),
+      },
+      {
         name: "list",
         aliases: ["ls"],
         summary: "List backups",

@@ -8,7 +8,9 @@ import type { Finding } from "../../health/diagnosis/finding.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
+import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { copyQuarantine, practiceQuarantine } from "../../wherry_api/storage/quarantine.ts";
 import { runAlerts } from "./alert_loop.ts";
 
 const minuteMs = 60_000;
@@ -111,6 +113,24 @@ test("sends an alert and its resolution once to every target, even across a lead
       "harbour: resolved: the node n2 is not ready",
     ]);
     expect(harness.mails[0]).toMatchObject({ to: ["ops@example.com"], requireTls: true });
+  }));
+
+test("sends nothing in a practice cluster, and nothing about a copy, until their quarantine ends", () =>
+  withHarness(async (harness) => {
+    const { client } = harness.cluster;
+    const practice = await client.create(networkPolicyKind, practiceQuarantine("kube-system", "192.0.2.7"));
+    const copy = await client.create(networkPolicyKind, copyQuarantine("default"));
+    await harness.setSettings(settings);
+    harness.findings = [nodeNotReady, { ...nodeNotReady, about: "default/web", finding: "the copy is down" }];
+    harness.startLeader();
+    await harness.advanceMinutes(10);
+    expect([harness.requests, harness.mails]).toEqual([[], []]);
+    await client.delete(networkPolicyKind, practice.metadata);
+    await harness.advanceMinutes(10);
+    expect(harness.requestsTo("hooks")).toEqual(["hooks.example.com harbour: the node n2 is not ready"]);
+    await client.delete(networkPolicyKind, copy.metadata);
+    await harness.advanceMinutes(10);
+    expect(harness.requestsTo("hooks").at(-1)).toContain("the copy is down");
   }));
 
 test("webhook payloads and the stored state keep the legacy key for the severity", () =>

@@ -22,6 +22,8 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ignoreNotFound, isNotFound } from "../../kinds/meta/status_error.ts";
+import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
+import { isPracticeCluster, quarantineLabel } from "../../wherry_api/storage/quarantine.ts";
 import { Notifier } from "./notifier.ts";
 
 export interface AlertOptions extends DeliveryContext {
@@ -109,10 +111,16 @@ class AlertLoop {
     await this.#recordDeliveries(secret, settings);
     // `settings.for` is how long a problem must last before an alert is sent.
     if (clock.monotonicMs() - this.#lastEvaluationMs < Math.min(evaluationIntervalMs, settings.for)) return;
-    const findings = await this.#collect(signal);
+    const allFindings = await this.#collect(signal);
+    const { items: quarantines } = await client.list(networkPolicyKind, { labelSelector: quarantineLabel });
     // Stop if this server lost leadership while it collected the findings.
     if (signal.aborted) return;
     this.#lastEvaluationMs = clock.monotonicMs();
+    // Its alerts would pass for the original's, and its heartbeat would hide that the original is down.
+    if (isPracticeCluster(quarantines)) return;
+    const findings = allFindings.filter(
+      ({ about }) => !quarantines.some(({ metadata }) => about?.startsWith(`${metadata.namespace}/`)),
+    );
     const targets = settings.to.map((target) => this.#notifier.idOf(target));
     const state = mergeFindings(
       withOnlyTargets(this.#report.state ?? noAlerts, targets),

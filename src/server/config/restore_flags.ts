@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { restoredSettingsFile } from "../../data/backup/restored_settings.ts";
 import type { Disk } from "../../env/disk.ts";
+import { agentFlagSchema } from "./agent_flags.ts";
 import { absolutePathSchema, ConfigError, type Setting, stringList } from "./settings.ts";
 
 export const restoreFlags: readonly Setting[] = [
@@ -29,6 +30,11 @@ export const restoreFlags: readonly Setting[] = [
     help: "Restore the volumes of node OLD onto node NEW, which may join later",
     defaultDescription: "this node",
   },
+  {
+    name: "restore-practice",
+    value: "",
+    help: "Start the restored cluster in quarantine, because the original goes on",
+  },
 ];
 
 export const restoreFlagShapes = {
@@ -40,6 +46,7 @@ export const restoreFlagShapes = {
   "restore-passphrase-file": absolutePathSchema.optional(),
   "restore-identity": absolutePathSchema.optional(),
   "restore-map-node": stringList.optional(),
+  "restore-practice": agentFlagSchema,
 };
 
 const FlagValues = z.object(restoreFlagShapes);
@@ -54,8 +61,10 @@ export function restoreArgumentsOf(
 ): string[] | undefined {
   const options = ["at", "passphrase-file", "identity", "map-node"] as const;
   const givenOptions = options.filter((name) => values[`restore-${name}`] !== undefined);
+  const practice = values["restore-practice"] ? ["--practice"] : [];
   if (values.restore !== undefined)
-    return [values.restore, ...givenOptions.map((name) => `--${name}=${values[`restore-${name}`]}`)];
+    return [values.restore, ...givenOptions.map((name) => `--${name}=${values[`restore-${name}`]}`), ...practice];
+  if (practice.length > 0) throw new ConfigError(`${sourceOf("restore-practice")} requires --restore`);
   if (givenOptions.length > 0) throw new ConfigError(`${sourceOf(`restore-${givenOptions[0]}`)} requires --restore`);
   return undefined;
 }

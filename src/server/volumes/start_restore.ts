@@ -35,6 +35,7 @@ import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { ServerEnv } from "../server_env.ts";
+import { applyPracticeChoice } from "./practice.ts";
 import type { NodeWal } from "./start_wal.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -92,7 +93,7 @@ export async function resumeClusterRestore(
   { admin: client, restoreClient }: Pick<ApiServer, "admin" | "restoreClient">,
   { cluster }: Pick<Datastore, "cluster">,
   nodeRpc: NodeRpcClient,
-  { dataDir, nodeName }: Config,
+  { dataDir, nodeName, nodeIp }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): Promise<{ readonly backupsUnblocked: Promise<void> }> {
@@ -120,6 +121,7 @@ export async function resumeClusterRestore(
     await applyTakeover({ client: restoreClient, clock, log, markUnreachable }, plan, takeover);
     const clusterId = cluster === undefined ? "" : formatHexId(cluster.status().clusterId);
     await takeOverBackups(restoreClient, plan, { clusterId, nowMs: clock.now() });
+    await applyPracticeChoice(restoreClient, plan, nodeIp);
     takeover = { ...takeover, pods: [], repins: [], renames: [], isApplied: true };
     await save({ ...plan, takeover });
   }

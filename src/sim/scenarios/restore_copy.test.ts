@@ -1,7 +1,9 @@
 /** Tests a Compose project that is restored beside the original, with `--new-name`. */
 import { expect } from "bun:test";
+import type { ClusterPlan } from "../../data/volumes/restore/cluster/cluster_plan.ts";
+import { applyPracticeChoice } from "../../server/volumes/practice.ts";
 import type { SimCluster } from "../workloads/deploys/sim_cluster.ts";
-import { composeFile, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
+import { composeFile, image, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const files = (port: number) =>
   composeFile(
@@ -120,4 +122,52 @@ scenario("a copy does not start on the original's bind mount, even if the origin
   }
   await run("annotate namespace copy wherry.io/copy-of-");
   expect(await run("compose -n copy start")).toMatchObject({ code: 0 });
+});
+
+scenario("a copy is in quarantine and runs no CronJob until its owner ends that", async (shop, cluster) => {
+  const policies = () => shop.mustRun("get networkpolicies -n copy -o name");
+  const jobs = async () => (await shop.run("get jobs -n copy -o name")).stdout;
+  await shop.mustRun("create namespace shop");
+  await shop.mustRun(`create cronjob mail -n shop --image ${image} --schedule @hourly`);
+  await shop.mustRun('patch cronjob mail -n shop -p {"spec":{"schedule":"*\\u0020*\\u0020*\\u0020*\\u0020*"}}');
+  await deployAndBackUp(shop, cluster);
+  expect(await shop.mustRun(copyTo("copy"))).toContain("wherry backup end-quarantine copy");
+  await shop.mustRun("backup now --to /mnt/backups");
+  await cluster.sleep(90_000);
+  expect(await policies()).toContain("wherry-quarantine-copy");
+  expect(await jobs()).toBe("");
+  expect((await shop.run("backup end-quarantine")).stderr).toContain("wherry backup end-quarantine copy");
+
+  await shop.mustRun("backup end-quarantine copy");
+  await cluster.sleep(35_000);
+  expect(await jobs()).toContain("mail");
+  // Neither the copy's own backup nor a repeated restore cuts off what may be production by now.
+  await shop.mustRun("restore /mnt/backups -n copy --no-volumes");
+  await shop.mustRun(copyTo("copy"));
+  expect(await policies()).not.toContain("quarantine");
+});
+
+scenario("a copy's quarantine does not cut off the other pods of an existing namespace", async (shop, cluster) => {
+  await deployAndBackUp(shop, cluster);
+  await shop.mustRun("create namespace copy");
+  await shop.mustRun(`run other -n copy --image ${image}`);
+  expect(await shop.run(copyTo("copy"))).toMatchObject({ code: 1, stderr: expect.stringContaining("has other pods") });
+  await shop.mustRun(`${copyTo("copy")} --no-quarantine`);
+  expect(await shop.mustRun("get networkpolicies -n copy -o name")).not.toContain("quarantine");
+});
+
+scenario("a practice cluster deploys no commit until its quarantine ends", async (shop, cluster) => {
+  const push = (level: string) =>
+    cluster.push(
+      "shop",
+      composeFile(service("web", { environment: { PROJECT: "shop", SERVICE: "web", LEVEL: level } })),
+    );
+  await shop.mustRun(`source add ${await push("before")}`);
+  await applyPracticeChoice(cluster.node.client, { isPractice: true } as ClusterPlan, "192.0.2.7");
+  await push("after");
+  await cluster.sleep(180_000);
+  expect(await shop.levelEnvByService()).toEqual({ web: "before" });
+  await shop.mustRun("backup end-quarantine");
+  await cluster.sleep(90_000);
+  expect(await shop.levelEnvByService()).toEqual({ web: "after" });
 });

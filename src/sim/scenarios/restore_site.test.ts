@@ -248,6 +248,25 @@ test("a restored cluster writes nothing to the original's destination until it a
     expect((await run("status")).stdout).toMatch(/last taken \S+ by the schedule/);
   }));
 
+test.each([
+  ["restore /mnt/backups", "No\n", true],
+  ["restore /mnt/backups --practice", "y\n", true],
+  ["restore /mnt/backups", "\n", false],
+  ["restore /mnt/backups", "nope\n", false],
+])("after %p and the answer %p, the cluster is in quarantine: %p", (command, input, isPractice) =>
+  simulate(1, async (sim) => {
+    const { run, wherry, start } = await backUpShopAndReplaceHost(sim, "backup schedule @daily --to /mnt/backups");
+    const { stdout } = await run(command, { input, isTerminal: true });
+    expect(stdout).toContain("are paused");
+    await start();
+    const quarantined = async () => (await wherry("get networkpolicies -A")).match(/^\S+(?= +wherry-quarantine)/gm);
+    if (!isPractice) return expect(await quarantined()).toBeNull();
+    expect(await quarantined()).toContainValues(["default", "kube-system"]);
+    await wherry(command.includes("--practice") ? "backup end-quarantine" : "backup adopt");
+    expect(await quarantined()).toBeNull();
+  }),
+);
+
 test("a cluster is not restored on a host whose LAN is in the cluster's ranges", () =>
   simulate(1, async (sim) => {
     const { node, run } = await backUpShopAndReplaceHost(sim);

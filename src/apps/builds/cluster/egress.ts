@@ -10,6 +10,7 @@ import { blockedDnsProtocols } from "../../../policy/dns_access.ts";
 import { type PolicyInputs, restrictsDirection, rulesOf } from "../../../policy/policy_plan.ts";
 import { type NftSetProvider, nftRulesFor, type PolicyRule } from "../../../policy/rule_text.ts";
 import { isLimitsPolicy } from "../../../wherry_api/access/names.ts";
+import { isQuarantinePolicy } from "../../../wherry_api/storage/quarantine.ts";
 import type { EgressPolicy } from "../operations.ts";
 
 /**
@@ -25,8 +26,9 @@ export function egressPolicyOf(
   namespaces: PolicyInputs["namespaces"],
 ): EgressPolicy | undefined {
   // A build reaches nothing that an app's limits forbid, and they must not widen the other policies.
+  // A quarantine is for the app's credentials, and would only make its builds fail.
   const matchingPolicies = policies
-    .filter((policy) => !isLimitsPolicy(policy))
+    .filter((policy) => !isLimitsPolicy(policy) && !isQuarantinePolicy(policy))
     .filter(({ spec }) => restrictsDirection(spec, "egress") && matchesSelector(spec?.podSelector ?? {}, {}));
   if (matchingPolicies.length === 0) return undefined;
   const rules = matchingPolicies.flatMap(({ spec }) => rulesOf(spec, "egress")).flatMap(withoutPodTargets);

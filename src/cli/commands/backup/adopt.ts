@@ -3,6 +3,7 @@ import { z } from "zod";
 import { describeRetention } from "../../../data/backup/retention.ts";
 import { adoptBackups, resumeDestinations } from "../../../data/volumes/backup/adoption.ts";
 import { backupNameIn } from "../../backup/backup_name.ts";
+import { endPractice } from "../../backup/end_practice.ts";
 import { clientOf, findSchedule } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -12,7 +13,7 @@ const ClusterIdResponse = z.object({ clusterId: z.string() });
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Adopt existing backups, so that the schedule counts and prunes them. On a restored cluster, this says that it replaces the original, and resumes its backups",
+      "Adopt existing backups, so that the schedule counts and prunes them. On a restored cluster, this says that it replaces the original, resumes its backups and ends its quarantine",
     )
     .argument("[files...]", "Backups to adopt (default: all of this cluster's scheduled backups so far)")
     .addHelpText(
@@ -26,7 +27,7 @@ export function define(cli: Cli) {
       const resume = async () => {
         const resumed = await resumeDestinations(client, nowMs);
         if (resumed.length > 0) await cli.print(`This cluster may now write backups to ${resumed.join(", ")}`);
-        return resumed.length > 0;
+        return (await endPractice(cli)) || resumed.length > 0;
       };
       if (schedule === undefined) {
         if (fileArguments.length === 0 && (await resume())) return;

@@ -6,10 +6,14 @@ import { type CronJob, cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { type Job, jobKind } from "../../../kinds/batch/job.ts";
 import { mutableCopy, type Observed } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from "../../../kinds/meta/status_error.ts";
+import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
+import { quarantineLabel } from "../../../wherry_api/storage/quarantine.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { jsonEqual } from "../../json_equal.ts";
 import { byControllerUid, controllerOf, controllerUids } from "../../ownership.ts";
 import { planCronJob, withStartedJob } from "./plan.ts";
+
+const quarantineCheckMs = 30_000;
 
 /** Starts Jobs on schedule, and deletes old ones. The decisions are in plan.ts. */
 export function runCronJobController(context: ControlContext, signal: AbortSignal): Promise<void> {
@@ -41,6 +45,10 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
       nowMs: clock.now(),
       timeZone: clock.timeZone ?? "UTC",
     });
+    if (plan.start !== undefined && (await isInQuarantine(namespace))) {
+      events.report(cronJob, "Normal", "Quarantined", "Not starting a job, because the namespace is in quarantine");
+      return { requeueAfterMs: quarantineCheckMs };
+    }
     for (const { type, reason, message } of plan.events) events.report(cronJob, type, reason, message);
     const removedUids = new Set<string | undefined>();
     for (const job of plan.remove) {
@@ -61,6 +69,10 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
     }
     return { requeueAfterMs: plan.requeueAfterMs };
   };
+
+  /** Asks the API, because a cache could lack the policy that a restore has just created. */
+  const isInQuarantine = async (namespace = "") =>
+    (await client.list(networkPolicyKind, { namespace, labelSelector: quarantineLabel })).items.length > 0;
 
   /** Fetches the active Jobs that are missing from the cache. */
   const fetchUncachedJobs = async ({ status }: Observed<CronJob>, cached: readonly Observed<Job>[]) => {

@@ -10,11 +10,13 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
+import type { NetworkPolicy } from "../../../kinds/networking/network_policy.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { isAccessObject } from "../../../wherry_api/access/names.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
+import { isQuarantinePolicy } from "../../../wherry_api/storage/quarantine.ts";
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError, OverridableError } from "../../backup/backup_error.ts";
 import { type BackedUpObject, objectNamesInBackup, readNamespaceFromBackup } from "../../backup/objects.ts";
@@ -22,6 +24,7 @@ import { mayHoldGeneratedData, type RestorableObject, restorableObjects } from "
 import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
+import { createQuarantine, planQuarantine, quarantineWarnings } from "./cluster/quarantine.ts";
 import { imageUsagePredicate, type SavedImage, type SourceBackup } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
 import {
@@ -58,6 +61,8 @@ export interface NamespaceRestoreOptions extends Omit<DataRestoreOptions, "path"
   /** The reader for the backup's volume data. Absent if only API objects are restored. */
   readonly data?: BackupDataReader | undefined;
   readonly newName?: string | undefined;
+  /** False lets a copy act as the original at once. */
+  readonly quarantine?: boolean | undefined;
 }
 
 export interface NamespacePlan {
@@ -65,6 +70,8 @@ export interface NamespacePlan {
   readonly namespace: string;
   /** The annotations to add, if the namespace exists already and must be marked as a copy. */
   readonly missingCopyMark: Readonly<Record<string, string>> | undefined;
+  /** The policies to create before any workload. */
+  readonly quarantines: readonly NetworkPolicy[];
   readonly origin: BackupOrigin;
   /** The objects as they are in the backup. */
   readonly originals: readonly BackedUpObject[];
@@ -93,6 +100,7 @@ export async function planNamespaceRestore(
   const removed = options.inPlace && !isCopy ? await findRemovedObjects(client, namespace, restorable) : [];
   const restorableInTarget = restorable
     .filter((each) => !removed.includes(each) && !(isCopy && isAccessObject(each.object)))
+    .filter(({ object }) => !isQuarantinePolicy(object))
     .map((each) => movedToNamespace(each, sourceNamespace, namespace));
   const claimNames = new Set(restorableInTarget.filter(isClaim).map(nameOf));
   const storage = {
@@ -113,6 +121,9 @@ export async function planNamespaceRestore(
   if (!isCopy && !options.allowSecondWriter)
     await checkNoSecondWriter(context, backup, revision, namespace, withoutObjects(originals, removed));
   const needsCopyMark = isCopy && (await checkCopyMark(client, namespace, restorableInTarget));
+  const objects = isCopy ? unpublished(restorableInTarget) : restorable;
+  const isWanted = options.quarantine !== false;
+  const quarantines = await planQuarantine(client, { namespace, isCopy, isWanted, objects });
   const origin = await readBackupOrigin(client, backup);
   const request = { ...options, namespace: sourceNamespace, revision, newName: isCopy ? namespace : undefined };
   const dataPlan =
@@ -158,6 +169,7 @@ export async function planNamespaceRestore(
     originals,
     dataPlan,
     otherReleases,
+    quarantines,
     missingCopyMark: needsCopyMark ? copyMark : undefined,
     restorable: ports.objects,
     storage: {
@@ -172,6 +184,7 @@ export async function planNamespaceRestore(
       ...preparedObjects.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
       ...imagesOfWorkloads(data?.contents, originals).missing.map(({ text }) => text),
       ...hostPathWarnings(skippedItems.filter(isRestorableItem).flatMap(({ path }) => path ?? [])),
+      ...quarantineWarnings(quarantines, namespace),
       ...(isCopy ? unpublishedWarnings(restorableInTarget, namespace) : []),
       ...(isCopy ? scheduleWarnings(restorableInTarget) : []),
       ...(isCopy ? sharedNetworkWarnings(restorableInTarget, namespace) : []),
@@ -302,6 +315,7 @@ export async function runNamespacePlan(
   // Restore the data before any workload, because a StatefulSet would create its missing PVC with an empty volume.
   const [namespaceObject, ...remainingObjects] = restorable;
   if (namespaceObject !== undefined && !(await creator.create(namespaceObject)) && data !== undefined) return false;
+  for (const policy of plan.quarantines) await createQuarantine(context.client, policy);
   let hasImageFailed = false;
   if (data !== undefined && dataPlan !== undefined) {
     await runPlan(context, data, dataPlan);

@@ -85,6 +85,8 @@ export const ClusterPlan = z.object({
   repository: Repository.optional(),
   /** True if the owner has said that this cluster replaces the original. Otherwise its backups are paused. */
   replacesOriginal: z.boolean().optional(),
+  /** True if the owner has said that the original goes on. The cluster then starts in quarantine. */
+  isPractice: z.boolean().optional(),
   /** The user's `--map-node` values: the new node name for each old node name. */
   nodeMap: StringMap,
   volumes: z.array(PendingVolume),
