@@ -277,6 +277,8 @@ describe.skipIf(!isFull)("the slower cases (needs CONSOLE_DATA_TEST=full)", () =
       await button("Files").click();
       await button("pg").click();
       await button("Restore PG_VERSION").click();
+      expect(await ui.page.getByLabel("In place").isChecked()).toBe(true);
+      await ui.page.getByLabel("Beside it").check();
       await button("Preview").click();
       await button("Restore now").click();
       await confirm("Restore");

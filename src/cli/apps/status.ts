@@ -19,6 +19,7 @@ import { findingLines, workloadStateOf } from "../status/apps.ts";
 import { readMembers } from "../status/members.ts";
 import { readUsage, type UsageOf } from "../status/memory.ts";
 import { outsideDataLines, outsideDataReport, readOutsideData } from "../status/outside_data.ts";
+import { quarantineLines } from "../status/quarantine.ts";
 import { sourceNameOf } from "./find_app.ts";
 import { select } from "./selection.ts";
 import { type AppState, currentRelease, pauseText, readAppState, stateToJson } from "./state.ts";
@@ -109,6 +110,7 @@ async function statusText(
       "Health",
       [pauseText(state) ?? (health === "stopped" ? `stopped. To start it, run: ${appCommand("start", id)}` : health)],
     ],
+    ["Quarantine", await quarantineLines((await cli.session()).api, id.namespace)],
     ["URL", urls],
     ["Ports", shown.flatMap(({ ports }) => ports).map((port) => withServedAddress(port, state))],
     [

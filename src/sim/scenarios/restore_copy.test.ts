@@ -136,6 +136,7 @@ scenario("a copy is in quarantine and runs no CronJob until its owner ends that"
   await cluster.sleep(90_000);
   expect(await policies()).toContain("wherry-quarantine-copy");
   expect(await jobs()).toBe("");
+  expect((await shop.run("status shop -n copy")).stdout).toMatch(/^Quarantine: .*end-quarantine copy$/m);
   expect((await shop.run("backup end-quarantine")).stderr).toContain("wherry backup end-quarantine copy");
 
   await shop.mustRun("backup end-quarantine copy");
@@ -167,6 +168,7 @@ scenario("a practice cluster deploys no commit until its quarantine ends", async
   await push("after");
   await cluster.sleep(180_000);
   expect(await shop.levelEnvByService()).toEqual({ web: "before" });
+  expect((await shop.run("status")).stdout).toMatch(/^Alerts: +in quarantine/m);
   await shop.mustRun("backup end-quarantine");
   await cluster.sleep(90_000);
   expect(await shop.levelEnvByService()).toEqual({ web: "after" });

@@ -6,6 +6,14 @@ export const strings = {
     rehearsal: (origin: string) => `This is a rehearsal of an update of ${origin}, not production.`,
     preview: (origin: string) => `This is a preview of ${origin}, not production.`,
   },
+  copy: {
+    banner: (origin: string) => `This is a restored copy of ${origin}, not production.`,
+    quarantine: "It is in quarantine: it reaches no outside services, runs no schedules and raises no alerts.",
+    end: "End quarantine",
+    endTitle: (name: string) => `End the quarantine of ${name}?`,
+    endText: (origin: string) =>
+      `It has the credentials of ${origin}, so it can then send the same mail and charge the same customers.`,
+  },
   expires: (duration: string) => `Deleted in ${duration}.`,
   incomplete: "Being created",
   delete: "Delete fork",

@@ -1,0 +1,36 @@
+import type { NetworkPolicy } from "../../../../kinds/networking/network_policy.ts";
+import { quarantineLabel } from "../../../../wherry_api/storage/quarantine.ts";
+import { fetchApi } from "../../api.ts";
+import { Failure } from "../../components.tsx";
+import { usePolled } from "../../hooks.ts";
+import { pathOf, withQuery } from "../../model/paths.ts";
+import { confirmAction, useAction } from "../../ui/index.ts";
+import { strings } from "./strings.ts";
+
+const { copy: text } = strings;
+
+/** Stays at the top of every page that shows a restored copy, while the copy is in quarantine. */
+export function CopyBanner({ namespace, origin }: { readonly namespace: string; readonly origin: string }) {
+  const selector = new URLSearchParams({ labelSelector: `${quarantineLabel}=copy` });
+  const path = withQuery(pathOf("networking.k8s.io/v1", "networkpolicies", namespace), String(selector));
+  const { value, refresh } = usePolled<{ readonly items: readonly NetworkPolicy[] }>(path, 30_000);
+  const { run, isBusy, failure } = useAction();
+  if (!value?.items.length) return null;
+  const end = async () => {
+    if (await confirmAction({ title: text.endTitle(namespace), text: text.endText(origin), confirmLabel: text.end }))
+      await fetchApi(path, { method: "DELETE" }).finally(refresh);
+  };
+  return (
+    <>
+      <div class="notice tone-fork" role="status">
+        <div>
+          <b>{text.banner(origin)}</b> {text.quarantine}
+        </div>
+        <button type="button" disabled={isBusy} onClick={() => run(end)}>
+          {text.end}
+        </button>
+      </div>
+      <Failure failure={failure} />
+    </>
+  );
+}
