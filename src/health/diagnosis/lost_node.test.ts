@@ -148,7 +148,7 @@ test("reports a bind mount whose disk is missing, until the container has starte
       events: [event],
       pods: [pod("db-0", { nodeName: "n2" }, {}, { containerStatuses: [{ name: "app", state }] })],
     });
-  const { cause, findings } = diagnoseWith({ waiting: { reason: "ContainerCreating" } });
+  const { cause, findings } = diagnoseWith({ waiting: { reason: "DiskNotMounted" } });
   expect(cause?.summary).toBe("the disk of the bind mount /mnt/nas/db is not mounted at /mnt/nas on the server n2");
   expect(cause?.remedy.text).toContain("wherry volume adopt /mnt/nas/db --node n2");
   expect(findings).toMatchObject([{ id: "VolumeDirectoryMissing", about: "n2:/mnt/nas/db", severity: "high" }]);

@@ -7,6 +7,7 @@ import { platformProblem } from "../../lib/images/platform.ts";
 import { composeProjectLabel, imagePulledReason, imagePullLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { exactImageOf, imageNamesOf } from "../../wherry_api/deploy/exact_images.ts";
 import { pulledImageMessage, registryUnavailableReason, strictPull } from "../../wherry_api/deploy/pulled_image.ts";
+import { missingMountAnnotation, missingMountReason } from "../../wherry_api/storage/missing_mount.ts";
 import { withDevices } from "../devices/choice.ts";
 import type { ImageEventRecorder } from "../images/puller.ts";
 import { normalizedName } from "../images/reference.ts";
@@ -87,6 +88,9 @@ export class ContainerStarter {
       await sandboxReady;
       if (error instanceof VolumeError) {
         this.#podContext.recordEvent("Warning", error.reason, error.message, undefined, error.annotations);
+        if (error.annotations?.[missingMountAnnotation] !== undefined)
+          return this.#setWaiting(name, { reason: missingMountReason, message: error.problem }, configRetryMs);
+        if (this.#waitingStates.get(name)?.reason === missingMountReason) this.#waitingStates.delete(name);
         return { retryMs: configRetryMs };
       }
       if (error instanceof ConfigError) {

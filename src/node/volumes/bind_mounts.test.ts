@@ -48,7 +48,7 @@ test.each([
   await unmountDisk();
   await start();
   await untilMountFails();
-  expect(node.isReady(name)).toBe(false);
+  expect(node.pod(name)?.status.containerStatuses?.[0]?.state?.waiting?.reason).toBe("DiskNotMounted");
   expect(await node.files.kindOf("/mnt/nas/db")).toBeUndefined();
   node.files.mounts.set("/mnt/nas", "nas");
   await node.until(() => node.isReady(name), "a ready pod");

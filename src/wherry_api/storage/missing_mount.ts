@@ -5,6 +5,9 @@ import { quoted } from "../deploy/shell_argument.ts";
 /** On a FailedMount Event: the `MissingMount` that keeps the pod from starting. */
 export const missingMountAnnotation = "wherry.io/missing-mount";
 
+/** The reason with which its containers wait. */
+export const missingMountReason = "DiskNotMounted";
+
 export const MissingMount = z.object({
   /** The host path, as the pod names it. */
   path: z.string(),

@@ -4,7 +4,12 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
-import { adoptPathCommand, MissingMount, missingMountAnnotation } from "../../../wherry_api/storage/missing_mount.ts";
+import {
+  adoptPathCommand,
+  MissingMount,
+  missingMountAnnotation,
+  missingMountReason,
+} from "../../../wherry_api/storage/missing_mount.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
 import { quoted, wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
@@ -161,7 +166,7 @@ function removedNodeProblem(
 /** Matches the kubelet's FailedMount message for a missing directory. */
 const missingPathPattern = /for volume "([^"]+)" : path "(.+)" does not exist$/;
 /** The reasons that a container may report while it waits for a mount. */
-const mountWaitReasons = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
+const mountWaitReasons = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff", missingMountReason]);
 
 const missingDataProblems = (state: StorageState) => [
   ...missingDirectoryProblems(state),
