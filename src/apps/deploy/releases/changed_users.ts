@@ -8,7 +8,7 @@ import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { objectName } from "../../compose/names.ts";
 import type { DeployContext } from "../context.ts";
 import type { ClusterSnapshot } from "../plan/plan.ts";
-import type { DeploymentRecord, RecordedService } from "../record/record.ts";
+import type { DeploymentId, DeploymentRecord, RecordedService } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { containerStatuses } from "./pods.ts";
 
@@ -25,6 +25,17 @@ function usersOf(pods: readonly AnyObject[], service: string) {
 const dataPathsOf = ({ mounts }: RecordedService) =>
   mounts.filter((one) => one.isWritable && /^(claim|imageVolume)$/.test(one.backing.type)).map(({ path }) => path);
 
+/** `run` also works while the service crashes, but does not get its image volumes. `exec --user` needs its server. */
+function chownCommand(id: DeploymentId, service: RecordedService, paths: readonly string[], owner: string): string {
+  const { name, mounts } = service;
+  const compose = ["compose", "-p", id.name, "-n", id.namespace];
+  const chownArguments = ["-R", owner, ...paths];
+  if (mounts.some(({ path, backing }) => backing.type === "imageVolume" && paths.includes(path)))
+    return `${wherryCommand([...compose, "exec", "--user", "0", name, "chown", ...chownArguments])}   # on its server`;
+  const run = ["run", "--rm", "--no-deps", "--user", "0", "--entrypoint", "chown"];
+  return wherryCommand([...compose, ...run, name, ...chownArguments]);
+}
+
 function changedUserNotes(
   before: DeploymentRecord,
   after: DeploymentRecord,
@@ -39,9 +50,7 @@ function changedUserNotes(
     const oldUser = usersOf(oldPods, name).find(({ uid }) => uid !== user?.uid);
     if (user === undefined || oldUser === undefined || user.uid === 0 || paths.length === 0) return [];
     const owner = oldUser.uid === 0 ? "root" : `user ${oldUser.uid}`;
-    const { name: project, namespace } = after.id;
-    const run = ["compose", "-p", project, "-n", namespace, "run", "--rm", "--no-deps", "--user", "0"];
-    const command = wherryCommand([...run, "--entrypoint", "chown", name, "-R", `${user.uid}:${user.gid}`, ...paths]);
+    const command = chownCommand(after.id, service, paths, `${user.uid}:${user.gid}`);
     return noteOf`UserChanged: ${name} now runs as user ${String(user.uid)} instead of ${owner}, and cannot write the files in ${paths.join(", ")} that belong to ${owner}. To change their owner, run: ${command}`;
   });
 }
