@@ -27,9 +27,15 @@ import { packContents, removeDeletionRecord, saveDeletionRecord } from "./deleti
 import { hasWorkloads, undeleteCommand } from "./deletions.ts";
 import { type ReplacementInfo, replacedAnnotationOf, undeleteOperation } from "./marks.ts";
 import { purgeFromTrash } from "./operations.ts";
-import { checkAppIsGone, describeUndeletedApp, removeLeftoverRecords } from "./undelete_app.ts";
+import { checkAppIsGone, removeLeftoverRecords, reportUndeletedApp } from "./undelete_app.ts";
 import { checkPlan, describeUnrestorableItems, hasConflictingClaim } from "./undelete_checks.ts";
-import { type UndeleteContext, type UndeleteRequest, undefinedIfNotFound, waitOrThrow } from "./undelete_context.ts";
+import {
+  reportProgress,
+  type UndeleteContext,
+  type UndeleteRequest,
+  undefinedIfNotFound,
+  waitOrThrow,
+} from "./undelete_context.ts";
 import { undeleteFile } from "./undelete_file.ts";
 import {
   NotInTrashError,
@@ -106,7 +112,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   await markUndeletedTogether(context, claimsWithData, request);
   for (const { deletion, isEntireDeletion } of sources.toReversed())
     if (isEntireDeletion) await removeDeletionRecord(client, deletion.id);
-  if (request.kind === "app") await context.print(describeUndeletedApp(sources[0]));
+  if (request.kind === "app") await reportUndeletedApp(context, sources[0]);
   return true;
 }
 
@@ -184,7 +190,7 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
       along: hasWorkloads(request.kind) ? undefined : requestedName,
     },
   });
-  const report = (line: string) => void context.warn(line);
+  const report = (line: string) => void reportProgress(context, line);
   const paths = await stagePaths(context, sources, finishCommand, replacementInfoFor);
   // If existing data is replaced, hold all volumes, so that no pod starts on a mix of replaced and unreplaced data.
   const mustHold =

@@ -50,15 +50,18 @@ export async function removeLeftoverRecords(context: UndeleteContext, { objects 
   }
 }
 
-/** Says what the owner still has to do. */
-export function describeUndeletedApp({ deletion: { name, namespace }, objects }: UndeleteSource): string {
-  const [source] = objects.flatMap(({ object }) =>
-    object.type === sourceSecretType ? metadataOf(object).name.slice(sourceSecretPrefix.length) : [],
-  );
-  if (source !== undefined)
-    return `The app ${name} is back, and its Git source is paused. To resume it, run: wherry source resume ${source}`;
-  const hasWorkloads = objects.some(({ plural }) => /^(deployment|statefulset|daemonset|job|cronjob)s$/.test(plural));
-  return hasWorkloads
-    ? `The app ${name} is back. To see it start, run: wherry status ${name} -n ${namespace}`
-    : `The volumes and variables of ${name} are back. To deploy it, run: wherry deploy --name ${name} -n ${namespace} --saved-files`;
+/** Warns if the owner still has to do something. */
+export async function reportUndeletedApp(context: UndeleteContext, source: UndeleteSource): Promise<void> {
+  const { name, namespace } = source.deletion;
+  const { objects } = source;
+  await context.print(`The app ${name} is back`);
+  const gitSource = objects.find(({ object }) => object.type === sourceSecretType);
+  if (gitSource !== undefined) {
+    const sourceName = metadataOf(gitSource.object).name.slice(sourceSecretPrefix.length);
+    return context.warn(`Its Git source is paused. To resume it, run: wherry source resume ${sourceName}`);
+  }
+  if (!objects.some(({ plural }) => /^(deployment|statefulset|daemonset|job|cronjob)s$/.test(plural)))
+    await context.warn(
+      `It has no services. To deploy them, run: wherry deploy --name ${name} -n ${namespace} --saved-files`,
+    );
 }

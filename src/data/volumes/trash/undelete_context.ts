@@ -25,7 +25,12 @@ export interface UndeleteRequest extends Pick<Deletion, "kind" | "namespace" | "
 export interface UndeleteContext extends VolumeCluster {
   print(line: string): Promise<void>;
   warn(line: string): Promise<void>;
+  /** Gets the lines that no longer matter when the undelete has ended (default: `warn`). */
+  readonly progress?: (line: string) => Promise<void>;
 }
+
+export const reportProgress = (context: UndeleteContext, line: string): Promise<void> =>
+  context.progress === undefined ? context.warn(line) : context.progress(line);
 
 const waitLimitMs = 120_000;
 const pollMs = 500;
@@ -46,7 +51,7 @@ export async function waitWhile(context: UndeleteContext, check: () => Promise<s
     if (reason === undefined || elapsedMs >= waitLimitMs) return reason;
     if (!isReported && elapsedMs >= 2000) {
       isReported = true;
-      await context.warn(`waiting: ${reason}`);
+      await reportProgress(context, `waiting: ${reason}`);
     }
     await sleep(clock, pollMs);
   }

@@ -8,7 +8,7 @@ import { stageVolume } from "../restore/restore_volume.ts";
 import { listDeletions, undeleteCommand } from "./deletions.ts";
 import { undeleteOperation } from "./marks.ts";
 import { purgeFromTrash } from "./operations.ts";
-import { type UndeleteContext, type UndeleteRequest, undefinedIfNotFound } from "./undelete_context.ts";
+import { reportProgress, type UndeleteContext, type UndeleteRequest, undefinedIfNotFound } from "./undelete_context.ts";
 import { chooseDeletion } from "./undelete_plan.ts";
 
 export async function undeleteFile(context: UndeleteContext, request: UndeleteRequest): Promise<void> {
@@ -29,7 +29,7 @@ export async function undeleteFile(context: UndeleteContext, request: UndeleteRe
     );
   const finishCommand = undeleteCommand(deletion);
   const restore = { trashId: id, volume, nodeName, path, finishCommand, backupTimeMs: trashedAtMs };
-  const report = (line: string) => void context.warn(line);
+  const report = (line: string) => void reportProgress(context, line);
   const [restored] = await restoreGroup([() => stageVolume(context, restore, { report })], () =>
     context.warn(`The volume's services stay stopped until you run: ${finishCommand}`),
   );

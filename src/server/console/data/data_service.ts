@@ -97,7 +97,8 @@ export class DataService {
         const cluster = volumeClusterFromApi(caller.api, clock);
         return startJob("undelete", {
           subject: kind === "namespace" ? `namespace ${name}` : kind === "pvc" ? `volume ${namespace}/${name}` : name,
-          work: ({ print, warn }) => undelete({ ...cluster, print, warn }, { kind, namespace, name, ...options }),
+          work: ({ print, warn }) =>
+            undelete({ ...cluster, print, warn, progress: print }, { kind, namespace, name, ...options }),
         });
       }
       case "POST /trash/purge": {

@@ -48,7 +48,9 @@ export function JobCards({ jobs, nowMs }: { readonly jobs: readonly DataJob[]; r
 function JobCard({ job, nowMs }: { readonly job: DataJob; readonly nowMs: number }) {
   const { kind, subject, state, progress, lines, omittedLines, error } = job;
   const isRunning = state === "running";
-  const warnings = state === "incomplete" ? lines.filter(({ isWarning }) => isWarning) : [];
+  // An undelete that has succeeded may have left something in the trash, or something to do.
+  const showsWarnings = state === "incomplete" || (kind === "undelete" && state === "succeeded");
+  const warnings = showsWarnings ? lines.filter(({ isWarning }) => isWarning) : [];
   const badge = (
     <span role="status">
       <Badge tone={tones[state]}>{text.states[state]}</Badge>
