@@ -292,7 +292,7 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   await follow("Data");
   await follow("Trash");
   await button("Purge").click();
-  await confirm("Purge", "orders");
+  await confirm("Purge", "shop");
   await shows(main(), "The trash is empty");
 
   await follow("Backups");

@@ -1,5 +1,7 @@
 /** Finds what `wherry volume purge` deletes. A deletion is listed before its volumes have reached the trash. */
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { trashNodeOf } from "./claim_plan.ts";
 import { type Deletion, isMissingPrimaryData, listDeletions, type TrashContents } from "./deletions.ts";
 import { type UndeleteContext, waitWhile } from "./undelete_context.ts";
@@ -34,6 +36,15 @@ export async function selectForPurge(
   const ids = new Set(selected.map(({ id }) => id));
   const selectedNow = trash.deletions.flatMap((each) => (ids.has(each.id) ? (select(each) ?? []) : []));
   return { trash, selected: selectedNow, pendingIds: pending.map(({ id }) => id) };
+}
+
+/** An app is listed before its removal has begun, so this waits for its volumes. Throws 409 if one does not arrive. */
+export async function withArrivedVolumes(cluster: VolumeCluster, deletion: Deletion): Promise<Deletion> {
+  if (deletion.kind !== "app" || !isMissingPrimaryData(deletion)) return deletion;
+  const silent = { ...cluster, print: async () => undefined, warn: async () => undefined };
+  const { selected, pendingIds } = await selectForPurge(silent, (each) => (each.id === deletion.id ? each : undefined));
+  if (pendingIds.length === 0) return selected[0] ?? deletion;
+  throw new StatusError(409, "Conflict", `Nothing was purged, because a volume of ${deletion.name} is still in use.`);
 }
 
 /** Returns the part of a removed app that is one claim. Purging it leaves the app's other volumes and its objects. */

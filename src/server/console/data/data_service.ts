@@ -12,6 +12,7 @@ import { removeSchedule } from "../../../data/volumes/backup/schedule_objects.ts
 import { type VolumeCluster, volumeClusterFromApi } from "../../../data/volumes/cluster.ts";
 import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
 import { purgeFromTrash, recoverFromTrash } from "../../../data/volumes/trash/operations.ts";
+import { withArrivedVolumes } from "../../../data/volumes/trash/purge_selection.ts";
 import { undelete } from "../../../data/volumes/trash/undelete.ts";
 import { DiskError } from "../../../env/disk.ts";
 import type { Env } from "../../../env/env.ts";
@@ -105,7 +106,7 @@ export class DataService {
         const { id } = await readJson(request, requests.PurgeRequest);
         const deletion = await this.#findDeletion(caller, purgeFromTrash.name, id);
         const cluster = volumeClusterFromApi(caller.api, clock);
-        if (!("nodeName" in deletion)) return purgeDeletion(cluster, deletion);
+        if (!("nodeName" in deletion)) return purgeDeletion(cluster, await withArrivedVolumes(cluster, deletion));
         return void (await cluster.nodeRpc.call(deletion.nodeName, purgeFromTrash, { id }));
       }
       case "GET /backups":
