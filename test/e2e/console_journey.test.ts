@@ -291,9 +291,12 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   // Purged, so that the rows can come only from the backup.
   await follow("Data");
   await follow("Trash");
-  await button("Purge").click();
+  // The files of a container that is being removed can have a row too.
+  const trashedApp = page.getByRole("row", { name: /and configuration/ });
+  await trashedApp.getByRole("button", { name: "Purge" }).click();
   await confirm("Purge", "shop");
-  await shows(main(), "The trash is empty");
+  await trashedApp.waitFor({ state: "detached" });
+  expect((await ui.server.wherry("undelete", "--list")).stdout).toBe("");
 
   await follow("Backups");
   await page.getByRole("row", { name: "Scheduled" }).getByRole("link").click();
