@@ -195,9 +195,10 @@ test("a deletion without every permission changes nothing, and a project's volum
   await checkLayout("delete");
   await confirm("Delete app", "shop");
   await until("the project is gone", async () => (await objects()) === "service/kubernetes");
-  await until("the app and its volume are in the trash", async () =>
-    /app\/shop +deleted +1\/1/.test((await ui.server.wherry("undelete", "--list")).stdout),
-  );
+  const trash = async () => (await ui.server.wherry("undelete", "--list", "-o", "json")).stdout;
+  await until("the volume is in the trash", async () => (await trash()).includes("_files"));
+  // Objects that kubectl has applied have no record, so the app is named after its first workload.
+  expect(JSON.parse(await trash()).items).toMatchObject([{ kind: "app", name: "web" }]);
 });
 
 test("a volume that the user keeps outlives a StatefulSet that would delete it", async () => {
