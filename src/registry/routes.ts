@@ -176,6 +176,7 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/refused-connections", "users", "`list` on `pods`, and `create` on `accounts.wherry` for the other apps' names", "Returns the connections that apps' limits have refused in the last hour"],
     ["GET /wherry/v1/account", "users", "Nothing", "Returns the caller's name, and the apps of the caller's account"],
     ["POST /wherry/v1/account/link", "users", "A person's account", "Returns a link that signs another device in to that account"],
+    ["POST /wherry/v1/trash-app", "users", "`delete` on Secrets in the namespace", "Keeps the objects of an app that the caller is removing in the trash"],
     ["POST /wherry/v1/end-access", "users", "`delete` on Secrets in the namespace", "Ends the invitations to apps that the caller is removing"],
     ["GET /wherry/v1/accounts/:name/logins", "users", "That person's account, or `list` on `accounts.wherry`", "Lists the logins and unused links of an account"],
     ["DELETE /wherry/v1/accounts/:name/logins/:id", "users", "That person's account, or `delete` on `accounts.wherry`", "Ends one login, with its commands in containers"],

@@ -30,6 +30,7 @@ import { usesRollingUpdate } from "./plan/rolling_updates.ts";
 import { type BundlePlan, checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
 import { isComposeWorkloadKind } from "./record/workloads.ts";
+import { reportChangedUsers } from "./releases/changed_users.ts";
 import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
 import type { Trial } from "./trial/rules.ts";
 
@@ -182,6 +183,7 @@ export async function applyPlan(
     listener?.end(errors.length === 0);
     const manifests = manifestsOf(checked);
     if (errors.length === 0) await reportFailures(context, untouched.context, checked, recorder?.trial);
+    if (!checked.isNoOp) await reportChangedUsers(context, checked.observed, record);
     const hasConversionFailed =
       errors.length === 0 &&
       checked.isComposeProject &&

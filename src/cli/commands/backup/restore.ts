@@ -61,6 +61,8 @@ export function define(cli: Cli) {
     .option("--from-other-cluster", "With --in-place, allow another cluster's backup to replace data")
     .option("--dry-run", "Show which cluster and time each item would come from, and change nothing")
     .option("--new-name <name>", "Restore the namespace, or the claim of --volume, under this name")
+    .option("--no-quarantine", "Let a copy reach outside services, run its CronJobs and raise alerts at once")
+    .option("--practice", "Start the restored cluster in quarantine, because the original goes on")
     .option("--map-node <old=new>", "Restore the volumes of node OLD onto node NEW; repeatable", commaSeparated)
     .option("--dump <pod>", "Write the saved dump of this pod or Compose service to standard output")
     .option("--no-volumes", "Restore only the objects, without volume data and images")
