@@ -102,7 +102,7 @@ const cluster = {
 
 // biome-ignore format: one row for each finding
 const backups = {
-  NoBackup: withAlert("high; medium with several servers", "No backups are scheduled", "[Schedule them](../guides/backup-and-restore.md#scheduled-backups)"),
+  NoBackup: withAlert("high; medium with several servers", "No backup is off this server", "[Schedule them](../guides/backup-and-restore.md#scheduled-backups)"),
   BackupFailed: withAlert("high", "A scheduled backup failed or is overdue, or earlier backups have vanished from its destination", "`wherry backup schedule` shows the cause"),
   BackupsPaused: withAlert("high", "A restored cluster takes no backups, because the original may still run", "`wherry backup adopt` if it replaces the original. If you only practise, `wherry backup schedule --off`"),
   VolumeBackupFailed: withAlert("high; low without a schedule", "A backup did not save a volume, a bind mount or a host path", retryBackupRemedy),
