@@ -19,6 +19,8 @@ import type { Namespace } from "../../kinds/core/namespace.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { Threshold } from "../../node/eviction/thresholds.ts";
+import { KubeletRoot } from "../../node/kubelet_root.ts";
+import { findMissingMount } from "../../node/volumes/bind_mounts.ts";
 import { isFork } from "../../wherry_api/storage/fork_label.ts";
 import { filesPutBackReason } from "../../wherry_api/storage/kept_files.ts";
 import type { VolumeContext } from "./volume_context.ts";
@@ -111,8 +113,14 @@ export function startFiles(
     },
   };
   const { loadVolumeWriter } = env;
+  const host = { files: env.podFiles, kubeletRoot: new KubeletRoot(config.dataDir), nodeName };
   if (loadVolumeWriter !== undefined)
-    serveFileRestores(handlers, { ...common, sets, loadWriter: () => containers.loaded.then(loadVolumeWriter) });
+    serveFileRestores(handlers, {
+      ...common,
+      sets,
+      loadWriter: () => containers.loaded.then(loadVolumeWriter),
+      findMissingMount: (path) => findMissingMount(host, path),
+    });
   const warn = (error: unknown) => log.warn("cannot purge saved files", { error: describeError(error) });
   const expire = async () => {
     await containers.loaded;

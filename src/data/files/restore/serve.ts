@@ -2,6 +2,7 @@
 import type { OperationHandlers } from "../../../cluster/rpc/operation.ts";
 import type { Env } from "../../../env/env.ts";
 import type { WrittenFile } from "../../../wherry_api/storage/app_files.ts";
+import { describeMissingMount, type MissingMount } from "../../../wherry_api/storage/missing_mount.ts";
 import type { Pool } from "../../volumes/pool/pool.ts";
 import { dataKindOf } from "../node/content.ts";
 import { type Layers, readHead } from "../node/layers.ts";
@@ -22,6 +23,7 @@ export interface RestoreEffects extends Pick<Env, "clock" | "random"> {
   readonly sets: SavedSets;
   /** Waits until `sets` is loaded. */
   loadWriter(): Promise<VolumeWriter>;
+  findMissingMount(path: string): Promise<MissingMount | undefined>;
 }
 
 /** Saves a volume's files as if a container had written them, because a web server may publish the volume. */
@@ -49,16 +51,22 @@ async function keep(
 
 export function serveFileRestores(handlers: OperationHandlers, effects: RestoreEffects): void {
   const { pool, loadWriter } = effects;
-  const local = (mount: Mount) => ({ ...mount, path: mount.path ?? pool.dataPath(mount.name ?? "") });
+  const local = async (mount: Mount): Promise<LocalMount> => {
+    const path = mount.path ?? pool.dataPath(mount.name ?? "");
+    // Files in a bare mount point would be hidden once the disk is back.
+    const missing = await effects.findMissingMount(path);
+    if (missing !== undefined) throw new Error(describeMissingMount(missing));
+    return { ...mount, path };
+  };
   handlers.handle(inspectTargetsOperation, async ({ mount, targets }) => ({
-    found: await (await loadWriter()).inspect(local(mount), targets),
+    found: await (await loadWriter()).inspect(await local(mount), targets),
   }));
   handlers.handle(stageFilesOperation, async ({ mount, pieces }) => {
-    await (await loadWriter()).stage(local(mount), pieces);
+    await (await loadWriter()).stage(await local(mount), pieces);
     return {};
   });
   handlers.handle(placeFilesOperation, async (request, { signal }) => {
-    const mount = local(request.mount);
+    const mount = await local(request.mount);
     const keepFiles = (files: readonly WrittenFile[]) => keep(effects, { ...request, mount }, files, signal);
     return (await loadWriter()).place(mount, request.units, keepFiles, signal);
   });
