@@ -42,6 +42,7 @@ import { rfc3339 } from "../../env/clock.ts";
 import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
+import { builtInKeyFile } from "../../wherry_api/storage/built_in_backups.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { endQuarantineCommand } from "../../wherry_api/storage/quarantine.ts";
 import type { Cli } from "../cli.ts";
@@ -155,7 +156,9 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     await cli.print(
       `This cluster is for practice, so it starts in quarantine: its apps reach no outside services, and no CronJobs, Git sources or alerts run. To end that, run: ${endQuarantineCommand()}`,
     );
-  if (!replacesOriginal)
+  // The built-in backups belong to their server, so nothing pauses them.
+  const isBuiltIn = await env.disk.exists(`${directoryOf(path)}/${builtInKeyFile}`);
+  if (!replacesOriginal && !isBuiltIn)
     await cli.print(
       "Backups to the original's destination are paused. If this cluster replaces the original, run this when the server is up: wherry backup adopt",
     );
