@@ -17,6 +17,7 @@ import {
 } from "../../../wherry_api/storage/release_backup_api.ts";
 import type { ApprovedPlan } from "../apply.ts";
 import type { DeployContext } from "../context.ts";
+import { isInvitedUser } from "../current_user.ts";
 import type { Manifest } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
 import { writableVolumeKeys } from "../plan/usage.ts";
@@ -24,6 +25,7 @@ import { containersOf, findByKindAndName, isKind, isTopLevelWorkload } from "../
 import { hasData, keepsPaths } from "../rehearsal/plan.ts";
 import { undoCommandOf } from "../rehearsal/undo.ts";
 import { readAppliedReleases } from "../trial/rollback.ts";
+import { isInPlace } from "./release.ts";
 
 /** A shorter build would only have to wait for the first pass. */
 const firstPassDelayMs = 5000;
@@ -113,22 +115,24 @@ export async function backUpFirst(context: DeployContext, plan: ApprovedPlan): P
   const request = requestFor(plan, false);
   // An upgrade of PostgreSQL is undone with its old volume.
   if (id === undefined || request === undefined || plan.plan.upgrades?.length || !mayMigrateData(plan)) return { plan };
-  const [current] = await readAppliedReleases(context, id);
+  // A release that was not applied completely, as after a failed migration, has left the one before it running.
+  const current = (await readAppliedReleases(context, id)).find((one) => isInPlace(one) || one.failure !== undefined);
   if (current === undefined) return { plan };
   const { backup, problem, leftOut = [] } = await takeLastPass(context, id.name, request);
   if (problem !== undefined)
     await context.report(
-      noteOf`NoBackupBeforeRelease: this deploy cannot be undone with its data, which was not saved first, because ${problem}`,
+      noteOf`NoBackupBeforeRelease: this deploy cannot be undone with its data, because its backup has failed: ${problem}`,
     );
   if (backup === undefined) return { plan };
   // A deploy that changes no object is no release, so only a restore can use its backup.
   const canUndo = !plan.changesNothing && current.outcome === "deployed" && keepsPaths(observed, inputs.bundle);
   const undoCommand = canUndo ? undoCommandOf(id) : undefined;
   const except = leftOut.length === 0 ? "" : `, except for the ${leftOut.join(" and the ")}`;
+  const who = (await isInvitedUser(context.api)) ? "an administrator can run" : "run";
   const undo =
     undoCommand === undefined
       ? `, in the backup ${backup}`
-      : `. To undo this deploy with its data, run: ${undoCommand}`;
+      : `. To undo this deploy with its data, ${who}: ${undoCommand}`;
   await context.report({ type: "progress", text: `Saved the data of ${id.name}${except}${undo}` });
   const release = options.release && { ...options.release, backup, backupOf: current.number };
   return { plan: { ...plan, options: { ...options, release } }, undoCommand };

@@ -30,3 +30,26 @@ test.each<[string, Partial<Release>[], number | undefined, number | RegExp]>([
   if (expected instanceof RegExp) expect(choose).toThrow(expected);
   else expect(choose()).toEqual({ number: expected, backup: `of-${expected}` });
 });
+
+test.each([
+  ["a deploy that succeeds after a failed one", "deployed", 5, "second"],
+  ["a prompt retry that fails too", "failed", 5, "first"],
+  ["a later deploy that fails too", "failed", 90, "second"],
+] as const)("the backup that undoes %s", (_, outcome, minutes, backup) => {
+  const release = (number: number, minute: number, fields: Partial<Release>): Release => ({
+    number,
+    at: new Date(minute * 60_000).toISOString(),
+    user: "",
+    via: "cli",
+    outcome: "deployed",
+    images: [],
+    changes: [],
+    ...fields,
+  });
+  const releases = [
+    release(3, minutes, { outcome, backup: "second", backupOf: 1 }),
+    release(2, 0, { outcome: "failed", backup: "first", backupOf: 1 }),
+    release(1, 0, {}),
+  ];
+  for (const number of [undefined, 1]) expect(chooseDataRollback(releases, id, number)).toEqual({ number: 1, backup });
+});

@@ -58,10 +58,11 @@ export function chooseDataRollback(releases: readonly Release[], id: DeploymentI
   const deploys = appliedReleases(releases).filter(({ restores }) => restores === undefined);
   const targetOf = ({ backup, backupOf }: Release) => releases.find((one) => backup && one.number === backupOf);
   const usable = deploys.filter((one) => targetOf(one)?.outcome === "deployed");
-  const undone =
+  const newest =
     number === undefined
       ? deploys.find((one) => usable.includes(one) || (one.outcome === "deployed" && targetOf(one) === undefined))
       : deploys.find((one) => targetOf(one)?.number === number);
+  const undone = newest && firstAttemptOf(newest, deploys);
   if (undone?.backup !== undefined && targetOf(undone)) return { number: undone.backupOf, backup: undone.backup };
   const subject = number === undefined ? `the release before the newest deploy of ${id.name}` : `release ${number}`;
   const hint =
@@ -71,6 +72,20 @@ export function chooseDataRollback(releases: readonly Release[], id: DeploymentI
   throw new DeployError(
     `nothing was changed, because ${subject} has no backup of its data. A deploy takes one before a release command, a one-shot step, a new image on a volume, or a rehearsal. ${hint}`,
   );
+}
+
+/** Failed deploys within this time are attempts at one change. Later, the app's newer data matters more. */
+const retryPeriodMs = 3_600_000;
+
+/** A failed attempt may have damaged the data that the next one has saved, so the first one's backup is restored. */
+function firstAttemptOf(last: Release, deploys: readonly Release[]): Release {
+  if (last.outcome === "deployed") return last;
+  const isAttempt = ({ number, backup, backupOf, at }: Release) =>
+    number < last.number &&
+    backup !== undefined &&
+    backupOf === last.backupOf &&
+    Date.parse(last.at) - Date.parse(at) < retryPeriodMs;
+  return deploys.findLast(isAttempt) ?? last;
 }
 
 /** Nothing of the newer release may remain, so its other services are removed and its Jobs replaced. */

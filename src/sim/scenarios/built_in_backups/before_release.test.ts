@@ -23,6 +23,15 @@ builtInScenario("a one-shot step is undone with its data, right after the first 
   await expectUndone(shop);
 });
 
+builtInScenario("what was written after a failed deploy survives the undoing of the next one", async (shop) => {
+  await deployWeb(shop, { depends_on }, migration(1));
+  const failing = service("migrate", { restart: "no", command: "sim exit 1", volumes: ["data:/data"] });
+  await expect(deployWeb(shop, { depends_on }, failing)).rejects.toThrow();
+  await (await web(shop)).write("/data/rows", "orders");
+  expect(await deployWeb(shop, { depends_on }, migration(2))).toContain("wherry rollback shop --with-data");
+  await expectUndone(shop);
+});
+
 builtInScenario(
   "a new image takes a backup, which outlasts a new schedule, and other changes take none",
   async (shop) => {
