@@ -24,8 +24,13 @@ test("age deletes neither a last good backup nor one from the future", () => {
   expect(expiredBackups(backups, [nightly(30)], nowMs)).toEqual([ofRelease(9), nightly(8)]);
 });
 
-test("the backups of releases give way first, and the newest complete one is not among those that do", () => {
-  const backups = [nightly(3), nightly(2), nightly(1), ofRelease(0), nightly(-400)];
+test("the backups of releases give way first, and neither the newest nor the newest complete one does", () => {
+  const backups = [nightly(3), nightly(2), nightly(1), ofRelease(0.5), nightly(-400)];
   const files = [...backups, incompleteMarkName(nightly(1))];
-  expect(evictionOrder(backups, files, nowMs)).toEqual([ofRelease(0), nightly(3), nightly(1), nightly(-400)]);
+  expect(evictionOrder(backups, files, nowMs)).toEqual([ofRelease(0.5), nightly(3), nightly(-400)]);
+});
+
+test("a release's backup that does not fit gives way before the earlier ones", () => {
+  const backups = [ofRelease(2), nightly(1), ofRelease(0.5), ofRelease(0.001)];
+  expect(evictionOrder(backups, backups, nowMs)).toEqual([ofRelease(0.001), ofRelease(2), ofRelease(0.5)]);
 });

@@ -22,16 +22,25 @@ export function ownBackups(files: readonly string[], cluster: string): string[] 
 export const expiredBackups = (backups: readonly string[], lastGood: readonly string[], nowMs: number): string[] =>
   backups.filter((name) => nowMs - createdMsOf(name) > keptMs && !lastGood.includes(name));
 
+/** A backup of one app is this young at most when the first sweep sees it. */
+const justTakenMs = 5 * 60_000;
+
 /**
- * Returns the backups in the order in which they give way, without the one that goes last: the newest complete one.
- * Those of one app come first, so that a deploy evicts no nightly backup.
+ * Returns the backups in the order in which they give way, without those that go last: the newest, and the newest
+ * complete one. A backup of one app that has just been taken comes first, because it is the one that does not fit. The
+ * others of one app follow, so that a deploy evicts no nightly backup.
  */
 export function evictionOrder(backups: readonly string[], files: readonly string[], nowMs: number): string[] {
+  const ofOneApp = backups.filter(isOfOneApp);
+  const justTaken = ofOneApp.filter((name) => Math.abs(nowMs - createdMsOf(name)) < justTakenMs).reverse();
   const whole = backups.filter((name) => !isOfOneApp(name));
   const dated = whole.filter((name) => !isFutureBackup(name, nowMs));
-  const isComplete = (name: string) => !isIncompleteBackup(name, files) && !parseBackupName(name)?.isExtra;
-  const newest = dated.findLast(isComplete) ?? dated.at(-1) ?? whole.at(-1);
-  return [...backups.filter(isOfOneApp), ...whole.filter((name) => name !== newest)];
+  const regular = dated.filter((name) => !parseBackupName(name)?.isExtra);
+  const newest = regular.at(-1) ?? dated.at(-1) ?? whole.at(-1);
+  const newestComplete = regular.findLast((name) => !isIncompleteBackup(name, files));
+  return [...new Set([...justTaken, ...ofOneApp, ...whole])].filter(
+    (name) => name !== newest && name !== newestComplete,
+  );
 }
 
 /** Returns the segments that no remaining base leads to. The shipper needs the last of each series. */
