@@ -4,6 +4,8 @@ import type { BackupsOverview } from "./data_api.ts";
 export type ListedBackup = BackupsOverview["backups"][number] & {
   /** True if it lacks data that it was meant to save. */
   readonly isIncomplete?: boolean | undefined;
+  /** The namespace whose data it saved before a deploy. Such a backup also has `fork`. */
+  readonly releaseOf?: string | undefined;
 };
 
 export interface BackupListing extends BackupsOverview {

@@ -64,7 +64,9 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   if (!nodes.loaded || !cluster.loaded || (members.value ?? members.failure) === undefined)
     return nodes.failure ? <Failure failure={nodes.failure} /> : <HealthBanner findings={[]} isComplete={false} />;
   const backupState = backupPoll.value?.data;
-  const lastBackup = listing ? listing.backups.find(({ fork }) => fork === undefined)?.created : backupState?.last;
+  const lastBackup = listing
+    ? listing.backups.find(({ fork, isIncomplete }) => fork === undefined && !isIncomplete)?.created
+    : backupState?.last;
   const lostBackups = listing?.destinationProblem && `destination has a problem: ${listing.destinationProblem}`;
   const hasNoBackupSchedule = backupPoll.failure?.status === 404;
   const snapshot: ClusterSnapshot = {

@@ -7,7 +7,7 @@ import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import type { StoredFile } from "../../../data/backup/destination.ts";
 import { encryptBackup } from "../../../data/backup/encryption.ts";
 import { isFutureBackup } from "../../../data/backup/future.ts";
-import { isIncompleteBackup, keyFileName, parseBackupName } from "../../../data/backup/names.ts";
+import { isIncompleteBackup, keyFileName, parseBackupName, releaseNamespaceOf } from "../../../data/backup/names.ts";
 import { policyOf } from "../../../data/backup/retention.ts";
 import { type BackupSchedule, type BackupState, releasableBackupsOf } from "../../../data/backup/schedule.ts";
 import {
@@ -92,6 +92,7 @@ export async function backupsOverview(context: BackupContext): Promise<BackupLis
   );
   const warnings = [
     ...(schedule.volumes ? [] : ["This schedule does not save the data in volumes."]),
+    ...(state?.onDataDisk ? ["The destination is on the same disk as the data, so both are lost with that disk."] : []),
     ...gaps
       .filter(({ id }) => isNotBackedUpFinding(id))
       .map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
@@ -158,6 +159,7 @@ async function listedBackups(
       hasVolumeData: names.includes(keyFileName(name)),
       keptBecause: keepReasons.get(name),
       fork: fork?.fork,
+      releaseOf: releaseNamespaceOf(name),
       isExtra,
       isIncomplete: isIncompleteBackup(name, names) || undefined,
     };

@@ -1,7 +1,7 @@
 import { formatFileSize } from "../../../../lib/byte_size.ts";
 import { ageOf, humanDuration } from "../../../../lib/duration.ts";
-import type { BackupListing } from "../../../../wherry_api/storage/backup_listing.ts";
-import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
+import type { BackupListing, ListedBackup } from "../../../../wherry_api/storage/backup_listing.ts";
+import { dataPath, type ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Command, Failure, Stat, TableHead, useShowMore } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { backupsTone, clusterRestoreCommand, keyFileNameFor } from "../../model/backups.ts";
@@ -116,30 +116,44 @@ export function Backups({ nowMs }: ViewProps) {
   );
 }
 
-function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
+function typeOf({ releaseOf, fork, isScheduled }: ListedBackup): string {
+  if (releaseOf !== undefined) return text.beforeDeploy(releaseOf);
+  if (fork !== undefined) return text.forFork(fork);
+  return isScheduled ? text.scheduled : text.manual;
+}
+
+function BackupRow({ backup }: { readonly backup: ListedBackup }) {
+  const { name, created, bytes, hasVolumeData, isIncomplete, keptBecause, fork } = backup;
+  const [, typeHeader, contentsHeader, sizeHeader] = text.columns;
+  return (
+    <tr>
+      <td>
+        <time dateTime={created}>{localTime(created)}</time>
+        {keptBecause && <small class="kept-reason">{text.keptBecause(keptBecause)}</small>}
+      </td>
+      <td data-name={typeHeader}>{typeOf(backup)}</td>
+      <td data-name={contentsHeader}>
+        {fork ? text.oneApp : hasVolumeData ? text.withVolumes : text.objectsOnly}
+        {isIncomplete && <small class="kept-reason">{text.incomplete}</small>}
+      </td>
+      <td data-name={sizeHeader}>{formatFileSize(bytes)}</td>
+      <td class="number">
+        <a href={linkTo("data", "backups", name)}>{text.browseAndRestore}</a>
+      </td>
+    </tr>
+  );
+}
+
+function BackupTable({ backups }: Pick<BackupListing, "backups">) {
   const [visibleBackups, showMoreButton] = useShowMore(backups, 15);
   const keptPastRetention = backups.filter(({ keptBecause }) => keptBecause !== undefined);
-  const [, typeHeader, contentsHeader, sizeHeader] = text.columns;
   return (
     <Card title={text.title}>
       <table class="data">
         <TableHead names={text.columns} />
         <tbody>
-          {visibleBackups.map(({ name, created, bytes, isScheduled, hasVolumeData, keptBecause, fork }) => (
-            <tr key={name}>
-              <td>
-                <time dateTime={created}>{localTime(created)}</time>
-                {keptBecause && <small class="kept-reason">{text.keptBecause(keptBecause)}</small>}
-              </td>
-              <td data-name={typeHeader}>{fork ? text.forFork(fork) : isScheduled ? text.scheduled : text.manual}</td>
-              <td data-name={contentsHeader}>
-                {fork ? text.oneApp : hasVolumeData ? text.withVolumes : text.objectsOnly}
-              </td>
-              <td data-name={sizeHeader}>{formatFileSize(bytes)}</td>
-              <td class="number">
-                <a href={linkTo("data", "backups", name)}>{text.browseAndRestore}</a>
-              </td>
-            </tr>
+          {visibleBackups.map((backup) => (
+            <BackupRow key={backup.name} backup={backup} />
           ))}
         </tbody>
       </table>

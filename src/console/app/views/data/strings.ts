@@ -90,6 +90,8 @@ export const strings = {
     scheduled: "Scheduled",
     manual: "Manual",
     forFork: (name: string) => `For the fork ${name}`,
+    beforeDeploy: (namespace: string) => `Before a deploy of ${namespace}`,
+    incomplete: "Incomplete: some data is missing",
     oneApp: "Configuration, and the data of only one app",
     withVolumes: "Configuration and volumes",
     objectsOnly: "Configuration only",
