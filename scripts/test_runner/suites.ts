@@ -25,6 +25,7 @@ export const slowFiles: Readonly<Record<string, string>> = {
   "test/e2e/compose_differential.test.ts": "test/e2e/compose_commands.test.ts",
   "test/e2e/compose_semantics.test.ts": "test/e2e/compose.test.ts",
   "test/e2e/console_deploy.test.ts": "src/sim/scenarios/releases/console_releases.test.ts",
+  "test/e2e/console_saved_data.test.ts": "test/e2e/saved_files.test.ts",
   "test/e2e/console_settings.test.ts": "src/sim/scenarios/releases/saved_settings.test.ts",
   "test/e2e/console_sources.test.ts": "test/e2e/sources.test.ts",
   "test/e2e/csi.test.ts": "src/sim/scenarios/driver_volumes.test.ts",

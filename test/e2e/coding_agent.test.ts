@@ -202,9 +202,8 @@ test("variables are set and rolled back, and a service is restarted", async () =
 
 test("no rollback removes a password, or brings back a replaced one", async () => {
   await node.mustWherry(["deploy", "--name", app, "--saved-files", "--password", "ada:open-sesame"]);
-  expect((await agent.attempt("rollback", { app, release: 1 })).text).toMatch(
-    / {2}wherry rollback .* --allow restriction:/,
-  );
+  expect(await agent.call("rollback", { app, release: 1 })).toContain("keep their present passwords");
+  expect(await node.mustWherry(["get", "ingress", "-A", "-o", "yaml"])).toContain("auth-secret");
   await node.mustWherry(["deploy", "--name", app, "--saved-files", "--password", "ada:rotated-sesame"]);
   expect((await agent.attempt("rollback", { app })).text).toMatch(/present password.*\n {2}wherry rollback shop/s);
 });

@@ -24,7 +24,7 @@ async function deploy(volumes: readonly string[]): Promise<void> {
   await wherry("deploy", directory);
 }
 
-ui.test("saved data is downloaded, and restored once a volume has its path (slow)", async () => {
+ui.test("saved data is downloaded, and restored once a volume has its path", async () => {
   await deploy([]);
   await until("the note to count as data", async () => {
     await wherry("exec", "shop", "--", "sh", "-c", "mkdir -p /data; echo milk >/data/note");
