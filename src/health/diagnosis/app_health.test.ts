@@ -510,3 +510,10 @@ describe("a container that exits with 0", () => {
     expect(told.join(" ")).toBe(expected);
   });
 });
+
+test("a service that waits for a disk says so from its first second", () => {
+  const message = "the disk of /mnt/nas/db is not mounted";
+  const waiting = unreadyPod({ waiting: { reason: "DiskNotMounted", message } }, createdJustNow);
+  const [app] = cluster({ pods: [waiting] }).apps;
+  expect(app?.status).toMatchObject({ state: "starting", reason: message });
+});

@@ -13,6 +13,7 @@ import { hasUnfinishedSetup, unfinishedSetupText } from "../../wherry_api/deploy
 import { gateRefusalOf, gateRefusalText } from "../../wherry_api/deploy/gate.ts";
 import { isFailedCheck } from "../../wherry_api/networking/checks.ts";
 import { waitingToStart } from "../../wherry_api/node/memory_short.ts";
+import { missingMountReason } from "../../wherry_api/storage/missing_mount.ts";
 import { checksOfApp, domainProblems, isSite } from "./causes/domain_causes.ts";
 import { ingressProblems } from "./causes/ingress_causes.ts";
 import { describeOverrun } from "./causes/release_command.ts";
@@ -161,6 +162,9 @@ export function appHealth(input: HealthInput): Health {
   if (hasPodProblem) return withPodProblem("degraded");
   const partialOutage = problems.find(({ impact }) => impact === "degraded");
   if (partialOutage !== undefined) return healthOf("degraded", partialOutage.cause.summary, partialOutage.cause);
+  const waitingStates = active.flatMap(containerStatusesOf).map(({ state }) => state?.waiting);
+  const missingDisk = waitingStates.find((waiting) => waiting?.reason === missingMountReason);
+  if (missingDisk !== undefined) return healthOf("starting", missingDisk.message);
   if (active.some((pod) => isWaitingToStart(pod, nowMs))) return healthOf("starting", waitingToStart.message);
   return healthOf(ready < wanted || failingOrStartingPods.length > 0 || problems.length > 0 ? "starting" : "healthy");
 }
