@@ -54,7 +54,7 @@ export async function removeLeftoverRecords(context: UndeleteContext, { objects 
 export async function reportUndeletedApp(context: UndeleteContext, source: UndeleteSource): Promise<void> {
   const { name, namespace } = source.deletion;
   const { objects } = source;
-  await context.print(`The app ${name} is back`);
+  await context.print(`The app ${name} is back, with its volumes and settings`);
   const gitSource = objects.find(({ object }) => object.type === sourceSecretType);
   if (gitSource !== undefined) {
     const sourceName = metadataOf(gitSource.object).name.slice(sourceSecretPrefix.length);
