@@ -189,7 +189,9 @@ class Archives implements ArchiveReader {
    */
   async rejectUndecryptableFromSameCluster(undecryptableArchives: readonly string[], chosen: string): Promise<void> {
     if (undecryptableArchives.length === 0) return;
-    const password = resticPasswordIn((await this.#read(chosen)).backup, this.#cli.env.random);
+    const { backup } = await this.#read(chosen);
+    const source = { destination: this.#destination, name: chosen, backup };
+    const password = await resticPasswordIn(source, this.#cli.env.random);
     for (const name of undecryptableArchives) {
       const manifest = password && (await tryReadManifest(this.#destination, name, password));
       // The manifest is readable only if the archive is from the same cluster. In that case, try to read the archive

@@ -111,7 +111,7 @@ export async function chooseEarlierBackup(
   const { client } = context;
   const [cluster, password, state] = [
     await clusterTagOf(context),
-    await findPassword(client),
+    await findPassword(client, schedule.to),
     await findBackupState(client, objectRefOf(schedule)),
   ];
   const at = typeof data === "object" && "at" in data ? data.at : undefined;
@@ -159,7 +159,7 @@ export async function openForkSource(
 ): Promise<ForkSource> {
   const { to, s3 } = schedule;
   const opened = isAlone ? undefined : await context.openArchive(name);
-  const password = opened ? opened.repository?.password : await findPassword(context.client);
+  const password = opened ? opened.repository?.password : await findPassword(context.client, to);
   const read = async (destination: Destination) => {
     if (password === undefined || !(await hasRepository(destination, repositoryName(password)))) return undefined;
     const own = await readManifest(destination, name, password);

@@ -96,8 +96,8 @@ export async function planReleaseData(
 }
 
 async function openWithLiveObjects(context: RestoreContext, api: RestClient, name: string) {
-  const password = await findPassword(context.client);
   const schedule = await findScheduleWith(context, name);
+  const password = schedule && (await findPassword(context.client, schedule.to));
   if (schedule === undefined || password === undefined) return undefined;
   const { to, s3 } = schedule;
   const request = { method: "GET", path: backupApiPath(false), accept: "*/*" } as const;

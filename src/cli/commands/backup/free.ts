@@ -96,7 +96,8 @@ export function define(cli: Cli) {
 
 async function openOwnDestination(cli: Cli, cluster: VolumeCluster) {
   const { client, nodeRpc } = cluster;
-  const [schedule, password] = [await findSchedule(client), await findPassword(client)];
+  const schedule = await findSchedule(client);
+  const password = schedule && (await findPassword(client, schedule.to));
   if (schedule === undefined || password === undefined)
     throw new UsageError("the cluster has no scheduled backups of volumes, so it has no log to drop");
   const { to, s3 } = schedule;

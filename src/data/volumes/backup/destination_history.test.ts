@@ -11,7 +11,8 @@ import { backupStatusAnnotation } from "../../../wherry_api/storage/volume_backu
 import { TestBucket, testAccess } from "../../backup/bucket.test_support.ts";
 import { backupName, backupOwnerOf } from "../../backup/names.ts";
 import { destinationAt, scheduleObjectRef } from "../../backup/schedule.ts";
-import { addBackupToHistory, checkDestination, updateDestinationRecord } from "./destination_history.ts";
+import { addBackupToHistory, checkDestination } from "./destination_history.ts";
+import { updateDestinationRecord } from "./destination_record.ts";
 import { lastGoodBackups } from "./last_good.ts";
 import { ensurePassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
@@ -25,7 +26,7 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
     const random = new SeededRandom(1);
     const client = new Client(new FakeApi(new VirtualClock(), random));
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
-    const repository = repositoryName(await ensurePassword(client, random));
+    const repository = repositoryName(await ensurePassword(client, destinationUrl, random));
     const [disk, bucket] = [new SimulatedDisk({ random }), new TestBucket()];
     await disk.makeDirectory(`/backups/${repository}`);
     const destination = destinationAt(destinationUrl, testAccess, { disk, httpClient: bucket.httpClient });

@@ -1,110 +1,28 @@
-/**
- * Stores a record for each backup destination (a directory or an S3 bucket) in a ConfigMap. A destination holds one
- * archive of API objects per backup, and a restic repository with the volume data.
- *
- * The record is kept even if the backup schedule is removed. This lets Wherry detect lost backups, and lets a
- * re-enabled schedule keep its retention policy.
- */
+/** Compares a backup destination with its record (destination_record.ts), to detect lost backups. */
 
-import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
-import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
-import { mutableCopy } from "../../../kinds/kind.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
-import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { BackupError, OverridableError } from "../../backup/backup_error.ts";
 import { whyPaused } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { backupOwnerOf, isExtraBackup, parseBackupName } from "../../backup/names.ts";
+import { isSameDestination, scheduleObjectRef } from "../../backup/schedule.ts";
 import {
-  BackupSchedule,
-  BackupState,
-  isSameDestination,
-  scheduleObjectRef,
-  VolumeSettings,
-} from "../../backup/schedule.ts";
+  findDestinationRecord,
+  IntegrityCheckState,
+  listDestinationRecords,
+  updateDestinationRecord,
+} from "./destination_record.ts";
 import { clearLastGoodBackups, lastGoodBackups } from "./last_good.ts";
 import { findPassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
 
-export const historyConfigMapRef = { namespace: "kube-system", name: "wherry-backup-destinations" };
-const historyKey = "destinations.json";
-/** The maximum number of records. A limit is needed, because a script may back up to a new directory each day. */
-const maxRecords = 100;
+export { findDestinationRecord, listDestinationRecords };
 
-/**
- * The state of the daily integrity check, which reads a different part of the repository each day. It holds the number
- * of the last part that was checked, and the error if the check failed.
- */
-const IntegrityCheckState = BackupState.pick({ checkedPart: true, checkProblem: true });
-type IntegrityCheckState = z.infer<typeof IntegrityCheckState>;
-
-const DestinationRecord = z.object({
-  /** The destination's path or URL. */
-  to: z.string(),
-  /**
-   * The name of the last archive that a scheduled backup wrote. It is null if that archive is missing and the user has
-   * passed --accept-missing. Archives of manual backups are not tracked, because users may move them.
-   */
-  archive: z.string().nullish(),
-  /** The name of the restic repository. Set once the repository has been created. */
-  repository: z.string().optional(),
-  /**
-   * True if the user has run `backup schedule --accept-missing` to confirm that backups were removed on purpose. The
-   * CLI only sets this flag, because it may not have access to the destination. The server's next `checkDestination`
-   * call forgets the missing backups and clears the flag.
-   */
-  acceptsMissing: z.boolean().optional(),
-  /**
-   * True if the destination belongs to the cluster that this one was restored from (adoption.ts). False if it had none
-   * of that cluster's archives when this one began to use it.
-   */
-  isPaused: z.boolean().optional(),
-  /** True for the directory of the built-in backups, which may be deleted at any time. */
-  isBuiltIn: z.boolean().optional(),
-  /** The retention policy of the last schedule that wrote to this destination. */
-  retention: BackupSchedule.shape.retention,
-  /** The volume settings of that schedule. */
-  volumes: VolumeSettings.optional(),
-  /** The state of the integrity check when the schedule was last changed. */
-  check: IntegrityCheckState.optional(),
-});
-export type DestinationRecord = z.infer<typeof DestinationRecord>;
-
-const findConfigMap = (client: Client, configMapRef: typeof historyConfigMapRef) =>
-  client.get(configMapKind, configMapRef).catch(ignoreNotFound);
-
-async function readHistory(client: Client) {
-  const object = await findConfigMap(client, historyConfigMapRef);
-  return { object, records: tryParseJsonAs(z.array(DestinationRecord), object?.data?.[historyKey]) ?? [] };
-}
-
-export const listDestinationRecords = async (client: Client): Promise<DestinationRecord[]> =>
-  (await readHistory(client)).records;
-
-export async function findDestinationRecord(client: Client, to: string): Promise<DestinationRecord | undefined> {
-  return (await readHistory(client)).records.find((record) => isSameDestination(record.to, to));
-}
-
-/** Updates the record of the destination `to` with the fields in `change`. */
-export async function updateDestinationRecord(
-  client: Client,
-  to: string,
-  change: Omit<DestinationRecord, "to">,
-): Promise<void> {
-  await retryOnConflict(async () => {
-    const { object, records } = await readHistory(client);
-    const existingRecord = records.find((record) => isSameDestination(record.to, to));
-    const record = { to, ...existingRecord, ...change };
-    if (JSON.stringify(record) === JSON.stringify(existingRecord ?? { to })) return;
-    const others = records.filter((other) => other !== existingRecord);
-    const data = { [historyKey]: JSON.stringify([record, ...others].slice(0, maxRecords)) };
-    if (object === undefined) await client.create(configMapKind, { metadata: historyConfigMapRef, data });
-    else await client.update(configMapKind, { ...mutableCopy(object), data });
-  });
-}
+const findScheduleState = async (client: Client) =>
+  (await client.get(configMapKind, scheduleObjectRef).catch(ignoreNotFound))?.data;
 
 /**
  * Returns the name of the last scheduled archive at the destination `to`. The name is normally in the destination's
@@ -114,7 +32,7 @@ export async function updateDestinationRecord(
 export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
   const archive = (await findDestinationRecord(client, to))?.archive;
   if (archive !== undefined) return archive ?? undefined;
-  const state = (await findConfigMap(client, scheduleObjectRef))?.data;
+  const state = await findScheduleState(client);
   return isSameDestination(state?.to ?? "", to) ? state?.file : undefined;
 }
 
@@ -124,7 +42,7 @@ export async function lastArchive(client: Client, to: string): Promise<string | 
  * destination's record, so that detected corruption is not forgotten.
  */
 export async function lastIntegrityCheck(client: Client, to: string): Promise<IntegrityCheckState> {
-  const state = (await findConfigMap(client, scheduleObjectRef))?.data;
+  const state = await findScheduleState(client);
   if (isSameDestination(state?.to ?? "", to)) return IntegrityCheckState.parse(state);
   return (await findDestinationRecord(client, to))?.check ?? {};
 }
@@ -137,7 +55,7 @@ export const hasRepository = (destination: Destination, name: string): Promise<b
  * its volume data is stored.
  */
 export async function addBackupToHistory(client: Client, destination: Destination, backup: string): Promise<void> {
-  const password = await findPassword(client);
+  const password = await findPassword(client, destination.name);
   const repository = password === undefined ? undefined : repositoryName(password);
   await updateDestinationRecord(client, destination.name, {
     // Record the archive only if a schedule wrote it. Only the names of scheduled archives include an `owner`, which
@@ -248,7 +166,7 @@ function isSameOrLaterArchive(name: string, archive: string): boolean {
  * older Wherry releases, which kept no destination record.
  */
 async function repositoryFromBackupStatuses(client: Client, to: string): Promise<string | undefined> {
-  const password = await findPassword(client);
+  const password = await findPassword(client, to);
   if (password === undefined || (await lastGoodBackups(client, to)).length === 0) return undefined;
   return repositoryName(password);
 }

@@ -107,7 +107,7 @@ export async function maintainDestination(
   let logs: DatabaseLog[] | undefined;
   let reach: Reach | undefined;
   try {
-    const password = await findPassword(cluster.client);
+    const password = await findPassword(cluster.client, target.to);
     const repositoryExists = password !== undefined && (await hasRepository(destination, repositoryName(password)));
     // If the repository is gone, forget the results of earlier checks. Removing a damaged repository is how a user
     // accepts the loss and starts over.

@@ -92,7 +92,8 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const items = builtIn ? await selectBuiltInItems({ ...options, ...builtIn, statuses }, allItems) : allItems;
   const nodeProblems = new Map(nodes.flatMap(({ name, nodeProblem }) => (nodeProblem ? [[name, nodeProblem]] : [])));
   const canSaveAnyItem = itemsToSave(items).some(({ node = "" }) => !nodeProblems.has(node));
-  const password = canSaveAnyItem ? await ensurePassword(client, random) : await findPassword(client);
+  const { to } = options.target;
+  const password = canSaveAnyItem ? await ensurePassword(client, to, random) : await findPassword(client, to);
   // If the destination already has a restic repository, write a manifest even if nothing can be saved now. The manifest
   // then records which items are missing.
   const hasVolumeData =
@@ -106,7 +107,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const currentItemIds = new Set(
     items.flatMap((item) => (item.image && reasonToLeaveOut(item, settings) ? [] : item.id)),
   );
-  const { checkProblem } = await lastIntegrityCheck(client, options.target.to);
+  const { checkProblem } = await lastIntegrityCheck(client, to);
   const forks = forksOf(inventoryInput);
   const workloadsOutsideForks = workloadsOf(only ? {} : inventoryInput).filter(
     ({ namespace }) => !forks.has(namespace),

@@ -63,7 +63,8 @@ export async function takeBackup(options: TakeBackupOptions): Promise<TakenBacku
     return sleep(clock, 0);
   };
   const withAdvice = async (error: unknown) => {
-    const password = error instanceof BackupError && error.isFull ? await findPassword(client) : undefined;
+    const isFull = error instanceof BackupError && error.isFull;
+    const password = isFull ? await findPassword(client, options.destination.name) : undefined;
     return password === undefined ? error : new WalArchive(options.destination, password).withAdvice(error);
   };
   const saved = await withTimeLimit(async (destination) => {

@@ -306,7 +306,7 @@ class TestCluster {
   }
 
   async manifest(backup: string) {
-    const password = (await findPassword(this.client)) ?? "";
+    const password = (await findPassword(this.client, "/backups")) ?? "";
     return (await readManifest(directoryDestination(this.disk, "/backups"), backup, password))?.items ?? failIfCalled();
   }
 

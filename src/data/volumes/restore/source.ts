@@ -10,10 +10,10 @@ import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import type { Decryption } from "../../backup/encryption.ts";
-import { manifestFileName, parseBackupName } from "../../backup/names.ts";
+import { builtInWriter, manifestFileName, parseBackupName } from "../../backup/names.ts";
 import { readNamespaceFromBackup } from "../../backup/objects.ts";
 import { type DataManifest, readManifest } from "../backup/manifest.ts";
-import { passwordSecretRef } from "../backup/password.ts";
+import { builtInPasswordSecretRef, passwordSecretRef } from "../backup/password.ts";
 import { type Repository, readKeyFile, repositoryName } from "../backup/repository.ts";
 import { basesIn } from "../wal/periods.ts";
 import { type DataManifests, lostKeyFileError } from "./contents.ts";
@@ -35,14 +35,26 @@ export interface SourceOptions extends Pick<Repository, "to" | "s3"> {
 
 const parallelReads = 8;
 
-/** Returns the restic password stored in the backup, or undefined if the cluster had never saved volume data. */
-export function resticPasswordIn(backup: Backup, random: Random): string | undefined {
+/**
+ * Returns the password of the backup's volume data, as its archive stores it, or undefined if the cluster had none yet.
+ * The destination's path is no guide here, because the files may have been moved.
+ */
+export async function resticPasswordIn(
+  { destination, name, backup }: Pick<SourceOptions, "destination" | "name" | "backup">,
+  random: Random,
+): Promise<string | undefined> {
   const secrets = objectsOfKind(
     readNamespaceFromBackup(backup, passwordSecretRef.namespace, undefined, random).objects,
     secretKind,
   );
-  const encoded = secrets.find(({ metadata }) => metadata.name === passwordSecretRef.name)?.data?.password;
-  return encoded ? Buffer.from(encoded, "base64").toString() : undefined;
+  const [shared, builtIn] = [passwordSecretRef, builtInPasswordSecretRef].map((ref) => {
+    const encoded = secrets.find(({ metadata }) => metadata.name === ref.name)?.data?.password;
+    return encoded ? Buffer.from(encoded, "base64").toString() : undefined;
+  });
+  const { owner } = parseBackupName(name) ?? {};
+  if (owner !== undefined) return owner.writer === builtInWriter ? builtIn : shared;
+  // The name of a manual backup, or of one for a fork or a release, is the same in every destination.
+  return builtIn !== undefined && (await destination.contains(`${repositoryName(builtIn)}/config`)) ? builtIn : shared;
 }
 
 /**
@@ -56,7 +68,7 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
   const keyFilePassword = await readKeyFile(destination, name, decryption);
   // A backup without volume data has no key file. Fall back to the password inside the archive, so that the volume data
   // of earlier backups can still be read.
-  const password = keyFilePassword ?? resticPasswordIn(backup, random);
+  const password = keyFilePassword ?? (await resticPasswordIn(options, random));
   if (password === undefined) return { path, backup, repository: undefined };
   const dataManifest = await readManifest(destination, name, password);
   if (dataManifest !== undefined && dataManifest.clusterUid !== backup.manifest.clusterUid)

@@ -19,7 +19,7 @@ import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import { isSameDestination } from "../../backup/schedule.ts";
-import { listDestinationRecords } from "../backup/destination_history.ts";
+import { listDestinationRecords } from "../backup/destination_record.ts";
 import { findPassword } from "../backup/password.ts";
 import { findBuiltInSchedule, findScheduleToReplace } from "../backup/schedule_objects.ts";
 import type { VolumeCluster } from "../cluster.ts";
@@ -219,7 +219,7 @@ export class WalController {
     // Until a backup has checked it, another name may lead to the original's destination.
     this.#isPaused = record?.isPaused ?? records.some(({ isPaused }) => isPaused);
     if (this.#isPaused) return undefined;
-    const password = record?.repository === undefined ? undefined : await findPassword(client);
+    const password = record?.repository === undefined ? undefined : await findPassword(client, schedule.to);
     const to = schedule.to.replace(/(?<=.)\/+$/, "");
     const repository = password ? { to, s3: schedule.s3, password } : undefined;
     return { settings: schedule.volumes, repository, builtIn };

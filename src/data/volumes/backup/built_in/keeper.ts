@@ -27,7 +27,7 @@ import {
   scheduleObjectRef,
 } from "../../../backup/schedule.ts";
 import { readClusterTag } from "../cluster_tag.ts";
-import { updateDestinationRecord } from "../destination_history.ts";
+import { updateDestinationRecord } from "../destination_record.ts";
 import type { Restic } from "../restic.ts";
 import { Mutex } from "../restic_queue.ts";
 import { findBuiltInSchedule, findBuiltInState, writeBackupState, writeSchedule } from "../schedule_objects.ts";

@@ -26,7 +26,7 @@ import type { RoomSources } from "../../listing/volume_room.ts";
 import type { DatabaseLog } from "../../wal/retention.ts";
 import { announceDrop, readStateObject } from "../../wal/state_object.ts";
 import { readClusterTag } from "../cluster_tag.ts";
-import { updateDestinationRecord } from "../destination_history.ts";
+import { updateDestinationRecord } from "../destination_record.ts";
 import { clearLastGoodBackups } from "../last_good.ts";
 import { maintainDestination } from "../maintenance.ts";
 import { findPassword } from "../password.ts";
@@ -103,7 +103,7 @@ export class Sweep {
 
   /** The repository and the logs. Another cluster's have other names. */
   async #dataDirectories(): Promise<string[]> {
-    const password = await findPassword(this.#effects.client);
+    const password = await findPassword(this.#effects.client, this.#schedule.to);
     const names =
       password === undefined ? [] : [repositoryName(password), repositoryName(password).replace("volumes", "wal")];
     return names.map((name) => `${this.#schedule.to}/${name}`);
