@@ -1,12 +1,8 @@
 /** Finds the backups that a command uses if it names none, and says whether this host can read them itself. */
 
-import { type BackupSchedule, reachOf } from "../../data/backup/schedule.ts";
-import {
-  findBackupState,
-  findBuiltInSchedule,
-  findBuiltInState,
-  findSchedule,
-} from "../../data/volumes/backup/schedule_objects.ts";
+import type { BackupSchedule } from "../../data/backup/schedule.ts";
+import { findBuiltInFallback } from "../../data/volumes/backup/built_in/fallback.ts";
+import { findScheduleInUse } from "../../data/volumes/backup/schedule_objects.ts";
 import type { BackupListing } from "../../wherry_api/storage/backup_listing.ts";
 import { dataPath } from "../../wherry_api/storage/data_api.ts";
 import type { Cli } from "../cli.ts";
@@ -33,24 +29,20 @@ export async function listOnServer(cli: Cli): Promise<BackupListing> {
   return (await api.json({ method: "GET", path: `${dataPath}/backups` })) as BackupListing;
 }
 
-/** Returns the owner's schedule, unless there is none, or only the built-in backups reach back to `atMs`. */
+/** Returns the owner's schedule, unless there is none, or only the built-in backups have the data. */
 export async function scheduleToRestoreFrom(cli: Cli, atMs: number | undefined): Promise<BackupSchedule> {
   const { api, namespace } = await cli.session();
   const client = clientOf(api);
-  const own = await findSchedule(client);
-  const builtIn = await findBuiltInSchedule(client);
-  const schedule = own ?? builtIn;
+  const schedule = await findScheduleInUse(client);
   if (schedule === undefined)
     throw new UsageError(
       "the cluster has no backup schedule and no built-in backups: name a backup file, a directory or a bucket",
     );
-  if (own === undefined || builtIn === undefined || atMs === undefined) return schedule;
-  const [ownSince = "", builtInSince = ""] = [await findBackupState(client), await findBuiltInState(client)].map(
-    (state) => reachOf(state)[namespace],
-  );
-  if (Date.parse(ownSince) <= atMs || !(Date.parse(builtInSince) <= atMs)) return own;
+  const builtIn = await findBuiltInFallback(client, schedule, namespace, atMs);
+  if (builtIn === undefined) return schedule;
   if (!(await needsServer(cli, builtIn))) return builtIn;
+  const reason = atMs === undefined ? `have ${namespace} so far` : "go back that far";
   throw new UsageError(
-    `only the built-in backups in ${builtIn.to} go back that far: run this command as root on their server`,
+    `only the built-in backups in ${builtIn.to} ${reason}: run this command as root on their server`,
   );
 }

@@ -23,7 +23,7 @@ export interface ForkContext extends VolumeCluster {
   ): Promise<T>;
   createArchive(hasVolumeData: boolean): Promise<AsyncIterable<Uint8Array>>;
   /** Resolves with undefined if the server cannot decrypt the archive with the key that it has. */
-  openArchive(name: string): Promise<RestoreSource | undefined>;
+  openArchive(schedule: BackupSchedule, name: string): Promise<RestoreSource | undefined>;
 }
 
 export type ForkOutput = (event: Extract<ForkEvent, { type: "started" | "line" | "progress" }>) => void;

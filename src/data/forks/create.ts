@@ -43,8 +43,8 @@ import { checkDiskSpace, checkMemory, measure } from "./room.ts";
 import { checkHostsAreFree, passwordSecret, planRoutes, type Routes } from "./routes.ts";
 import {
   backUpForFork,
-  chooseEarlierBackup,
   type ForkSource,
+  openEarlierBackup,
   openForkSource,
   requireDestination,
   withRecovery,
@@ -159,9 +159,7 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
   const opened =
     schedule === undefined || data === "none" || data === "new-backup" || data === "kept"
       ? undefined
-      : await openForkSource(context, schedule, await chooseEarlierBackup(context, schedule, data, namespace), {
-          skipsCache: isDrill,
-        });
+      : await openEarlierBackup(context, schedule, data, request);
   const archive = opened?.archive;
   const { objects: all, volumes } = archive ? savedNamespace(archive, namespace, random) : live;
   const [objects, liveObjects] = [objectsOfApp(all, app), objectsOfApp(live.objects, app)];

@@ -11,6 +11,7 @@ import { withLowWorkFactor } from "../backup/encryption.ts";
 import { withoutFutureBackups } from "../backup/future.ts";
 import { backupOwnerOf, keyFileName, manifestFileName, parseBackupName } from "../backup/names.ts";
 import { type BackupSchedule, isRunningBackup, objectRefOf } from "../backup/schedule.ts";
+import { findBuiltInFallback } from "../volumes/backup/built_in/fallback.ts";
 import { hasRepository } from "../volumes/backup/destination_history.ts";
 import { type DataManifest, readManifest } from "../volumes/backup/manifest.ts";
 import { hasFailed } from "../volumes/backup/outcome.ts";
@@ -33,6 +34,8 @@ import { type ForkContext, type ForkOutput, NotInBackup, withAdvice } from "./co
 const backupTimeoutMs = 24 * 3_600_000;
 const quietMs = 10_000;
 const readTimeoutMs = 10 * 60_000;
+
+type EarlierData = Exclude<ForkRequest["data"], "none" | "new-backup" | "kept">;
 
 export interface ForkSource extends ContentsSource {
   readonly name: string;
@@ -105,7 +108,7 @@ export async function backUpForFork(
 export async function chooseEarlierBackup(
   context: ForkContext,
   schedule: BackupSchedule,
-  data: Exclude<ForkRequest["data"], "none" | "new-backup" | "kept">,
+  data: EarlierData,
   namespace: string,
 ): Promise<string> {
   const { client } = context;
@@ -147,6 +150,28 @@ export async function chooseEarlierBackup(
   return context.withDestination(schedule, choose, readTimeoutMs);
 }
 
+/** Opens the backup that `data` asks for. If the schedule has none that is old enough, a built-in one stands in. */
+export async function openEarlierBackup(
+  context: ForkContext,
+  schedule: BackupSchedule,
+  data: EarlierData,
+  { namespace, purpose }: ForkRequest,
+): Promise<ForkSource> {
+  const isDrill = purpose === "drill";
+  const open = async (from: BackupSchedule) =>
+    openForkSource(context, from, await chooseEarlierBackup(context, from, data, namespace), { skipsCache: isDrill });
+  try {
+    return await open(schedule);
+  } catch (error) {
+    // A drill tests the schedule's own backups.
+    if (!(error instanceof NotInBackup) || isDrill) throw error;
+    const atMs = typeof data === "object" && "at" in data ? Date.parse(data.at) : undefined;
+    const builtIn = await findBuiltInFallback(context.client, schedule, namespace, atMs);
+    if (builtIn === undefined) throw error;
+    return open(builtIn);
+  }
+}
+
 /**
  * Opens a backup. The cluster has the password of its volume data, so that needs no key. With `isAlone`, the archive is
  * not read, and no earlier backup stands in for missing data.
@@ -158,7 +183,7 @@ export async function openForkSource(
   { isAlone = false, skipsCache = false } = {},
 ): Promise<ForkSource> {
   const { to, s3 } = schedule;
-  const opened = isAlone ? undefined : await context.openArchive(name);
+  const opened = isAlone ? undefined : await context.openArchive(schedule, name);
   const password = opened ? opened.repository?.password : await findPassword(context.client, to);
   const read = async (destination: Destination) => {
     if (password === undefined || !(await hasRepository(destination, repositoryName(password)))) return undefined;

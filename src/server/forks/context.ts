@@ -7,7 +7,7 @@ import { volumeClusterFromApi } from "../../data/volumes/cluster.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { Destinations } from "../console/data/destinations.ts";
-import { openBackup, SlowKeyError } from "../console/data/saved_backups.ts";
+import { openBackupOf, SlowKeyError } from "../console/data/saved_backups.ts";
 
 export function forkContext(
   api: RestClient,
@@ -19,12 +19,13 @@ export function forkContext(
   const cluster = { ...volumeClusterFromApi(api, clock), random };
   const createArchive = (hasVolumeData: boolean) =>
     api.stream({ method: "GET", path: backupApiPath(hasVolumeData), accept: "*/*" }, signal);
-  const backups = { ...cluster, disk, destinations, createArchive, stopSignal: signal };
+  const withDecryptionLock = <T>(work: () => Promise<T>) => work();
+  const backups = { ...cluster, disk, destinations, createArchive, stopSignal: signal, withDecryptionLock };
   return {
     ...{ ...cluster, api, signal, createArchive },
     withDestination: (schedule, work, timeoutMs) => destinations.runWithTimeout(schedule, work, timeoutMs),
-    openArchive: (backup) =>
-      openBackup({ ...backups, withDecryptionLock: (work) => work() }, { backup }).catch((error: unknown) => {
+    openArchive: (schedule, backup) =>
+      openBackupOf(backups, schedule, { backup }).catch((error: unknown) => {
         if (error instanceof SlowKeyError || (error instanceof StatusError && error.code === 422)) return undefined;
         throw error;
       }),

@@ -12,7 +12,7 @@ import { listOnServer, needsServer } from "../../backup/default_source.ts";
 import { checkClientSees, openDestination } from "../../backup/destination.ts";
 import { drillTable } from "../../backup/drill_report.ts";
 import { runningBackupsAmong } from "../../backup/running_backups.ts";
-import { findBackupState, findScheduleInUse } from "../../backup/schedule.ts";
+import { findBackupState, findBuiltInState, findScheduleInUse } from "../../backup/schedule.ts";
 import { keptBackupsText } from "../../backup/schedule_report.ts";
 import { backupAgeTable, readVolumeAges } from "../../backup/volume_ages.ts";
 import type { Cli } from "../../cli.ts";
@@ -67,6 +67,15 @@ async function listRemotely(cli: Cli, destination: string) {
   return { destination, items };
 }
 
+/** Beside the owner's schedule, the state of the built-in backups is deleted with the last of them. */
+async function mentionBuiltInBackups(cli: Cli): Promise<void> {
+  const state = await findBuiltInState((await cli.session()).api);
+  if (state === undefined) return;
+  await cli.warn(
+    `\nEarlier built-in backups are in ${state.to}. To list them, run on their server: wherry backup list ${state.to}`,
+  );
+}
+
 export function define(cli: Cli) {
   return new Command()
     .description("List the backups in a directory or S3 bucket, newest first")
@@ -97,7 +106,12 @@ export function define(cli: Cli) {
         : await listHere(cli, location, schedule?.s3);
       if (cli.events)
         return cli.events.setResult({ destination, items, ...(schedule && { volumes: await readVolumes() }) });
-      if (items.length === 0) return cli.print(`There are no backups in ${destination}.`);
+      const isOwnSchedule = schedule !== undefined && schedule.builtIn === undefined;
+      if (items.length === 0) {
+        await cli.print(`There are no backups in ${destination}.`);
+        if (isOwnSchedule) await mentionBuiltInBackups(cli);
+        return;
+      }
       const now = cli.env.clock.now();
       const remarkOn = ({ name, running, incomplete }: ListedItem) => {
         const fork = parseBackupName(name)?.fork?.fork;
@@ -113,6 +127,7 @@ export function define(cli: Cli) {
         (item) => `${item.name}\t${formatFileSize(item.bytes)}\t${ageOf(item.created, now)}${remarkOn(item)}`,
       );
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), kubectlDescribeTabStops));
+      if (isOwnSchedule) await mentionBuiltInBackups(cli);
       const keptBackupsNote = schedule && keptBackupsText(await findBackupState((await cli.session()).api));
       if (keptBackupsNote !== undefined) await cli.warn(`\n${keptBackupsNote}`);
       // Print the age of each volume's last backup to stderr, because scripts parse stdout. Skip this if the user named

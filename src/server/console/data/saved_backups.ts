@@ -84,11 +84,14 @@ async function checkWorkFactor(destination: Destination, name: string): Promise<
     );
 }
 
-export async function openBackup(
+export const openBackup = async (context: BackupContext, reference: BackupReference): Promise<RestoreSource> =>
+  openBackupOf(context, await requireSchedule(context), reference);
+
+export async function openBackupOf(
   context: BackupContext,
+  schedule: BackupSchedule,
   { backup: name, key }: BackupReference,
 ): Promise<RestoreSource> {
-  const schedule = await requireSchedule(context);
   const { to, s3 } = schedule;
   const open = async (destination: Destination) => {
     await checkWorkFactor(destination, name);
