@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { backupApiPath } from "../../../data/backup/archive.ts";
+import { BackupError } from "../../../data/backup/backup_error.ts";
 import { type Encryption, withLowWorkFactor } from "../../../data/backup/encryption.ts";
 import { isSameDestination } from "../../../data/backup/schedule.ts";
 import {
@@ -8,6 +9,7 @@ import {
   findScheduleToReplace,
 } from "../../../data/volumes/backup/schedule_objects.ts";
 import { takeBackup } from "../../../data/volumes/backup/take_backup.ts";
+import { DiskError } from "../../../env/disk.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
 import { lowerWorkFactorOnSmallHost, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";
@@ -91,7 +93,12 @@ export function define(cli: Cli) {
           `the schedule's destination ${location} is on the servers: run this command on one. If this host mounts it too, add --to ${to}`,
         );
       // Fail early if the destination is inaccessible.
-      await destination.list();
+      await destination.list().catch((error: unknown) => {
+        if (!(error instanceof DiskError && error.code === "EACCES")) throw error;
+        throw new BackupError(
+          `cannot back up to ${to}: permission denied. Run this command as root, or name another destination with --to`,
+        );
+      });
       const scheduleKey = schedule && isSameDestination(schedule.to, to) ? schedule.encryption : undefined;
       const key = hasKey && !builtIn ? undefined : scheduleKey;
       if (key !== undefined)
