@@ -19,8 +19,6 @@ import { clearLastGoodBackups, lastGoodBackups } from "./last_good.ts";
 import { findPassword } from "./password.ts";
 import { repositoryName } from "./repository.ts";
 
-export { findDestinationRecord, listDestinationRecords };
-
 const findScheduleState = async (client: Client) =>
   (await client.get(configMapKind, scheduleObjectRef).catch(ignoreNotFound))?.data;
 

@@ -10,12 +10,8 @@ import { isFutureBackup } from "../../../data/backup/future.ts";
 import { isIncompleteBackup, keyFileName, parseBackupName, releaseNamespaceOf } from "../../../data/backup/names.ts";
 import { policyOf } from "../../../data/backup/retention.ts";
 import { type BackupSchedule, type BackupState, releasableBackupsOf } from "../../../data/backup/schedule.ts";
-import {
-  checkDestination,
-  describeLostBackups,
-  findDestinationRecord,
-  listDestinationRecords,
-} from "../../../data/volumes/backup/destination_history.ts";
+import { checkDestination, describeLostBackups } from "../../../data/volumes/backup/destination_history.ts";
+import { findDestinationRecord, listDestinationRecords } from "../../../data/volumes/backup/destination_record.ts";
 import { preflightOperation } from "../../../data/volumes/backup/operations.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
 import { findRunningBackups } from "../../../data/volumes/backup/running_backups.ts";
