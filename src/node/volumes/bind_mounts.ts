@@ -1,5 +1,6 @@
 /** Records the mount that each bind mount is on, and finds those whose mount is missing. See DESIGN.md. */
 import { createHash } from "node:crypto";
+import * as z from "zod/mini";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
@@ -20,7 +21,7 @@ export interface MountRecorder extends MountReader {
   readonly files: MountReader["files"] & Pick<PodFiles, "makeDirectory" | "writeDurably">;
 }
 
-const MountRecord = MissingMount.omit({ node: true });
+const MountRecord = z.omit(MissingMount, { node: true });
 const maxRecordBytes = 65_536;
 
 const normalize = (path: string) => path.replace(/\/+/g, "/").replace(/(?<=.)\/$/, "");

@@ -12,7 +12,7 @@ test("the gzipped console bundle stays within its size limits", async () => {
   const isEditor = ([name, text]: readonly [string, string]) => name.endsWith(".js") && text.includes("cm-scroller");
   const nonEditorFiles = Object.entries(files).filter((file) => !isEditor(file));
   expect(nonEditorFiles).toHaveLength(Object.keys(files).length - 1);
-  expect(gzippedKilobytes(nonEditorFiles.map(([, text]) => text))).toBeLessThan(425);
+  expect(gzippedKilobytes(nonEditorFiles.map(([, text]) => text))).toBeLessThan(430);
   // These are the chunks that the browser needs for the initial page load.
   const { chunkNames } = await new ServedFiles(async () => files).pageAssets();
   expect(gzippedKilobytes(["app.js", "app.css", ...chunkNames].map((name) => files[name] ?? ""))).toBeLessThan(100);

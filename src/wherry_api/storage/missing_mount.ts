@@ -1,5 +1,6 @@
 /** A bind mount whose file system is not mounted. See "Bind mounts" in `node/volumes/DESIGN.md`. */
-import { z } from "zod";
+// The console loads this file, and the full zod would add 15 kB to it.
+import * as z from "zod/mini";
 import { quoted } from "../deploy/shell_argument.ts";
 
 /** On a FailedMount Event: the `MissingMount` that keeps the pod from starting. */
