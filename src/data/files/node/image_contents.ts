@@ -15,6 +15,9 @@ const placeholder = /^(\.(git)?keep|\.gitignore|\.empty|\.placeholder|\.htaccess
 /** An index page that only keeps a web server from listing its directory: empty, a comment, or a refusal. */
 const listingGuard = /^\s*(<\?php\s*((\/\/|#).*\s*)?(\?>\s*)?)?$|<title>403 Forbidden</;
 const sourceFile = /\.([cm]?[jt]s|py|php|rb|css|jar)$/;
+const entryPoint = /\/(main|index|app|server|manage|[aw]sgi)\.([cm]?[jt]s|py|rb|jar)$/;
+/** A start may write this many source files into a store, as its settings and themes. */
+const maxSettingsCount = 10;
 /** A directory with more files of the image counts as code. */
 const maxSampleCount = 2000;
 const maxListedCount = 50_000;
@@ -25,6 +28,19 @@ export interface PlacedFiles {
   readonly files: FoundFile[];
   /** Returns the directory with data that `path` is, or is in. Such a directory has no code. */
   directoryOf(path: string): string | undefined;
+}
+
+/** Some containers fetch or compile their code as they start. A volume there would keep the code of one version. */
+function directoriesWithStartCode(files: readonly FoundFile[]): string[] {
+  const counts = new Map<string, number>();
+  const withCode = new Set<string>();
+  for (const { path } of files.filter((file) => file.isFromStart && sourceFile.test(file.path)))
+    for (const directory of ancestorsOf(path)) {
+      const count = (counts.get(directory) ?? 0) + 1;
+      counts.set(directory, count);
+      if (count > maxSettingsCount || entryPoint.test(path)) withCode.add(directory);
+    }
+  return [...withCode].filter((directory) => !dataDirectory.test(directory));
 }
 
 export class ImageContents {
@@ -44,10 +60,7 @@ export class ImageContents {
 
   /** Gives each file that is data by itself its place: its database, or the highest directory without code. */
   async withPlaces(files: readonly FoundFile[]): Promise<PlacedFiles> {
-    // Some containers fetch or compile their code as they start.
-    const fetched = files.filter(({ path, isFromStart }) => isFromStart && sourceFile.test(path));
-    const withCode = fetched.flatMap(({ path }) => ancestorsOf(path)).filter((one) => !dataDirectory.test(one));
-    const verdicts = new Map(withCode.map((directory) => [directory, true]));
+    const verdicts = new Map(directoriesWithStartCode(files).map((directory) => [directory, true]));
     const rewritten = new Set(files.flatMap(({ path, isFromStart }) => (isFromStart ? [] : path)));
     const highestWithoutCode = async (path: string) => {
       // A later version may add a stylesheet to a directory such as public.
@@ -60,7 +73,7 @@ export class ImageContents {
     };
     const directories = new Set<string>();
     const placeOf = async ({ path, kind, journalOf, isFromStart }: FoundFile) => {
-      if (isFromStart && kind !== "database") return undefined;
+      if ((isFromStart || path.endsWith(".pyc")) && kind !== "database") return undefined;
       const directory = await highestWithoutCode(path);
       const isSkipped = directory !== undefined && [...ancestorsOf(directory), directory].some(isSkippedDirectory);
       if (directory !== undefined && !isFromStart && !isSkipped) directories.add(directory);

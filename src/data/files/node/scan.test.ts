@@ -109,6 +109,25 @@ test("Node-RED's /data is taken whole once a flow is saved, with its directories
   ]);
 });
 
+test.each(["settings.js", "config.php", "local_settings.py", "themes/main.css", "index.php"])(
+  "a store is taken whole although its start wrote %s",
+  async (name) => {
+    const files = { [`/config/${name}`]: "code", "/config/.key": "secret", "/config/flows.json": "[{}]" };
+    const { places, returning } = await scan(files, { inherited: ["/config/flows.json"] });
+    expect([places, returning]).toEqual([["/config"], Object.keys(files).sort()]);
+  },
+);
+
+test.each([
+  ["many files", Array.from({ length: 11 }, (_, index) => `/site/${index}/a.php`), "/site/compiled.json"],
+  ["an entry point", ["/site/server.js"], "/site/compiled.json"],
+  ["a module", ["/site/shop.py"], "/site/__pycache__/shop.pyc"],
+  ["a module", ["/site/shop.py"], "/site/shop.pyc"],
+])("code that the start wrote is not data: %s, %j, and later %s", async (_, code, later) => {
+  const files = Object.fromEntries([...code, later].map((path) => [path, "code"]));
+  expect((await scan(files, { inherited: [later] })).places).toEqual([]);
+});
+
 test("what the start wrote beside a changed database comes back with it", async () => {
   const files = { "/app/db": sqlite, "/app/.key": "secret", "/app/static/a.css": "a" };
   expect((await scan(files, { inherited: ["/app/db"] })).returning).toEqual(["/app/.key", "/app/db"]);
