@@ -13,6 +13,7 @@ import type { FillAnswer, VolumeToFill } from "../../../wherry_api/storage/kept_
 import type { PrepareFill } from "../operations.ts";
 import type { OpenFound } from "./archive.ts";
 import { awaitStop, type Contents, type EarlierFilesOptions, putContents, readersOf } from "./earlier_files.ts";
+import { latestFirst } from "./lineage.ts";
 import { stopTimeoutOf } from "./put_back.ts";
 import { FillRecord, isSameService, RecordDirectory, returningOf } from "./records.ts";
 import type { Scan } from "./scan.ts";
@@ -99,13 +100,10 @@ export class Fills {
   }
 
   async prepare({ scope, service, volumes }: PrepareFill): Promise<FillAnswer> {
-    const { clock, containers, sets, disk } = this.#options;
+    const { clock, containers, disk } = this.#options;
     await Promise.all([this.#loaded, containers.loaded]);
     const own = { ...scope, service };
-    const located = containers.all().flatMap(({ record }) => (record.overlay === undefined ? [] : record.origin));
-    const [origin] = [...located, ...sets.list().map((set) => set.origin)]
-      .filter((one) => isSameService(own, one) && !one.isReplaced && one.createdMs >= scope.sinceMs)
-      .sort((a, b) => b.createdMs - a.createdMs);
+    const origin = latestFirst(this.#options, own).find(({ createdMs }) => createdMs >= scope.sinceMs);
     if (origin === undefined) throw new StatusError(404, "NotFound", `the files of ${service} are no longer there`);
     const refused: string[] = [];
     for (const { path, hostPath } of volumes)

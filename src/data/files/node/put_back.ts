@@ -9,7 +9,8 @@ import { composeServiceOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { OpenFound } from "./archive.ts";
 import { isServiceContainer, versionOf } from "./containers.ts";
 import { awaitStop, type EarlierFilesOptions, putContents, readersOf } from "./earlier_files.ts";
-import { isSameService, type Origin, returningOf } from "./records.ts";
+import { latestFirst } from "./lineage.ts";
+import { type Origin, returningOf } from "./records.ts";
 import type { Scan } from "./scan.ts";
 
 export interface PutBackOptions extends EarlierFilesOptions {
@@ -83,23 +84,23 @@ async function createWithFiles(
   return id;
 }
 
-/** Returns the containers that the new one may continue, the newest first. */
+/** Returns the containers that the new one may continue, the best first. */
 function earlierContainersOf(
-  { containers, sets, pods }: PutBackOptions,
+  options: PutBackOptions,
   pod: Observed<Pod>,
   service: Pick<Origin, "namespace" | "app" | "service">,
 ): Origin[] {
   const { uid } = pod.metadata;
   const version = versionOf(pod);
   // Two replicas must not both get the same files.
-  const isAlone = !pods().some((one) => one.metadata.uid !== uid && isActivePod(one) && versionOf(one) === version);
+  const isAlone = !options
+    .pods()
+    .some((one) => one.metadata.uid !== uid && isActivePod(one) && versionOf(one) === version);
   const isContinued = (origin: Origin) =>
     origin.podUid === uid || (isAlone && version !== undefined && origin.version === version);
-  const known = [...sets.list(), ...containers.all().map(({ record }) => record)].map(({ origin }) => origin);
-  const matching = known.filter((origin) => isSameService(service, origin) && isContinued(origin));
-  return [...new Map(matching.map((origin) => [origin.id, origin])).values()].sort(
-    (a, b) => Number(b.podUid === uid) - Number(a.podUid === uid) || b.createdMs - a.createdMs,
-  );
+  return latestFirst(options, service, { withUnlocated: true })
+    .filter(isContinued)
+    .sort((a, b) => Number(b.podUid === uid) - Number(a.podUid === uid));
 }
 
 async function copy(

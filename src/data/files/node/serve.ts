@@ -17,7 +17,8 @@ import { appLimit } from "./allowance.ts";
 import { archiveOf } from "./archive.ts";
 import type { AppContainer, AppContainers } from "./containers.ts";
 import type { Layers } from "./layers.ts";
-import { type FoundFile, isSameService, type Origin, otherPlacesOf, placesOf, returningOf } from "./records.ts";
+import { type KnownContainers, latestFirst } from "./lineage.ts";
+import { type FoundFile, type Origin, otherPlacesOf, placesOf, returningOf } from "./records.ts";
 import type { SavedSets } from "./saved_sets.ts";
 
 export interface NodeFiles {
@@ -39,11 +40,9 @@ const describeFile = ({ place, ...file }: FoundFile): WrittenFile =>
   place !== undefined && file.kind === undefined ? { ...file, isData: true } : file;
 
 /** Whether no later container of the service can have had its files. */
-export function isLastOfService({ containers, sets }: Pick<NodeFiles, "containers" | "sets">, origin: Origin): boolean {
-  const located = containers.all().flatMap(({ record }) => (record.overlay === undefined ? [] : record.origin));
-  return ![...located, ...sets.list().map((set) => set.origin)].some(
-    (other) => isSameService(other, origin) && !other.isReplaced && other.createdMs > origin.createdMs,
-  );
+export function isLastOfService(node: KnownContainers, origin: Origin): boolean {
+  const [last = origin] = latestFirst(node, origin);
+  return last.id === origin.id;
 }
 
 export function serveFiles(handlers: OperationHandlers, node: NodeFiles): void {

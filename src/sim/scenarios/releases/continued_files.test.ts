@@ -1,0 +1,44 @@
+/** Tests which earlier container a new one gets its files from. */
+import { expect } from "bun:test";
+import { SimLayers } from "../../devices/layers.ts";
+import { image, projectDir, type Shop, scenario } from "../shop.test_support.ts";
+
+const deploy = `deploy --image ${image} --name shop -e PROJECT=shop -e SERVICE=web`;
+const path = "/data/month";
+
+async function setUp(shop: Shop) {
+  const { cluster } = shop;
+  const layers = new SimLayers(cluster.clock);
+  layers.write("image", "/app/server.js", "code");
+  cluster.node.layers = layers;
+  cluster.node.docker.onPutFile = (id, file, text) => layers.write(id, file, text);
+  await cluster.restartServer();
+  await cluster.writeProjectFiles(projectDir, { "README.md": "" });
+  const run = async (line: string) => {
+    await shop.mustRun(line);
+    await cluster.sleep(20_000);
+  };
+  await run(deploy);
+  /** The oldest first. */
+  const running = () =>
+    [...cluster.node.docker.containers].flatMap(([id, { state }]) => (state === "running" ? id : []));
+  const write = (text: string, ids = running()) => {
+    for (const id of ids) layers.write(id, path, text);
+  };
+  const read = () => running().map((id) => layers.filesOf(id)[path]);
+  return { run, running, write, read };
+}
+
+for (const commands of [["restart shop"], ["stop shop", "start shop"], [`${deploy} --volume data:/data`]])
+  scenario(`the replica that is left keeps its own files through ${commands[0]}`, async (shop) => {
+    const { run, running, write, read } = await setUp(shop);
+    const first = running();
+    await run("scale deployment web -n shop --replicas 2");
+    write("removed");
+    write("left", first);
+    await run("scale deployment web -n shop --replicas 1");
+    expect(running()).toEqual(first);
+    for (const command of commands) await run(command);
+    expect(running()).not.toEqual(first);
+    expect(read()).toEqual(["left"]);
+  });
