@@ -23,6 +23,7 @@ import { describeMissingPermissions, type Permission, permissionsToMonitorStartu
 import { type DeployContext, DeployError } from "./context.ts";
 import { digestOf } from "./digest.ts";
 import { objectsWithUids } from "./execute/deletion.ts";
+import { repeatedVersionOf } from "./execute/outdated_versions.ts";
 import { resumeChangeFor } from "./execute/stopped.ts";
 import { describeRbacDenial, failureTexts, unwrapApplyFailure } from "./failure_text.ts";
 import { type FieldChange, fieldChanges } from "./field_diff.ts";
@@ -49,6 +50,8 @@ export interface Decision {
   readonly mustRestart?: boolean;
   /** True if the running pods give way to new ones. */
   readonly replacesPods?: boolean;
+  /** The earlier ReplicaSet that has the new pod template. Absent in a rollback. */
+  readonly repeatedVersion?: LiveObject | undefined;
   /** True if the pods that have exited or lack their image are deleted, so that their controller replaces them. */
   readonly deletesExitedPods?: boolean;
   /** True if the only change is that the exited service runs again. */
@@ -346,7 +349,7 @@ class DryRun {
     after: AnyObject,
     flags: { readonly mustRestart: boolean; readonly mustWrite: boolean },
   ): Promise<StepResult> {
-    const { project, bundle, plan } = this.#planToCheck;
+    const { observed, project, bundle, plan } = this.#planToCheck;
     if (before.metadata?.deletionTimestamp !== undefined)
       throw new DeployError("it is being deleted. Deploy again after it is gone");
     let fields: readonly FieldChange[] = fieldChanges(before, after);
@@ -359,6 +362,7 @@ class DryRun {
     if (mustRestart || resumeChange !== undefined) this.#requirePermission("patch", manifest);
     const template = manifest.kind.kind === "CronJob" ? ["spec", "jobTemplate"] : ["spec", "template"];
     const replacesPods = mustRestart || !equalJson(fieldOf(before, ...template), fieldOf(after, ...template));
+    const repeatedVersion = bundle?.copyOf === undefined ? repeatedVersionOf(observed, before, after) : undefined;
     const needsAppliedByAnnotation = appliedByAnnotationToAdd(plan.record?.id, manifest, before) !== undefined;
     const mustWrite =
       flags.mustWrite ||
@@ -367,7 +371,12 @@ class DryRun {
       !equalJson(lastApplied(before), lastApplied(after));
     return {
       ...resultOf(manifest, fields.length === 0 ? "unchanged" : "change", fields),
-      decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart, replacesPods },
+      decision: {
+        action: mustWrite || mustRestart ? "change" : "unchanged",
+        mustRestart,
+        replacesPods,
+        repeatedVersion,
+      },
       after,
     };
   }

@@ -36,6 +36,7 @@ import { type FindFault, faultFinder } from "./faults.ts";
 import { deleteRunsOnOutdatedClaims } from "./fill.ts";
 import { holdRequests } from "./hold.ts";
 import { OldWriters } from "./one_shots.ts";
+import { deleteOutdatedVersions } from "./outdated_versions.ts";
 import { pullImages } from "./pull.ts";
 import { recordForProgress } from "./record_state.ts";
 import { followReleaseCommand } from "./release_command.ts";
@@ -142,6 +143,9 @@ export class Execution {
   }
 
   async #runSteps(): Promise<DeploymentRecord | undefined> {
+    const { observed, decisions } = this.#checkedPlan;
+    const repeated = [...decisions.values()].flatMap(({ repeatedVersion }) => repeatedVersion ?? []);
+    await deleteOutdatedVersions(this.#context, observed, repeated);
     await this.#acceptUnfinishedSetups();
     await deleteRunsOnOutdatedClaims(this.#context, this.#checkedPlan);
     for (const group of groupSteps(this.#checkedPlan.plan.steps)) {

@@ -42,3 +42,38 @@ for (const commands of [["restart shop"], ["stop shop", "start shop"], [`${deplo
     expect(running()).not.toEqual(first);
     expect(read()).toEqual(["left"]);
   });
+
+for (const changes of [["A-"], ["A=2", "A-"]])
+  scenario(`an earlier version does not get its outdated files after env ${changes.join(", ")}`, async (shop) => {
+    const { run, write, read } = await setUp(shop);
+    write("jan");
+    await run("env shop A=1 --allow data:web:/data");
+    write("feb");
+    for (const change of changes) await run(`env shop ${change}`);
+    expect(read()).toEqual([undefined]);
+  });
+
+scenario("a deploy that starts a stopped version gives it its files", async (shop) => {
+  const { run, write, read } = await setUp(shop);
+  write("jan");
+  await run("stop shop");
+  await run(deploy);
+  expect(read()).toEqual(["jan"]);
+});
+
+scenario("an earlier version gets its files if the later one has written none", async (shop) => {
+  const { run, write, read } = await setUp(shop);
+  write("jan");
+  await run("env shop A=1 --allow data:web:/data");
+  await run("env shop A-");
+  expect(read()).toEqual(["jan"]);
+});
+
+scenario("a rollback gets its version's files, although the release that it undoes has written data", async (shop) => {
+  const { run, write, read } = await setUp(shop);
+  write("jan");
+  await run("env shop A=1 --allow data:web:/data");
+  write("broken");
+  await run("rollback shop");
+  expect(read()).toEqual(["jan"]);
+});
