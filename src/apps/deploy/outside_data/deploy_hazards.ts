@@ -12,8 +12,8 @@ import type { ClusterSnapshot, LiveObject, Plan, Step } from "../plan/plan.ts";
 import { containersOf, isKind } from "../record/workloads.ts";
 import { readReleases } from "../releases/ledger.ts";
 import { visibleText } from "./advice.ts";
-import { type Fill, isFilledClaim, planFills } from "./fills.ts";
-import { currentDataOf, discardHazards, type ReplacedService } from "./hazards.ts";
+import { type Fill, filledClaimAt, isFilledClaim, planFills } from "./fills.ts";
+import { currentDataOf, discardHazards, type ReplacedService, twoCopiesHazard } from "./hazards.ts";
 import { type Look, lookAtFiles } from "./look.ts";
 import { plannedApp } from "./notes.ts";
 
@@ -109,8 +109,14 @@ export async function checkOutsideData(
   const lost = currentDataOf(look.app, services).filter(
     ({ service, path, parts = [path] }) => !isFilled(service, path) && !parts.every((one) => isFilled(service, one)),
   );
+  const hazards = discardHazards(look, planned, lost, "its new container would start without these files");
+  const withCopies = lost.flatMap((one, index) => {
+    const service = next.find(({ name }) => name === one.service);
+    const claim = service && filledClaimAt(observed, service, one.path);
+    return claim === undefined ? (hazards[index] ?? []) : twoCopiesHazard(look, one, claim.name);
+  });
   return {
-    hazards: discardHazards(look, planned, lost, "its new container would start without these files"),
+    hazards: withCopies,
     notes: [...fills.flatMap(fillNotes), ...otherFileNotes(look, services, isFilled)],
     fills,
   };

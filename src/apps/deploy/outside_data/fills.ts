@@ -1,5 +1,4 @@
 /** Decides which new volumes start with a service's files. See "Filling a volume" in data/files/DESIGN.md. Pure. */
-import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { type AppData, isWithin } from "../../../wherry_api/storage/app_files_api.ts";
 import { filledByAnnotation } from "../../../wherry_api/storage/kept_files.ts";
 import type { Backing, Mount } from "../../compose/mounts.ts";
@@ -18,12 +17,12 @@ export interface Fill {
   readonly backing: Extract<Backing, { readonly type: "claim" | "hostPath" }>;
   /** Whether the deploy fails if the volume cannot get the files. False if none is undismissed data. */
   readonly isRequired: boolean;
-  /** Whether a failed release has filled the claim. That copy is outdated, and goes to the trash. */
+  /** Whether a release that never served has filled the claim. That copy is outdated, and goes to the trash. */
   readonly replacesClaim: boolean;
 }
 
-/** A failed release that served for longer may have newer data than the service's files. */
-const maxServedMs = 3_600_000;
+/** With any other failure, such as a domain that answers with errors, a service may have accepted writes. */
+const startFailures = ["Crash", "CannotStart", "FailingProbe", "OutOfMemory", "WrongImage"];
 
 export const isFilledClaim = (one: LiveObject): boolean =>
   isKind(one, "PersistentVolumeClaim") && one.object.metadata?.annotations?.[filledByAnnotation] !== undefined;
@@ -31,22 +30,40 @@ export const isFilledClaim = (one: LiveObject): boolean =>
 export const mountsBacking = (workload: LiveObject, backing: Backing): boolean =>
   mountsOfWorkload(workload).some((one) => isSameBacking(one.backing, backing));
 
-function isFromFailedRelease(claim: LiveObject, releases: readonly Release[]): boolean {
+/** Whether a failed release has filled the claim, and no service has served with it. */
+function isOutdated({ objects }: ClusterSnapshot, claim: LiveObject, releases: readonly Release[]): boolean {
   const number = Number(claim.object.metadata?.annotations?.[filledByAnnotation]);
   const release = releases.find((one) => one.number === number);
-  if (release === undefined || (release.outcome === "deployed" && release.failure === undefined)) return false;
-  const next = releases.find((one) => one.number === number + 1);
-  // No service uses the claim now, so one that did was rolled back by the next release.
-  return next?.restores === undefined || (timeMs(next.at) ?? 0) - (timeMs(release.at) ?? 0) < maxServedMs;
+  if (release === undefined || release.baseline !== undefined) return false;
+  if (release.outcome === "deployed" && release.failure === undefined) return false;
+  const backing = { type: "claim", name: claim.name } as const;
+  if (!objects.some((one) => isKind(one, "ReplicaSet") && mountsBacking(one, backing))) return true;
+  // A release has no baseline if one of its services fails, although the others serve.
+  const services = release.changes.filter(({ object }) => /^(Deployment|DaemonSet)\//.test(object));
+  const isFollowed = releases.some((one) => one.number > number && one.restores === undefined && one.baseline);
+  return services.length === 1 && startFailures.includes(release.failureCode ?? "") && !isFollowed;
+}
+
+/** Returns the filled claim that `service` would have at `path`, if that exists already. */
+export function filledClaimAt(
+  { objects }: ClusterSnapshot,
+  { namespace, mounts }: RecordedService,
+  path: string,
+): LiveObject | undefined {
+  const names = mounts.flatMap((one) =>
+    one.backing.type === "claim" && isWithin(path, one.path) ? one.backing.name : [],
+  );
+  return objects.find((one) => isFilledClaim(one) && one.namespace === namespace && names.includes(one.name));
 }
 
 /** `services` are those that the deploy replaces, with their new mounts. */
 export function planFills(
-  { objects }: ClusterSnapshot,
+  observed: ClusterSnapshot,
   app: AppData,
   services: readonly RecordedService[],
   releases: readonly Release[],
 ): Fill[] {
+  const { objects } = observed;
   const fillOf = ({ name, namespace, workload }: RecordedService, { path, backing, ...mount }: Mount): Fill[] => {
     const source = findByKindAndName(objects, "Deployment", namespace, workload);
     const changed = app.changed?.find(({ service }) => service === name);
@@ -67,7 +84,7 @@ export function planFills(
         ? findByKindAndName(objects, "PersistentVolumeClaim", namespace, backing.name)
         : undefined;
     const isUsed = objects.some((one) => isKind(one, "Deployment", "DaemonSet") && mountsBacking(one, backing));
-    if (isUsed || (claim !== undefined && !isFromFailedRelease(claim, releases))) return [];
+    if (isUsed || (claim !== undefined && !isOutdated(observed, claim, releases))) return [];
     const isRequired = data.some(({ isDismissed, isFromStart }) => !isDismissed && !isFromStart);
     return [{ service: name, source, node, path, backing, isRequired, replacesClaim: claim !== undefined }];
   };

@@ -42,3 +42,10 @@ export function discardHazards(look: Look, app: AdvisedApp, data: readonly Outsi
     return { ...hazard("data", [one.service, one.path], message, remedy), dismisses: one.path };
   });
 }
+
+/** The question if the service would get a volume that has an earlier copy of `one`, which may have changed since. */
+export function twoCopiesHazard(look: Look, one: OutsideData, volume: string): Hazard {
+  const message = `${one.service} has written ${placeText(one)} outside its volumes, and would get the volume ${volume} there. An earlier release has run with a copy in that volume, which may therefore have other writes. The new container would start without the current files. ${fateOf(look, one)}`;
+  const remedy = `To go on with the current files, give the volume another name: ${volume} then stays as it is. To go on with the volume's files, confirm this deploy. You can then add the current files with: ${appCommand("files", look.app, "--restore")}`;
+  return { ...hazard("data", [one.service, one.path], message, remedy), dismisses: one.path };
+}

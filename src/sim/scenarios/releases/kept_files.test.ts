@@ -150,20 +150,21 @@ scenario("an added volume starts with the data, whatever its size", async (shop,
   expect(await findings()).not.toContain("SavedDataExpires");
 });
 
+const withVolume = (shop: Shop, volume: string, ...flags: string[]) =>
+  shop.cluster.wherry(projectDir, [...deploy.split(" "), "--volume", volume, ...flags], 600_000);
+
 for (const [flag, failing, working] of [
   ["--release-command", '["sim","exit","1"]', '["sim","exit","0"]'],
   ["--start-command", "sim exit 1", "sim"],
 ] as const)
   scenario(`if ${flag} fails, the old version has its files, and the next one gets them anew`, async (shop) => {
     const { layers, currentFiles, write } = await setUp(shop, flows);
-    const withVolume = (command: string) =>
-      shop.cluster.wherry(projectDir, [...deploy.split(" "), "--volume", "data:/data", flag, command], 600_000);
-    expect((await withVolume(failing)).code).toBe(1);
+    expect((await withVolume(shop, "data:/data", flag, failing)).code).toBe(1);
     await shop.cluster.sleep(30_000);
     expect(currentFiles()).toEqual([flows]);
     const newer = { "/data/flows.json": "newer" };
     write(newer);
-    const { code, stderr } = await withVolume(working);
+    const { code, stderr } = await withVolume(shop, "data:/data", flag, working);
     expect([code, stderr]).toEqual([0, expect.stringContaining("goes to the trash")]);
     // The simulator puts a volume's files into the layer of the first container that mounts it.
     const mounting = [...shop.cluster.node.docker.containers].filter(([, { config }]) =>
@@ -171,6 +172,23 @@ for (const [flag, failing, working] of [
     );
     expect(mounting.map(([id]) => layers.filesOf(id))).toContainEqual(newer);
     expect(await shop.mustRun("volume list --trash -n shop")).toContain("pvc");
+  });
+
+for (const [choice, volume, flags, expected] of [
+  ["the current files", "other:/data", [], flows],
+  ["the volume's files", "data:/data", ["--allow", "data:web:/data"], {}],
+] as const)
+  scenario(`after a failed release has served, the next deploy asks, and can take ${choice}`, async (shop) => {
+    const { currentFiles } = await setUp(shop, flows);
+    await withVolume(shop, "data:/data", "--start-command", "sim sleep 20000 exit 1");
+    await shop.cluster.sleep(180_000);
+    expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
+    const { code, stderr } = await withVolume(shop, "data:/data", "--start-command", "sim");
+    expect([code, currentFiles()]).toEqual([1, [flows]]);
+    expect(stderr).toMatch(/give the volume another name[^$]*the volume's files[^$]*--allow data:web:\/data/);
+    expect(await withVolume(shop, volume, "--start-command", "sim", ...flags)).toMatchObject({ code: 0 });
+    expect(currentFiles()).toEqual([expected]);
+    expect(await shop.mustRun("volume list --trash -n shop")).not.toContain("pvc");
   });
 
 scenario("the role deploy can restart with the files, and fill a volume", async (shop) => {
