@@ -42,6 +42,8 @@ export interface Bundle {
   readonly isSaved?: boolean | undefined;
   /** The tags that the files build. Until a build has run, its services may name the tag instead of a built image. */
   readonly builtTags?: readonly string[] | undefined;
+  /** True if a build follows, and then another plan. Only that one knows which containers are replaced. */
+  readonly awaitsBuild?: boolean | undefined;
   /** The namespace of the objects that do not specify one. */
   readonly namespace: string;
   /** The objects, in the order in which they are applied. */

@@ -132,10 +132,11 @@ const isFaultOfApp = (error: unknown) =>
   error instanceof ServiceBuildFailed || (error instanceof RehearsalError && error.failure !== undefined);
 
 /** Plans before anything is built or pulled. */
-async function planFiles(context: DeployContext, { bundle, options, plan }: App): Promise<ApprovedPlan> {
+async function planFiles(context: DeployContext, { bundle, options, plan, build }: App): Promise<ApprovedPlan> {
   const id = deploymentIdOf(bundle);
   if (id !== undefined) await requireNoDataRollback(context, id, options.allow);
-  return approvePlan(context, bundle, options, plan);
+  const awaitsBuild = build !== undefined && Boolean(bundle.builtTags?.length);
+  return approvePlan(context, awaitsBuild ? { ...bundle, awaitsBuild } : bundle, options, plan);
 }
 
 async function build(context: DeployContext, app: App): Promise<Pick<App, "bundle" | "options">> {

@@ -86,7 +86,7 @@ export async function checkOutsideData(
   decisionOf: DecisionOf,
 ): Promise<OutsideDataCheck> {
   const id = observed.record?.id;
-  const asks = bundle === undefined ? plan.asksAboutFiles : bundle.copyOf === undefined;
+  const asks = bundle === undefined ? plan.asksAboutFiles : bundle.copyOf === undefined && !bundle.awaitsBuild;
   const services = asks && plan.problems.length === 0 ? replacedServices(observed, plan.steps, decisionOf) : [];
   const look = id?.type === "compose" && services.length > 0 ? await lookAtFiles(context, id, observed) : undefined;
   if (look === undefined) return { hazards: [], notes: [], fills: [] };

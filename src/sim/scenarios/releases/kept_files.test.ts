@@ -211,3 +211,18 @@ scenario("a copy that lacks data fails, and its name says so", async (shop, clus
     stdout: expect.stringMatching(/incomplete.*1 file/),
   });
 });
+
+scenario("a built app is asked only if its new image differs", async (shop, cluster) => {
+  const { running, write, currentFiles } = await setUp(shop, {});
+  const Dockerfile = "FROM scratch\nCOPY page /\nENV PROJECT=shop SERVICE=web";
+  await cluster.writeProjectFiles(projectDir, { Dockerfile, page: "one" });
+  await shop.mustRun("remove shop --yes");
+  await shop.mustRun("deploy . --name shop --port 80 --host shop.example.com");
+  await cluster.sleep(15_000);
+  write(flows);
+  const before = running();
+  await shop.mustRun("deploy . --name shop --host +www.example.com");
+  await cluster.writeProjectFiles(projectDir, { Dockerfile, page: "two" });
+  expect((await shop.run("deploy --name shop")).stderr).toContain("--allow data:web:/data");
+  expect([running(), currentFiles()]).toEqual([before, [flows]]);
+});
