@@ -156,8 +156,7 @@ class DryRun {
     const resultsByStep = await this.#checkAll(steps);
     const results = steps.map((step) => resultsByStep.get(step) ?? {});
     // Only the dry runs show which containers are replaced.
-    const decisionOf = (step: Step) => resultsByStep.get(step)?.decision;
-    const outside = await checkOutsideData(this.#context, this.#planToCheck, decisionOf);
+    const outside = await checkOutsideData(this.#context, this.#planToCheck, (step) => resultsByStep.get(step));
     const added = outside.hazards.filter(({ id }) => !planned.hazards.some((one) => one.id === id));
     const plan = { ...planned, hazards: [...planned.hazards, ...added], notes: [...planned.notes, ...outside.notes] };
     const applied = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));

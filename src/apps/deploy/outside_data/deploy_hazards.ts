@@ -6,10 +6,10 @@ import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { isWithin } from "../../../wherry_api/storage/app_files_api.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
-import { keyOf, refOf } from "../manifest.ts";
+import { keyOf, refOf, type Target } from "../manifest.ts";
 import type { Hazard } from "../plan/hazard.ts";
 import type { ClusterSnapshot, LiveObject, Plan, Step } from "../plan/plan.ts";
-import { containersOf, isKind } from "../record/workloads.ts";
+import { containersOf, isKind, replicasOf } from "../record/workloads.ts";
 import { readReleases } from "../releases/ledger.ts";
 import { visibleText } from "./advice.ts";
 import { type Fill, filledClaimAt, isFilledClaim, planFills } from "./fills.ts";
@@ -20,7 +20,12 @@ import { plannedApp } from "./notes.ts";
 const maxNamed = 3;
 
 /** What the dry run has found for a step. */
-type DecisionOf = (step: Step) => { readonly action: string; readonly replacesPods?: boolean } | undefined;
+type ResultOf = (step: Step) => CheckedStep | undefined;
+
+interface CheckedStep {
+  readonly decision?: { readonly action: string; readonly replacesPods?: boolean };
+  readonly after?: LiveObject["object"];
+}
 
 interface CheckedInput {
   readonly observed: ClusterSnapshot;
@@ -34,19 +39,20 @@ export const servicesOf = ({ object }: LiveObject): ReplacedService[] => {
   return containersOf(object).map(({ name = "" }) => ({ name, isServing }));
 };
 
-function replacedServices(
-  { objects }: ClusterSnapshot,
-  steps: readonly Step[],
-  decisionOf: DecisionOf,
-): ReplacedService[] {
-  const keys = steps.flatMap((step) => {
-    if (step.type === "delete") return keyOf(refOf(step.target));
-    const { replacesPods, action } = decisionOf(step) ?? {};
-    return step.type === "apply" && (replacesPods || action === "replace") ? keyOf(refOf(step.manifest)) : [];
-  });
-  return objects
-    .filter((one) => isKind(one, "Deployment", "DaemonSet") && keys.includes(keyOf(refOf(one))))
-    .flatMap(servicesOf);
+/** Returns the services that get new containers or are deleted, and the others that lose some of their replicas. */
+function endedServices({ objects }: ClusterSnapshot, steps: readonly Step[], resultOf: ResultOf) {
+  const replaced: ReplacedService[] = [];
+  const reduced: ReplacedService[] = [];
+  for (const live of objects.filter((one) => isKind(one, "Deployment", "DaemonSet"))) {
+    const isLive = (target: Target) => keyOf(refOf(target)) === keyOf(refOf(live));
+    const results = steps.flatMap((step) => (step.type === "apply" && isLive(step.manifest) && resultOf(step)) || []);
+    const isDeleted = steps.some((step) => step.type === "delete" && isLive(step.target));
+    const isReplaced = results.some(({ decision }) => decision?.replacesPods || decision?.action === "replace");
+    const isReduced = results.some(({ after }) => after !== undefined && replicasOf(after) < replicasOf(live.object));
+    if (isDeleted || isReplaced) replaced.push(...servicesOf(live));
+    else if (isReduced) reduced.push(...servicesOf(live));
+  }
+  return { replaced, reduced };
 }
 
 function otherFileNotes(
@@ -83,12 +89,14 @@ function fillNotes({ service, path, replacesClaim }: Fill): Note[] {
 export async function checkOutsideData(
   context: DeployContext,
   { observed, bundle, plan }: CheckedInput,
-  decisionOf: DecisionOf,
+  resultOf: ResultOf,
 ): Promise<OutsideDataCheck> {
   const id = observed.record?.id;
   const asks = bundle === undefined ? plan.asksAboutFiles : bundle.copyOf === undefined && !bundle.awaitsBuild;
-  const services = asks && plan.problems.length === 0 ? replacedServices(observed, plan.steps, decisionOf) : [];
-  const look = id?.type === "compose" && services.length > 0 ? await lookAtFiles(context, id, observed) : undefined;
+  const steps = asks && plan.problems.length === 0 ? plan.steps : [];
+  const { replaced: services, reduced } = endedServices(observed, steps, resultOf);
+  const endsContainers = services.length + reduced.length > 0;
+  const look = id?.type === "compose" && endsContainers ? await lookAtFiles(context, id, observed) : undefined;
   if (look === undefined) return { hazards: [], notes: [], fills: [] };
   if (bundle === undefined) {
     const removed = { ...look.app, owner: observed.record?.owner, services: observed.record?.services ?? [] };
@@ -115,8 +123,10 @@ export async function checkOutsideData(
     const claim = service && filledClaimAt(observed, service, one.path);
     return claim === undefined ? (hazards[index] ?? []) : twoCopiesHazard(look, one, claim.name);
   });
+  const ofReplicas = currentDataOf(look.app, reduced);
+  const fewer = discardHazards(look, planned, ofReplicas, "the files of a removed replica do not go to the others");
   return {
-    hazards: withCopies,
+    hazards: [...withCopies, ...fewer],
     notes: [...fills.flatMap(fillNotes), ...otherFileNotes(look, services, isFilled)],
     fills,
   };

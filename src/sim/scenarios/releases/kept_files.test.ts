@@ -226,3 +226,11 @@ scenario("a built app is asked only if its new image differs", async (shop, clus
   expect((await shop.run("deploy --name shop")).stderr).toContain("--allow data:web:/data");
   expect([running(), currentFiles()]).toEqual([before, [flows]]);
 });
+
+scenario("a deploy asks before it removes a replica with data, and not before it adds one", async (shop) => {
+  const { running } = await setUp(shop, flows, " --scale web=2");
+  await shop.mustRun(`${deploy} --scale web=3`);
+  expect((await shop.run(`${deploy} --scale web=2`)).stderr).toMatch(/removed replica[^$]*--allow data:web:\/data/);
+  expect(running()).toHaveLength(3);
+  await shop.mustRun(`${deploy} --scale web=2 --allow data:web:/data`);
+});
