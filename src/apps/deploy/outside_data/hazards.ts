@@ -31,13 +31,18 @@ function fateOf({ app, retentionMs }: Look, { service }: OutsideData): string {
     : `Some would be lost permanently: ${loss}. To get a copy, run: ${appCommand("files", app, "--to", `${app.name}-files`)}`;
 }
 
+const restoreAfterwards =
+  "The volume cannot start with them. To get them into it, go ahead anyway, and when the app has started, run:";
+
 /** `outcome` completes "and ...". `app` has the mounts that the command would leave. */
 export function discardHazards(look: Look, app: AdvisedApp, data: readonly OutsideData[], outcome: string): Hazard[] {
   const notices = adviseOn(app, data);
   return data.map((one) => {
-    const { advice = "", command = "" } = notices.find(({ paths }) => paths.includes(one.path)) ?? {};
+    const { code, advice = "", command = "" } = notices.find(({ paths }) => paths.includes(one.path)) ?? {};
+    // A restore reads only saved files, and a running container has none yet.
+    const step = code === "DataToRestore" ? restoreAfterwards : advice;
     const separator = command.includes("\n") ? "\n" : " ";
-    const remedy = `${advice}${separator}${command}`.replaceAll("\n", "\n    ");
+    const remedy = `${step}${separator}${command}`.replaceAll("\n", "\n    ");
     const message = `${one.service} has written ${placeText(one)} outside its volumes, and ${outcome}. ${fateOf(look, one)}`;
     return { ...hazard("data", [one.service, one.path], message, remedy), dismisses: one.path };
   });

@@ -234,3 +234,13 @@ scenario("a deploy asks before it removes a replica with data, and not before it
   expect(running()).toHaveLength(3);
   await shop.mustRun(`${deploy} --scale web=2 --allow data:web:/data`);
 });
+
+scenario("the advice for several replicas ends with their data to be restored into a volume", async (shop, cluster) => {
+  await setUp(shop, flows, " --scale web=2");
+  const [, command = ""] = /To keep it, run: wherry (.*)/.exec((await shop.run("restart shop")).stderr) ?? [];
+  expect((await shop.run(command)).stderr).toMatch(/go ahead anyway, and .* run: wherry files shop --restore/);
+  await shop.mustRun(`${command} --allow data:web:/data`);
+  await cluster.sleep(60_000);
+  // The simulated node cannot write to a volume, so the restore gets only as far as choosing the file.
+  expect((await shop.run("files shop --restore --dry-run")).stderr).toContain("/data/flows.json");
+});
