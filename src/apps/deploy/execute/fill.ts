@@ -5,6 +5,7 @@ import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { fieldOf } from "../../../lib/record.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { filesRequest } from "../../../wherry_api/storage/app_files_api.ts";
 import {
   FillAnswer,
@@ -14,6 +15,7 @@ import {
 } from "../../../wherry_api/storage/kept_files.ts";
 import type { DeployContext } from "../context.ts";
 import type { CheckedPlan } from "../dry_run.ts";
+import { visibleText } from "../outside_data/advice.ts";
 import { type Fill, mountsBacking } from "../outside_data/fills.ts";
 import { isKind, projectOf } from "../record/workloads.ts";
 import { deleteAndWait } from "./deletion.ts";
@@ -54,9 +56,15 @@ export async function promiseFiles(
   const body: FillRequest = { service, node, volumes };
   const request = { ...filesRequest("fill", { namespace: app.namespace, app: app.name }), body };
   const { refused } = FillAnswer.parse(await context.api.json(request));
-  const missed = fills.find(({ path, isRequired }) => isRequired && refused.includes(path));
-  if (missed !== undefined)
-    throw new Error(
-      `it was not applied, because ${service} has data in ${missed.path}, and the directory that would be mounted there is not empty. Empty it, or go without that data: ${appCommand("files", app, "--dismiss", missed.path)}`,
+  for (const { path, backing, isRequired } of fills) {
+    if (backing.type !== "hostPath" || !refused.includes(path)) continue;
+    const [where, directory] = [visibleText(path), `${visibleText(backing.path)} on the server ${node}`];
+    if (isRequired)
+      throw new Error(
+        `it was not applied, because ${service} has data in ${where}, and the directory ${directory} is not empty. If an earlier deploy has failed, Wherry may have filled it then, and that copy lacks what ${service} has written since. To go on with the current data, move the directory's files elsewhere, and deploy again. To go on with the directory's files instead, first run: ${appCommand("files", app, "--dismiss", path)}`,
+      );
+    await context.report(
+      noteOf`DirectoryNotFilled: the directory ${directory} is not empty, so ${service} starts with the files in it, and not with those that it had in ${where}. To copy those there when the app has started, run: ${appCommand("files", app, "--restore")}`,
     );
+  }
 }

@@ -75,10 +75,12 @@ export interface OutsideDataCheck {
   readonly fills: readonly Fill[];
 }
 
-function fillNotes({ service, path, replacesClaim }: Fill): Note[] {
+function fillNotes({ service, path, backing, replacesClaim }: Fill): Note[] {
   const where = visibleText(path);
+  // Only the node knows that, and it is asked when the plan runs.
+  const condition = backing.type === "hostPath" ? `, if ${visibleText(backing.path)} is empty` : "";
   return [
-    noteOf`VolumeFilled: ${service} stops first, and its new volume at ${where} starts with the files that it has there`,
+    noteOf`VolumeFilled: ${service} stops first, and its new volume at ${where} starts with the files that it has there${condition}`,
     ...(replacesClaim
       ? [noteOf`FilledCopyReplaced: the copy of ${where} that a failed release has got goes to the trash`]
       : []),

@@ -4,7 +4,7 @@ import { sqlite } from "../../../data/files/node/node.test_support.ts";
 import { holdsPath } from "../../../wherry_api/networking/holds.ts";
 import { SimLayers } from "../../devices/layers.ts";
 import { Job } from "../access/people.test_support.ts";
-import { image, projectDir, type Shop, scenario } from "../shop.test_support.ts";
+import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const deploy = `deploy --image ${image} --name shop -e PROJECT=shop -e SERVICE=web`;
 const written = { "/data/flows.json": "[{}]", "/app/shop.db": sqlite, "/app/state.json": "{}" };
@@ -243,4 +243,20 @@ scenario("the advice for several replicas ends with their data to be restored in
   await cluster.sleep(60_000);
   // The simulated node cannot write to a volume, so the restore gets only as far as choosing the file.
   expect((await shop.run("files shop --restore --dry-run")).stderr).toContain("/data/flows.json");
+});
+
+scenario("a host directory with files is never said to be filled", async (shop, { node }) => {
+  await setUp(shop, flows);
+  await node.disk.makeDirectory("/srv/store");
+  await node.disk.writeFileAtomic("/srv/store/flows.json", Buffer.from("outdated"));
+  const onNode = { host: "node", project: "shop" } as const;
+  await shop.cluster.writeProjectFiles(onNode, composeFile(service("web", { volumes: ["/srv/store:/data"] })));
+  const run = () => shop.cluster.wherry(onNode, ["compose", "up", "-d"], 600_000);
+  const refused = await run();
+  expect(refused.code).toBe(1);
+  expect(refused.stderr).toMatch(/\/srv\/store on .* Wherry may have filled it.* move the directory's files/);
+  await shop.mustRun("files shop --dismiss /data");
+  const { code, stderr } = await run();
+  expect([code, stderr]).toEqual([0, expect.stringContaining("that it has there, if /srv/store is empty")]);
+  expect(stderr).toMatch(/starts with the files in it, and not with those .* wherry files shop --restore/);
 });
