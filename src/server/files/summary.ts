@@ -114,7 +114,9 @@ async function describeApp(
   const { isDockerfileApp = false, directories } = parseSettingsSecret(secret) ?? {};
   const app = { name, namespace, isDockerfileApp, hasOnlySavedFiles: directories?.length === 0 };
   const isRemoved = !record.objects.some(({ kind }) => /^(Deployment|DaemonSet|Job)$/.test(kind));
-  const notices = adviseOn({ ...app, owner: record.owner, services, isRemoved }, data);
+  const jobs = record.objects.flatMap((one) => (one.kind === "Job" ? one.name : []));
+  const oneShots = services.flatMap((one) => (jobs.includes(one.workload) ? one.name : []));
+  const notices = adviseOn({ ...app, owner: record.owner, services, isRemoved, oneShots }, data);
   const stranded = data.filter((one) => one.expiresMs !== undefined && one.isBesideCode && !one.isRunning);
   const moves = movesOf({ services }, stranded);
   const details = {

@@ -20,6 +20,8 @@ export interface AdvisedApp extends Pick<AppData, "name" | "namespace" | "isDock
   readonly owner?: Owner | undefined;
   /** Its settings are gone then, and with them its type. */
   readonly isRemoved?: boolean;
+  /** The services that run once, such as a release command. */
+  readonly oneShots?: readonly string[];
   readonly services: readonly Pick<ServiceInfo, "name" | "mounts" | "imageVolumes">[];
 }
 
@@ -61,8 +63,21 @@ function volumePathsOf({ services }: Pick<AdvisedApp, "services">, service: stri
 const partsInVolumes = (app: Pick<AdvisedApp, "services">, { service, path, parts = [path] }: OutsideData) =>
   parts.map((part) => volumePathsOf(app, service).some((directory) => isWithin(part, directory)));
 
-/** Each outermost directory gets a name that no volume has, because two paths must not share their files. */
-function newVolumes({ services, isDockerfileApp }: AdvisedApp, data: readonly OutsideData[]) {
+/** Returns the volume that only one-shot services have at `path`, as after a deploy that ended before the service. */
+function preparedVolumeAt({ name, services, oneShots = [] }: AdvisedApp, path: string): string | undefined {
+  const mounts = services.flatMap((service) =>
+    service.mounts.flatMap(({ identity, ...mount }) =>
+      identity?.type === "volume" ? { service: service.name, path: mount.path, volume: identity.name } : [],
+    ),
+  );
+  const { volume } = mounts.find((one) => one.path === path) ?? {};
+  const isInUse = mounts.some((one) => one.volume === volume && !oneShots.includes(one.service));
+  return !isInUse && volume?.startsWith(`${name}_`) ? volume.slice(name.length + 1) : undefined;
+}
+
+/** Each outermost directory gets a name that no other path has, because two paths must not share their files. */
+function newVolumes(app: AdvisedApp, data: readonly OutsideData[]) {
+  const { services, isDockerfileApp } = app;
   const taken = services.flatMap(({ mounts }) =>
     mounts.flatMap(({ identity }) => (identity?.type === "volume" ? identity.name : [])),
   );
@@ -71,6 +86,11 @@ function newVolumes({ services, isDockerfileApp }: AdvisedApp, data: readonly Ou
     // All services of a Dockerfile app get its volumes.
     const [service, path] = [isDockerfileApp ? "" : one.service, directoryOf(one)];
     if (volumes.some((other) => other.service === service && isWithin(path, other.path))) continue;
+    const prepared = preparedVolumeAt(app, path);
+    if (prepared !== undefined && !volumes.some(({ name }) => name === prepared)) {
+      volumes.push({ service, name: prepared, path });
+      continue;
+    }
     const stem = /[a-z][a-z0-9]{0,29}/.exec(posix.basename(path).toLowerCase())?.[0] ?? "files";
     let name = stem;
     for (let number = 2; taken.some((other) => `_${other}`.endsWith(`_${name}`)); number++) name = `${stem}${number}`;

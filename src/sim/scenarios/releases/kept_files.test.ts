@@ -260,3 +260,15 @@ scenario("a host directory with files is never said to be filled", async (shop, 
   expect([code, stderr]).toEqual([0, expect.stringContaining("that it has there, if /srv/store is empty")]);
   expect(stderr).toMatch(/starts with the files in it, and not with those .* wherry files shop --restore/);
 });
+
+scenario("after Ctrl-C during a fill, status advises the same volume, and the deploy works", async (shop, cluster) => {
+  await setUp(shop, flows);
+  cluster.interruptAt = "stopping web";
+  const run = () => withVolume(shop, "data:/data", "--release-command", '["sim","exit","0"]');
+  await run();
+  cluster.interruptAt = undefined;
+  await cluster.sleep(10_000);
+  expect((await shop.run("status shop")).stdout).toContain("--volume data:/data");
+  await cluster.sleep(120_000);
+  expect(await run()).toMatchObject({ code: 0, stderr: expect.stringContaining("starts with the files") });
+});
