@@ -146,18 +146,16 @@ export async function restoreOnServer(cli: Cli, to: string, flags: RestoreFlags)
     keyFile === undefined
       ? undefined
       : await readText(cli, keyFile, flags.identity ? "--identity" : "--passphrase-file");
-  const {
-    volume: claim,
-    path,
-    newName,
-    inPlace,
-    allowMixed,
-    allowSecondWriter,
-    allowNewUsers,
-    fromOtherCluster,
-  } = flags;
   const request = {
-    ...{ namespace, claim, path, newName, inPlace, allowMixed, allowSecondWriter, allowNewUsers, fromOtherCluster },
+    namespace,
+    claim: flags.volume,
+    path: flags.path,
+    newName: flags.newName,
+    inPlace: flags.inPlace,
+    allowMixed: flags.allowMixed,
+    allowSecondWriter: flags.allowSecondWriter,
+    allowNewUsers: flags.allowNewUsers,
+    fromOtherCluster: flags.fromOtherCluster,
     key,
     backup: await chooseBackup(cli, to, flags, key),
     ...(flags.at === undefined ? { replaysLog: true } : { at: new Date(flags.at).toISOString() }),
@@ -170,7 +168,7 @@ export async function restoreOnServer(cli: Cli, to: string, flags: RestoreFlags)
   const job = await post<DataJob>(cli, "restore", request);
   const stopListening = cli.env.onInterrupt?.(() => [`the restore goes on, on ${job.server}`]);
   const isComplete = await follow(cli, job).finally(stopListening);
-  if (isComplete && inPlace)
+  if (isComplete && flags.inPlace)
     await cli.print(`Restored ${job.subject}. To check that the app serves, run: wherry status`);
   return isComplete;
 }

@@ -1,6 +1,7 @@
 /** A fake API server that stores objects and has no controllers. */
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { isRecord } from "../../lib/record.ts";
+import { releaseBackupsPath } from "../../wherry_api/storage/release_backup_api.ts";
 import type { Responder } from "../cluster.test_support.ts";
 
 const resourcePathPattern = /^(\/api\/v1|\/apis\/[^/]+\/v1)(?:\/namespaces\/([^/]+))?\/([a-z]+)(?:\/([^/]+))?$/;
@@ -34,6 +35,8 @@ export function fakeApiServer(
     };
     if (plural === "selfsubjectaccessreviews") return { status: { allowed: true } };
     if (plural === "selfsubjectreviews") return { status: { userInfo: { username: "ada" } } };
+    // There is no data to save before a deploy.
+    if (path === releaseBackupsPath) return {};
     // A pod that pulls images has finished at once.
     if (method === "POST" && plural === "pods" && anyObject(body).metadata?.name === undefined)
       return save(`${path}/pull`, mergePatch(body, { metadata: { name: "pull" }, status: { phase: "Succeeded" } }));

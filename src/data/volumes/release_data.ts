@@ -108,7 +108,8 @@ async function openWithLiveObjects(context: RestoreContext, api: RestClient, nam
 
 /** A built-in backup stays usable after the owner's schedule has replaced the built-in one. */
 async function findScheduleWith({ client, nodeRpc }: RestoreContext, backup: string) {
-  const [own, builtIn] = [await findSchedule(client), await findBuiltInSchedule(client)];
+  const own = await findSchedule(client);
+  const builtIn = await findBuiltInSchedule(client);
   if (own === undefined || builtIn?.builtIn === undefined) return own ?? builtIn;
   const request = { images: [], file: `${builtIn.to}/${backup}` };
   const found = await nodeRpc

@@ -23,7 +23,8 @@ export async function listCurrentApps(client: Client, namespace?: string, name?:
   const labelSelector = `${recordLabel}=compose`;
   const { items } = await client.list(configMapKind, { ...cachedRead, ...(namespace && { namespace }), labelSelector });
   return items.flatMap((configMap) => {
-    const [record, sinceMs] = [parseRecord(configMap), timeMs(configMap.metadata.creationTimestamp)];
+    const record = parseRecord(configMap);
+    const sinceMs = timeMs(configMap.metadata.creationTimestamp);
     if (record === undefined || sinceMs === undefined) return [];
     const scope = { namespace: record.id.namespace, app: objectName(record.id.name), sinceMs };
     return name === undefined || objectName(name) === scope.app ? { scope, record, configMap } : [];

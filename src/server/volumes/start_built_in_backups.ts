@@ -31,7 +31,15 @@ export function startBuiltInBackups(
   const { stopSignal } = lifecycle;
   const backups: BuiltInBackups = {
     keeper: new BuiltInKeeper({
-      ...{ client, nodeRpc, clock, random, disk, diskStats, pool, restic, files },
+      client,
+      nodeRpc,
+      clock,
+      random,
+      disk,
+      diskStats,
+      pool,
+      restic,
+      files,
       log: env.log.with({ area: "backup" }),
       nodeName: config.nodeName,
       dataDir: config.dataDir,

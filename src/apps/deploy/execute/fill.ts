@@ -58,7 +58,8 @@ export async function promiseFiles(
   const { refused } = FillAnswer.parse(await context.api.json(request));
   for (const { path, backing, isRequired } of fills) {
     if (backing.type !== "hostPath" || !refused.includes(path)) continue;
-    const [where, directory] = [visibleText(path), `${visibleText(backing.path)} on the server ${node}`];
+    const where = visibleText(path);
+    const directory = `${visibleText(backing.path)} on the server ${node}`;
     if (isRequired)
       throw new Error(
         `it was not applied, because ${service} has data in ${where}, and the directory ${directory} is not empty. If an earlier deploy has failed, Wherry may have filled it then, and that copy lacks what ${service} has written since. To go on with the current data, move the directory's files elsewhere, and deploy again. To go on with the directory's files instead, first run: ${appCommand("files", app, "--dismiss", path)}`,

@@ -126,7 +126,12 @@ export function define(cli: Cli) {
         await cli.warn("warning: like the schedule, this backup has no volume data. To save it, add --volumes");
       const output = new VolumeDataOutput(cli);
       const { report } = await takeBackup({
-        ...{ ...cluster, destination, encryption, builtIn, acceptMissing, random: cli.env.random },
+        ...cluster,
+        destination,
+        encryption,
+        builtIn,
+        acceptMissing,
+        random: cli.env.random,
         signal: new AbortController().signal,
         volumes: skipsVolumes ? undefined : { target, settings, onProgress: (progress) => output.show(progress) },
         createArchive: (hasVolumeData) =>

@@ -157,7 +157,7 @@ for (const [flag, failing, working] of [
   ["--release-command", '["sim","exit","1"]', '["sim","exit","0"]'],
   ["--start-command", "sim exit 1", "sim"],
 ] as const)
-  scenario(`if ${flag} fails, the old version has its files, and the next one gets them anew`, async (shop) => {
+  scenario(`if ${flag} fails, the old version has its files, and the next one gets them again`, async (shop) => {
     const { layers, currentFiles, write } = await setUp(shop, flows);
     expect((await withVolume(shop, "data:/data", flag, failing)).code).toBe(1);
     await shop.cluster.sleep(30_000);
