@@ -1,6 +1,5 @@
-import type { DeployContext, DeployEvent } from "../apps/deploy/context.ts";
+import type { DeployContext, DeployEvent, HostFirewall } from "../apps/deploy/context.ts";
 import { type Hazard, hazardText } from "../apps/deploy/plan/hazard.ts";
-import type { HostFirewall } from "../apps/deploy/plan/plan.ts";
 import { readObject } from "../client/rest/object.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import type { Cli } from "./cli.ts";

@@ -31,8 +31,8 @@ import { type BundlePlan, checkBundle, type Preview, type PreviewOptions } from 
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
 import { isComposeWorkloadKind } from "./record/workloads.ts";
 import { reportChangedUsers } from "./releases/changed_users.ts";
+import type { Trial } from "./releases/open_trial.ts";
 import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
-import type { Trial } from "./trial/rules.ts";
 
 export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "beforePodsGo" | "releaseNumber"> {
   /**

@@ -1,13 +1,17 @@
 /** Asks the server which workloads it refuses because the caller may not change what is backed up. */
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Bundle } from "./bundle.ts";
 import type { DeployContext } from "./context.ts";
+import { DeployError } from "./context.ts";
 import { withContinuousBackup } from "./databases/continuous_backup.ts";
 import { describeBackupLimit, unwrapApplyFailure } from "./failure_text.ts";
-import type { Manifest } from "./manifest.ts";
+import type { LiveObject, Manifest } from "./manifest.ts";
 import { applyObject, createObject } from "./objects.ts";
+import { lastApplied } from "./patch/last_applied.ts";
 import { observe } from "./record/observe.ts";
-import { isKind, isTopLevelWorkload } from "./record/workloads.ts";
+import { isKind, isTopLevelWorkload, targetKey } from "./record/workloads.ts";
+import { keeping, presentIn, readNewest } from "./releases/kept_backups.ts";
 
 /** Changes nothing. Other rejections are left to the plan. */
 export async function backupRefusals(context: DeployContext, bundle: Bundle) {
@@ -26,4 +30,30 @@ export async function backupRefusals(context: DeployContext, bundle: Bundle) {
       if (message !== undefined) refusals.push({ manifest, message });
     }
   return refusals;
+}
+
+/** `unrestored` are the workloads whose earlier version cannot have those settings. They must stay as they are. */
+export async function withKeptBackups(
+  context: DeployContext,
+  release: Bundle,
+  live: readonly LiveObject[],
+  isRestored: (manifest: Manifest) => boolean,
+) {
+  const liveOf = (manifest: Manifest) => live.find((one) => targetKey(one) === targetKey(manifest))?.object;
+  const newest = await readNewest(context.api, release);
+  const bundle = keeping(release, (manifest) => {
+    if (!isRestored(manifest)) return undefined;
+    const current = liveOf(manifest);
+    return current ? { current, applied: lastApplied(current) } : presentIn(newest, manifest);
+  });
+  const refusals = (await backupRefusals(context, bundle)).filter(({ manifest }) => isRestored(manifest));
+  const missing = refusals.find(({ manifest }) => liveOf(manifest) === undefined);
+  if (missing !== undefined)
+    throw new DeployError({ because: `${missing.manifest.name} cannot be restored: ${missing.message}` }, "Forbidden");
+  const unrestored = refusals.map(({ manifest }) => manifest);
+  const notes = unrestored.map(
+    ({ name }) =>
+      noteOf`NotRestoredForBackups: ${name} is not rolled back, because its earlier version cannot keep the present backup settings. Ask the app's owner to roll it back`,
+  );
+  return { bundle: { ...bundle, notes: [...bundle.notes, ...notes] }, unrestored };
 }

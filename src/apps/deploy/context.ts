@@ -4,7 +4,6 @@ import type { Note } from "../../wherry_api/deploy/note.ts";
 import type { FailureCode } from "./failure_code.ts";
 import type { ObjectRef } from "./manifest.ts";
 import type { Hazard } from "./plan/hazard.ts";
-import type { HostFirewall } from "./plan/plan.ts";
 
 /**
  * The I/O dependencies of a deploy: API client, clock and event reporting. A deploy has only the permissions of `api`.
@@ -104,3 +103,9 @@ export type ErrorMessage = string | { readonly because: string; readonly outcome
 
 const refusalText = ({ because, outcome = "nothing was changed", isList }: Exclude<ErrorMessage, string>) =>
   `${outcome}, because${isList ? ":\n  " : " "}${because}`;
+
+/** The owner's rules in a node's chain DOCKER-USER, as `iptables-save` prints them. */
+export interface HostFirewall {
+  readonly rules: readonly string[];
+  readonly podCidr: string | undefined;
+}

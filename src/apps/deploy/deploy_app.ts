@@ -16,6 +16,7 @@ import {
 } from "./apply.ts";
 import { ServiceBuildFailed } from "./builds/build_services.ts";
 import type { Bundle } from "./bundle.ts";
+import { deploymentIdOf } from "./bundle.ts";
 import type { DeployContext, DeployEvent } from "./context.ts";
 import { checkUpgrades } from "./databases/checks.ts";
 import { requireExtensions } from "./databases/extensions.ts";
@@ -24,7 +25,6 @@ import { isStopped } from "./execute/stopped.ts";
 import { type ImageOptions, resolveImages } from "./images/resolve.ts";
 import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
 import { appOf, askForData, withEarlyRiskNote } from "./outside_data/notes.ts";
-import { deploymentIdOf } from "./plan/comparison.ts";
 import { type BundlePlan, checkBundle, type Preview } from "./preview.ts";
 import { readinessOf } from "./readiness/judge.ts";
 import { readWorkloads, workloadKindOf } from "./readiness/workloads.ts";

@@ -18,8 +18,8 @@ import { deleteObject } from "./objects.ts";
 import { generatedValues, withGenerated } from "./read/generated.ts";
 import type { ReadResult, Variable } from "./read/input.ts";
 import { domainsOf } from "./record/exposure.ts";
+import { generatedValuesLabel, generatedValuesSecret } from "./record/secret_names.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "./record/store.ts";
-import { generatedValuesLabel, generatedValuesSecret } from "./route/protocol.ts";
 import { readAppsDomain } from "./settings/auto_host.ts";
 import { objectsOfLastRelease, type ProjectRef, settingsAmong } from "./settings/saved.ts";
 

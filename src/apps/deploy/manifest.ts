@@ -74,3 +74,8 @@ export const pickObjectRefFields = ({ apiVersion, kind, namespace, name }: Objec
   namespace,
   name,
 });
+
+/** An object that was read from the cluster. `object` always includes `apiVersion` and `kind`. */
+export interface LiveObject extends Target {
+  readonly object: AnyObject;
+}

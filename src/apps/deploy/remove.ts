@@ -20,11 +20,11 @@ import { podTemplateOf } from "./plan/usage.ts";
 import type { Preview, PreviewOptions } from "./preview.ts";
 import { observeRemoval } from "./record/observe.ts";
 import type { DeploymentId, RecordedMount } from "./record/record.ts";
+import { generatedValuesSecret, savedSettingsSecretName } from "./record/secret_names.ts";
 import { recordName } from "./record/store.ts";
 import { deleteReleases } from "./releases/content.ts";
-import { recordPodStates } from "./releases/recorder.ts";
-import { generatedValuesSecret, savedSettingsSecretName } from "./route/protocol.ts";
 import { trashApp, trashedAppNote, untrashedAppNote } from "./trash_app.ts";
+import { recordPodStates } from "./trial/before_stop.ts";
 
 export type RemovalOptions = Pick<PreviewOptions, "digest" | "graceSeconds">;
 

@@ -11,17 +11,18 @@ import { awaitRestart, markFilesNode, restartWithFiles } from "./execute/restart
 import { runStopsThenStarts } from "./execute/run_groups.ts";
 import { patchWorkload, startWorkload, stopWorkload } from "./execute/run_steps.ts";
 import { startPatch, stepsThatStopped, stopPatch, withoutDeployMarks } from "./execute/stopped.ts";
+import type { LiveObject } from "./manifest.ts";
 import { refOf } from "./manifest.ts";
 import { dismissConfirmed } from "./outside_data/dismissed.ts";
 import { lookAtFiles } from "./outside_data/look.ts";
 import { endedWorkloads, planRestarts, type RestartPlan } from "./outside_data/restarts.ts";
 import { hazardText } from "./plan/hazard.ts";
-import type { ClusterSnapshot, LiveObject } from "./plan/plan.ts";
-import { planRunState, type RunPlan, type RunRequest, type RunStep } from "./plan/run_state.ts";
+import type { ClusterSnapshot, RunRequest } from "./plan/plan.ts";
+import { planRunState, type RunPlan, type RunStep } from "./plan/run_state.ts";
 import { requireNoDataRollback } from "./record/marks.ts";
 import { observeRunState } from "./record/observe.ts";
-import { recordPodStates } from "./releases/recorder.ts";
 import type { ProjectRequest, StartRequest } from "./route/protocol.ts";
+import { recordPodStates } from "./trial/before_stop.ts";
 
 export interface RunOptions {
   /**

@@ -4,8 +4,8 @@
  */
 
 import type { Bundle } from "../deploy/bundle.ts";
+import { deploymentIdOf } from "../deploy/bundle.ts";
 import { keyOf, refOf } from "../deploy/manifest.ts";
-import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Hazard, hazardText } from "../deploy/plan/hazard.ts";
 import type { Preview } from "../deploy/preview.ts";
 import type { DeploymentId } from "../deploy/record/record.ts";

@@ -8,14 +8,16 @@ import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import type { KeptUser } from "../../wherry_api/access/kept_rights.ts";
 import type { BuiltImages } from "../compose/context.ts";
-import { type Bundle, readInThisProcess } from "../deploy/bundle.ts";
+import type { Bundle } from "../deploy/bundle.ts";
 import { fieldManagerForUser } from "../deploy/change_author.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
 import { examineDebugging } from "../deploy/debugging/examine.ts";
 import type { DebugRules } from "../deploy/debugging/rule.ts";
+import { limits } from "../deploy/input_limits.ts";
 import { loadApp } from "../deploy/load/load_app.ts";
+import { readInThisProcess } from "../deploy/load/resolve_bundle.ts";
 import type { Hazard } from "../deploy/plan/hazard.ts";
-import { limits, type ReadResult } from "../deploy/read/input.ts";
+import type { ReadResult } from "../deploy/read/input.ts";
 import { withEventLoopYield } from "../deploy/route/event_loop.ts";
 import {
   type AppDefinition,

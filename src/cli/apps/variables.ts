@@ -1,9 +1,9 @@
 /** Lists an app's variables, and deploys a change of them. */
 
 import { secretArgumentPrefix } from "../../apps/compose/context.ts";
-import { stopRecordOf } from "../../apps/deploy/execute/pinned_images.ts";
 import { isStopped } from "../../apps/deploy/execute/stopped.ts";
 import { startOfStoppedText } from "../../apps/deploy/plan/hazards/protection_changes.ts";
+import { stopRecordOf } from "../../apps/deploy/record/last_images.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../../apps/deploy/record/store.ts";
 import { readReleases } from "../../apps/deploy/releases/ledger.ts";
 import { appliedReleases } from "../../apps/deploy/releases/release.ts";

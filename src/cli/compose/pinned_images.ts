@@ -3,7 +3,7 @@
  * image with the same tag (see deploy/execute/pinned_images.ts).
  */
 import { type InspectImage, inspectThroughApi, pinnedImages } from "../../apps/deploy/execute/pinned_images.ts";
-import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
+import type { LiveObject } from "../../apps/deploy/manifest.ts";
 import { sourceRepositoriesOf } from "../../lib/images/inspection.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";

@@ -7,8 +7,8 @@ import { comparePorts, noBaseline } from "../../apps/deploy/readiness/baseline.t
 import { readinessOf } from "../../apps/deploy/readiness/judge.ts";
 import { readSite } from "../../apps/deploy/readiness/site.ts";
 import { type LiveWorkload, readWorkloads } from "../../apps/deploy/readiness/workloads.ts";
+import { readAppliedReleases } from "../../apps/deploy/releases/ledger.ts";
 import { unattendedTimeoutMs } from "../../apps/deploy/trial/driver.ts";
-import { readAppliedReleases } from "../../apps/deploy/trial/rollback.ts";
 import { judgeTrial } from "../../apps/deploy/trial/rules.ts";
 import { sleep } from "../../env/clock.ts";
 import { serviceCommand } from "../../health/diagnosis/command_text.ts";

@@ -4,8 +4,8 @@
  */
 
 import type { BuiltImages } from "../../apps/compose/context.ts";
-import { readInThisProcess } from "../../apps/deploy/bundle.ts";
 import { databaseImagesIn } from "../../apps/deploy/compose/earlier_choices.ts";
+import { readInThisProcess } from "../../apps/deploy/load/resolve_bundle.ts";
 import { appFilesOf } from "../../apps/deploy/read/compose.ts";
 import { selectInput } from "../../apps/deploy/read/select.ts";
 import { generateFor } from "../../apps/deploy/read/source_code.ts";

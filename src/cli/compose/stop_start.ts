@@ -1,7 +1,7 @@
 /** Implements `compose stop`, `start` and `restart`, and prints progress in Docker Compose's format. */
 import type { DeployContext } from "../../apps/deploy/context.ts";
 import { reportMissingImageVolumeData } from "../../apps/deploy/execute/outcome.ts";
-import type { RunRequest } from "../../apps/deploy/plan/run_state.ts";
+import type { RunRequest } from "../../apps/deploy/plan/plan.ts";
 import { recordedServicesOf } from "../../apps/deploy/record/services.ts";
 import { changeRunState, planRunStateOrThrow, type RunOptions } from "../../apps/deploy/stop_start.ts";
 import type { Cli } from "../cli.ts";

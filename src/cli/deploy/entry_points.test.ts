@@ -2,7 +2,8 @@
 import { expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { parse } from "yaml";
-import { type Bundle, readInThisProcess } from "../../apps/deploy/bundle.ts";
+import type { Bundle } from "../../apps/deploy/bundle.ts";
+import { readInThisProcess } from "../../apps/deploy/load/resolve_bundle.ts";
 import { Cluster } from "../../apps/deploy/plan/cluster.test_support.ts";
 import { loadRequest } from "../../apps/deploy/route/load_request.ts";
 import { seededRandom } from "../../apps/deploy/route/seed.ts";

@@ -1,10 +1,10 @@
 /** Applies a named set of manifests for `wherry deploy`. Unlike `wherry apply`, this records a release. */
 
-import { readInThisProcess } from "../../apps/deploy/bundle.ts";
 import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
 import { currentUser } from "../../apps/deploy/current_user.ts";
 import { deployApp } from "../../apps/deploy/deploy_app.ts";
 import { loadApp } from "../../apps/deploy/load/load_app.ts";
+import { readInThisProcess } from "../../apps/deploy/load/resolve_bundle.ts";
 import { type Preview, preview, withEdits } from "../../apps/deploy/preview.ts";
 import { noPullForManifests } from "../../apps/deploy/route/protocol.ts";
 import { toStoredFiles } from "../../apps/deploy/settings/definition.ts";

@@ -1,8 +1,8 @@
 /** Prints the outcome of `wherry deploy`. */
 
+import { deploymentIdOf } from "../../apps/deploy/bundle.ts";
 import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
 import { keyOf, refOf } from "../../apps/deploy/manifest.ts";
-import { deploymentIdOf } from "../../apps/deploy/plan/comparison.ts";
 import type { Preview } from "../../apps/deploy/preview.ts";
 import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
 import { readReleases } from "../../apps/deploy/releases/ledger.ts";

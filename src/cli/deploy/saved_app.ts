@@ -3,11 +3,12 @@
 import { composeFileNames } from "../../apps/compose/file_names.ts";
 import { normalisedProjectName } from "../../apps/compose/namespace.ts";
 import { buildServices } from "../../apps/deploy/builds/build_services.ts";
-import { type Bundle, readInThisProcess } from "../../apps/deploy/bundle.ts";
+import type { Bundle } from "../../apps/deploy/bundle.ts";
 import { deployApp } from "../../apps/deploy/deploy_app.ts";
 import { findFork } from "../../apps/deploy/fork/find.ts";
 import { languageByMarker } from "../../apps/deploy/generate/source_tree.ts";
 import { previewWithImages } from "../../apps/deploy/images/resolve.ts";
+import { readInThisProcess } from "../../apps/deploy/load/resolve_bundle.ts";
 import { type Preview, withEdits } from "../../apps/deploy/preview.ts";
 import { readRecord } from "../../apps/deploy/record/store.ts";
 import { readReleases } from "../../apps/deploy/releases/ledger.ts";

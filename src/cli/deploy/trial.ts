@@ -1,9 +1,9 @@
 /** Hands a release's trial to the server, and follows it until the app serves or has failed. */
 
 import type { App, FollowTrial } from "../../apps/deploy/deploy_app.ts";
+import { withRetries } from "../../apps/deploy/retries.ts";
 import { type ApplyEvent, deployPath, operationIdParameter } from "../../apps/deploy/route/protocol.ts";
 import type { Conclusion } from "../../apps/deploy/trial/conclusion.ts";
-import { withRetries } from "../../apps/deploy/trial/loop.ts";
 import { defaultTrialTimeoutMs, runTrial } from "../../apps/deploy/trial/run.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { nameSuffix } from "../../env/random.ts";

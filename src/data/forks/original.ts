@@ -10,9 +10,9 @@ import {
   referencesObject,
 } from "../../apps/deploy/plan/usage.ts";
 import { appliedByAnnotation } from "../../apps/deploy/record/membership.ts";
+import { generatedValuesLabel } from "../../apps/deploy/record/secret_names.ts";
 import { listRecords, parseRecord } from "../../apps/deploy/record/store.ts";
 import { releaseLabel } from "../../apps/deploy/releases/content.ts";
-import { generatedValuesLabel } from "../../apps/deploy/route/protocol.ts";
 import type { Client } from "../../client/client.ts";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";

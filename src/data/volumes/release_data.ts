@@ -3,8 +3,8 @@
  * archive, so it needs neither the archive's key nor access to the destination.
  */
 
+import { writablePathsOf } from "../../apps/deploy/plan/app_data.ts";
 import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
-import { writablePathsOf } from "../../apps/deploy/rehearsal/plan.ts";
 import type { DataRollback, RestoreData } from "../../apps/deploy/releases/data_rollback.ts";
 import { rollbackCommand } from "../../apps/deploy/releases/release.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";

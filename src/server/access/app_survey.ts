@@ -2,7 +2,7 @@
 
 import { objectName } from "../../apps/compose/names.ts";
 import { findFork } from "../../apps/deploy/fork/find.ts";
-import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
+import type { LiveObject } from "../../apps/deploy/manifest.ts";
 import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
 import type { Client } from "../../client/client.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";

@@ -1,6 +1,6 @@
 /** Finds what an app's limits would close if they applied now. See "An invitation" in cluster/access/DESIGN.md. */
 import { isFinished } from "../../apps/deploy/execute/stopped.ts";
-import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
+import type { LiveObject } from "../../apps/deploy/manifest.ts";
 import { podTemplateOf } from "../../apps/deploy/plan/usage.ts";
 import { variablesOf } from "../../apps/deploy/record/variables.ts";
 import { containersOf } from "../../apps/deploy/record/workloads.ts";

@@ -2,7 +2,7 @@
 import { objectName } from "../../apps/compose/names.ts";
 import { adviseOn, copyAdvice, gapText, isInVolume, movesOf } from "../../apps/deploy/outside_data/advice.ts";
 import { dismissedPathsOf } from "../../apps/deploy/outside_data/dismissed.ts";
-import { savedSettingsSecretName } from "../../apps/deploy/route/protocol.ts";
+import { savedSettingsSecretName } from "../../apps/deploy/record/secret_names.ts";
 import { parseSettingsSecret, settingsLabel } from "../../apps/deploy/settings/saved.ts";
 import type { Client } from "../../client/client.ts";
 import type { ListRequest } from "../../data/files/operations.ts";

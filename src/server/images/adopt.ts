@@ -1,6 +1,6 @@
 /** Makes the images that services run their exact images, without a restart. See deploy/images/DESIGN.md. */
 import { recordedImagesIfUnchanged } from "../../apps/deploy/execute/pinned_images.ts";
-import type { LiveObject } from "../../apps/deploy/plan/plan.ts";
+import type { LiveObject } from "../../apps/deploy/manifest.ts";
 import { scheduledFor } from "../../apps/deploy/plan/usage.ts";
 import { containersOf, isKind, projectOf } from "../../apps/deploy/record/workloads.ts";
 import { imageIdOf, listWorkloads, podsOf } from "../../apps/deploy/releases/pods.ts";

@@ -1,6 +1,7 @@
-import { prerequisiteKinds, resolveBundle } from "../../apps/deploy/bundle.ts";
+import { prerequisiteKinds } from "../../apps/deploy/bundle.ts";
 import { waitUntilEstablished } from "../../apps/deploy/definitions.ts";
 import { failureTexts } from "../../apps/deploy/failure_text.ts";
+import { resolveBundle } from "../../apps/deploy/load/resolve_bundle.ts";
 import type { Manifest } from "../../apps/deploy/manifest.ts";
 import { serverSideApply } from "../../apps/deploy/patch/apply_on_server.ts";
 import type { ParsedObject } from "../../apps/deploy/read/input.ts";

@@ -1,7 +1,7 @@
 /** Applies the units that have changed, and retries those that have failed. See DESIGN.md. */
 import { createHmac } from "node:crypto";
 import { posix } from "node:path";
-import { readInThisProcess } from "../../apps/deploy/bundle.ts";
+import { readInThisProcess } from "../../apps/deploy/load/resolve_bundle.ts";
 import type { ParsedObject, Reader } from "../../apps/deploy/read/input.ts";
 import { buildKustomization } from "../../apps/deploy/read/kustomize.ts";
 import { looksLikeComposeFile } from "../../apps/deploy/read/text.ts";

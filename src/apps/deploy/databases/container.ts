@@ -4,7 +4,7 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { describeLive } from "../../../wherry_api/deploy/service_description.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { sharedNetworkPrefix } from "../../compose/networks.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
 import { podTemplateOf } from "../plan/usage.ts";
 import { descriptionOf, type RecordedMount, type RecordedService } from "../record/record.ts";
 import { withoutTrailingSlash } from "../record/services.ts";

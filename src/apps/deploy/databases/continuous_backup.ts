@@ -19,8 +19,8 @@ import { type Comparison, type ServiceChange, serviceChanges } from "../plan/com
 import { awaitingInspection } from "../plan/descriptions.ts";
 import type { ClusterSnapshot, PlanOptions } from "../plan/plan.ts";
 import { descriptionOf } from "../record/record.ts";
+import { savedSettingsSecretName } from "../record/secret_names.ts";
 import { type Container, containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
-import { savedSettingsSecretName } from "../route/protocol.ts";
 import { withAnnotation } from "../settings/failover_mark.ts";
 import { parseSettingsSecret } from "../settings/saved.ts";
 import { isPostgres, postgresDataOf } from "./container.ts";

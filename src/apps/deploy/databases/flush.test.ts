@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { continuousBackupAnnotation } from "../../../wherry_api/deploy/databases.ts";
 import type { DeployContext } from "../context.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
 import { flushBeforeOtherData } from "./flush.ts";
 
 function database(data: object, script = "/srv/init.sql") {

@@ -6,7 +6,7 @@ import { hasArchiveArgs, hasContinuousBackupMark } from "../../../wherry_api/dep
 import { unprotectedNote } from "../../../wherry_api/storage/continuous_backup.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import type { DeployContext } from "../context.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
 import { podTemplateOf } from "../plan/usage.ts";
 import { containersOf, projectOf } from "../record/workloads.ts";
 import { replicaCountsOf } from "../workload_status.ts";

@@ -2,8 +2,9 @@
 import { readPortChecks } from "../../../client/rest/checks.ts";
 import type { DeployContext } from "../context.ts";
 import { startWorkload } from "../execute/run_steps.ts";
+import type { LiveObject } from "../manifest.ts";
 import { refOf } from "../manifest.ts";
-import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
+import type { ClusterSnapshot } from "../plan/plan.ts";
 import { dependenciesOf, podTemplateOf } from "../plan/usage.ts";
 import { baselineOf, keptBaseline, withFixedProbe } from "../readiness/baseline.ts";
 import { readinessOf } from "../readiness/judge.ts";

@@ -19,9 +19,10 @@ import { awaitOutcome, judgeWorkload, workloadOutcome } from "../execute/outcome
 import { patchWorkload } from "../execute/run_steps.ts";
 import { isFinished } from "../execute/stopped.ts";
 import { waitForOldVolumeWriters } from "../execute/writers.ts";
+import type { LiveObject } from "../manifest.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { applyObject, createObject } from "../objects.ts";
-import type { LiveObject, Upgrade } from "../plan/plan.ts";
+import type { Upgrade } from "../plan/plan.ts";
 import { isKind, projectOf } from "../record/workloads.ts";
 import { containerStatuses } from "../releases/pods.ts";
 import { withAnnotation } from "../settings/failover_mark.ts";

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { treeBuildFiles } from "../builds/build_files.ts";
-import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
+import type { Bundle } from "../bundle.ts";
+import { readInThisProcess, resolveBundle } from "../load/resolve_bundle.ts";
 import { Cluster } from "../plan/cluster.test_support.ts";
 import { examineDebugging } from "./examine.ts";
 

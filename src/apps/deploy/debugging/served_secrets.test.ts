@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { treeBuildFiles } from "../builds/build_files.ts";
-import { readInThisProcess, resolveBundle } from "../bundle.ts";
+import { readInThisProcess, resolveBundle } from "../load/resolve_bundle.ts";
 import { Cluster } from "../plan/cluster.test_support.ts";
 import { examineDebugging } from "./examine.ts";
 

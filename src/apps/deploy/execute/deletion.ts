@@ -11,9 +11,8 @@ import { isConflict, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { type DeployContext, detailsHint } from "../context.ts";
 import { flushLog } from "../databases/flush.ts";
-import type { Target } from "../manifest.ts";
+import type { LiveObject, Target } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
-import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { waitForObject } from "../wait.ts";
 import { stopTimeoutMs } from "./writers.ts";
@@ -83,9 +82,6 @@ export async function shortenPodGracePeriods(
     await sleep(clock, pollMs, stopSignal);
   }
 }
-
-export const objectsWithUids = ({ objects }: ClusterSnapshot, uids: readonly string[]): LiveObject[] =>
-  objects.filter(({ object }) => uids.includes(object.metadata?.uid ?? ""));
 
 /** Removes the PVC's owner references to `owners`, so that the PVC survives their deletion. */
 export async function releaseClaim(

@@ -5,23 +5,17 @@ import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
-import { isForbidden, isNotFound } from "../../../kinds/meta/status_error.ts";
 import { failoverAfterAnnotation, replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import {
-  armedAnnotation,
-  type ConversionCheck,
-  type ConversionProgress,
-  type ConversionRequest,
-  conversionsPath,
-} from "../../../wherry_api/deploy/failover.ts";
+import { armedAnnotation, type ConversionProgress, conversionsPath } from "../../../wherry_api/deploy/failover.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
 import type { Bundle } from "../bundle.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
+import { requestConversion } from "../plan/conversion_request.ts";
 import type { FailoverPlan } from "../plan/plan.ts";
 import { podTemplateOf, referencesObject } from "../plan/usage.ts";
 import { isKind } from "../record/workloads.ts";
@@ -33,27 +27,6 @@ const conversionTimeoutMs = 6 * 3_600_000;
 /** Long enough for an election, or for a server to restart. */
 const outageMs = 120_000;
 const armingTimeoutMs = 120_000;
-
-/** Returns the obstacles that only the servers know. If there are none, only a dry run starts nothing. */
-export async function requestConversion(
-  { api, signal }: DeployContext,
-  namespace: string,
-  { conversions, laterConversions, isTurnedOn, turnsSyncWritesOn: needsSyncWrites }: FailoverPlan,
-  isDryRun: boolean,
-): Promise<ConversionCheck> {
-  const claims = isDryRun ? [...conversions, ...laterConversions] : conversions;
-  const body: ConversionRequest = { namespace, claims, needsFailover: isTurnedOn, needsSyncWrites, isDryRun };
-  try {
-    // Safe cast: the route's response has this type.
-    const check = (await api.json({ method: "POST", path: conversionsPath, body }, signal)) as ConversionCheck;
-    if (check.supportsSyncWrites || !needsSyncWrites || !isDryRun) return check;
-    return { problems: ["this server does not support --sync-writes. Upgrade Wherry on every node first"], notes: [] };
-  } catch (error) {
-    if (isForbidden(error)) return { problems: [describeError(error)], notes: [] };
-    if (!isNotFound(error)) throw error;
-    return { problems: ["this server cannot convert volumes or turn on failover. Upgrade Wherry first"], notes: [] };
-  }
-}
 
 /** Throws DeployError if the conversion fails. The app then runs on, with all its data. */
 export async function convertVolumes(context: DeployContext, namespace: string, plan: FailoverPlan): Promise<void> {

@@ -2,8 +2,8 @@ import { abortAfter } from "../../../env/clock.ts";
 import { type HoldRequest, holdsPath, maxHoldMs } from "../../../wherry_api/networking/holds.ts";
 import type { DeployContext } from "../context.ts";
 import { type CheckedPlan, liveObject } from "../dry_run.ts";
+import type { LiveObject } from "../manifest.ts";
 import { heldServices } from "../plan/held_services.ts";
-import type { LiveObject } from "../plan/plan.ts";
 import { isKind } from "../record/workloads.ts";
 
 /**

@@ -11,10 +11,9 @@ import {
 } from "../../../wherry_api/deploy/compose_label.ts";
 import { type DeployContext, detailsHint } from "../context.ts";
 import { type CheckedPlan, type Decision, liveObject } from "../dry_run.ts";
-import type { Manifest } from "../manifest.ts";
+import type { LiveObject, Manifest } from "../manifest.ts";
 import { mountsBacking } from "../outside_data/fills.ts";
 import { hasExited, podsOwnedBy } from "../plan/exited.ts";
-import type { LiveObject } from "../plan/plan.ts";
 import { overlapsVersions } from "../plan/rolling_updates.ts";
 import { runningApp, servesBesideCommand } from "../plan/sql_databases.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";

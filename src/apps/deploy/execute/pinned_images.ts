@@ -4,21 +4,13 @@
  */
 import { z } from "zod";
 import { query } from "../../../client/rest/api_connection.ts";
-import type { AnyObject } from "../../../client/rest/object.ts";
 import { abortAfter } from "../../../env/clock.ts";
-import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
-import { lastImagesAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import { ExactImage, exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { type DeployContext, DeployError } from "../context.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
+import type { LastImages } from "../record/last_images.ts";
+import { stopRecordOf } from "../record/last_images.ts";
 import { containersOf } from "../record/workloads.ts";
-import { isStopped } from "./stopped.ts";
-
-const LastImages = z.object({
-  generation: z.number(),
-  containers: z.array(z.object({ name: z.string(), node: z.string(), id: z.string() })),
-});
-type LastImages = z.infer<typeof LastImages>;
 
 const NodeImages = z.array(
   z.object({
@@ -52,16 +44,6 @@ export const inspectThroughApi =
       timeout.cancel();
     }
   };
-
-/**
- * Returns what the `stop` command recorded in the workload's annotation, including its images. Returns undefined if the
- * workload is not stopped.
- */
-export function stopRecordOf(workload: AnyObject): LastImages | undefined {
-  const text = workload.metadata?.annotations?.[lastImagesAnnotation];
-  // Any user can edit the annotation.
-  return text !== undefined && isStopped(workload) ? tryParseJsonAs(LastImages, text) : undefined;
-}
 
 /**
  * Returns the images that `stop` recorded, or an empty list if the workload has changed since then. The patch that

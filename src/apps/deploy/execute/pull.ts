@@ -25,9 +25,9 @@ import { type DeployContext, DeployError, type ErrorMessage } from "../context.t
 import { liveObject } from "../dry_run.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { withExactImages } from "../images/annotation.ts";
-import type { Manifest, Target } from "../manifest.ts";
+import type { LiveObject, Manifest, Target } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
-import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
+import type { ClusterSnapshot } from "../plan/plan.ts";
 import { isOwnedBy, type PodTemplate, podTemplateOf, writableVolumeKeys } from "../plan/usage.ts";
 import { type Container, containersOf, findByKindAndName } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";

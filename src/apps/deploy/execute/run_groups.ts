@@ -7,7 +7,7 @@ import { findObject } from "../../../client/rest/object.ts";
 import { describeError } from "../../../env/log.ts";
 import type { DeployContext } from "../context.ts";
 import { describeRbacDenial } from "../failure_text.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
 import type { RunPlan, RunStep } from "../plan/run_state.ts";
 import { dependenciesOf } from "../plan/usage.ts";
 import { isStopped } from "./stopped.ts";

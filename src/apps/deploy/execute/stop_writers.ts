@@ -6,7 +6,7 @@ import { readAnyList } from "../../../client/rest/object.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { lastImagesAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import type { DeployContext } from "../context.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
 import { isOwnedBy } from "../plan/usage.ts";
 import { isKind } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";

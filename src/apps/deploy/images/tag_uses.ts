@@ -10,8 +10,7 @@ import {
   isSameExactImage,
 } from "../../../wherry_api/deploy/exact_images.ts";
 import type { PulledImage } from "../../../wherry_api/deploy/pulled_image.ts";
-import type { Manifest } from "../manifest.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject, Manifest } from "../manifest.ts";
 import { type Container, containersOf, findByKindAndName, projectOf } from "../record/workloads.ts";
 import { imageIdOf, podsOf } from "../releases/pods.ts";
 import type { ReleaseImage } from "../releases/release.ts";

@@ -4,7 +4,7 @@ import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { Random } from "../../../env/random.ts";
 import type { BuiltImages } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
-import { type Bundle, resolveBundle } from "../bundle.ts";
+import type { Bundle } from "../bundle.ts";
 import { findEarlierChoices } from "../compose/earlier_choices.ts";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
 import { DeployError } from "../context.ts";
@@ -19,6 +19,7 @@ import { readSettings } from "../settings/saved.ts";
 import { withDroppedVariables } from "./dropped_variables.ts";
 import { earlierDetection } from "./earlier_detection.ts";
 import { withLoginsOverHttps } from "./login_over_https.ts";
+import { resolveBundle } from "./resolve_bundle.ts";
 import { deployedServiceNames } from "./running_services.ts";
 import { type SettingsToSave, withSettingsSecret } from "./settings_secret.ts";
 

@@ -4,7 +4,7 @@ import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { isGeneratedPath } from "../../compose/source_code/generated_dockerfile.ts";
-import { type Bundle, resolveBundle } from "../bundle.ts";
+import type { Bundle } from "../bundle.ts";
 import type { ReadResult } from "../read/input.ts";
 import {
   type ProjectRef,
@@ -16,6 +16,7 @@ import {
 import type { ConversionSettings, SavedSettings } from "../settings/schema.ts";
 import { isSet, settingNames, settingsOf } from "../settings/schema.ts";
 import { settingTable } from "../settings/table.ts";
+import { resolveBundle } from "./resolve_bundle.ts";
 
 /** The settings of an entry point that does not know those of a directory. They are merged with the saved ones. */
 interface PartialSettings {

@@ -2,7 +2,8 @@
 import { type AppData, isWithin } from "../../../wherry_api/storage/app_files_api.ts";
 import { filledByAnnotation } from "../../../wherry_api/storage/kept_files.ts";
 import type { Backing, Mount } from "../../compose/mounts.ts";
-import type { ClusterSnapshot, LiveObject, Step } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
+import type { ClusterSnapshot, Step } from "../plan/plan.ts";
 import type { RecordedService } from "../record/record.ts";
 import { isSameBacking, mountsOfWorkload } from "../record/services.ts";
 import { findByKindAndName, isKind, replicasOf } from "../record/workloads.ts";

@@ -1,8 +1,9 @@
 /** Decides how a stop, a start or a restart treats the files that services have changed. Pure. */
 import { startPatch } from "../execute/stopped.ts";
+import type { LiveObject } from "../manifest.ts";
 import type { Hazard } from "../plan/hazard.ts";
-import type { ClusterSnapshot, LiveObject } from "../plan/plan.ts";
-import type { RunRequest, RunStep } from "../plan/run_state.ts";
+import type { ClusterSnapshot, RunRequest } from "../plan/plan.ts";
+import type { RunStep } from "../plan/run_state.ts";
 import { isKind, replicasOf } from "../record/workloads.ts";
 import { servicesOf } from "./deploy_hazards.ts";
 import { currentDataOf, discardHazards } from "./hazards.ts";

@@ -14,10 +14,10 @@ import {
 } from "../../../wherry_api/storage/replicated_classes.ts";
 import { defaultClaimSize } from "../../compose/volumes/docker_volumes.ts";
 import type { Bundle } from "../bundle.ts";
-import type { Manifest } from "../manifest.ts";
+import type { LiveObject, Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { findByKindAndName, isKind } from "../record/workloads.ts";
-import type { ClusterSnapshot, LiveObject } from "./plan.ts";
+import type { ClusterSnapshot } from "./plan.ts";
 import { referencesObject } from "./usage.ts";
 
 const claimKind = "PersistentVolumeClaim";

@@ -15,8 +15,9 @@ import { composeProjectLabel, imageVolumeKey } from "../../../wherry_api/deploy/
 import type { BuiltImages } from "../../compose/context.ts";
 import { projectToObjects } from "../../compose/objects.ts";
 import { readProject } from "../../compose/project.ts";
-import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
+import type { Bundle } from "../bundle.ts";
 import { findEarlierChoices } from "../compose/earlier_choices.ts";
+import { readInThisProcess, resolveBundle } from "../load/resolve_bundle.ts";
 import { keyOf } from "../manifest.ts";
 import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts";
 import { readResultOf } from "../read/convert.ts";

@@ -6,13 +6,13 @@
 
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import type { Bundle } from "../bundle.ts";
-import type { Manifest } from "../manifest.ts";
-import type { DeploymentId, RecordedService } from "../record/record.ts";
+import type { LiveObject, Manifest } from "../manifest.ts";
+import type { RecordedService } from "../record/record.ts";
 import { dataKey, recordedServicesOf, serviceKey } from "../record/services.ts";
 import { isTopLevelWorkload, projectOf, targetKey } from "../record/workloads.ts";
 import { withDescription } from "./descriptions.ts";
 import type { Hazard, HazardKind } from "./hazard.ts";
-import type { ClusterSnapshot, LiveObject, PlanOptions } from "./plan.ts";
+import type { ClusterSnapshot, PlanOptions } from "./plan.ts";
 
 export interface ServiceChange {
   readonly manifest: Manifest;
@@ -33,12 +33,6 @@ export interface Comparison {
   /** The changes to the services that this deploy applies. */
   readonly changes: readonly ServiceChange[];
   readonly liveOf: (manifest: Manifest) => LiveObject | undefined;
-}
-
-/** Returns the ID under which the bundle's record is stored. Undefined for unnamed manifests, which have no record. */
-export function deploymentIdOf({ project, projectName = project, name, namespace }: Bundle): DeploymentId | undefined {
-  if (projectName !== undefined) return { type: "compose", name: projectName, namespace };
-  return name === undefined ? undefined : { type: "manifests", name, namespace };
 }
 
 export function hazard(kind: HazardKind, subject: readonly string[], message: string, remedy: string): Hazard {

@@ -2,10 +2,11 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { isFinished } from "../execute/stopped.ts";
+import type { LiveObject } from "../manifest.ts";
 import type { Change } from "../preview_types.ts";
 import { mountsOfWorkload, overlapsData } from "../record/services.ts";
 import { isKind, isServiceOf, projectOf, targetKey } from "../record/workloads.ts";
-import type { ClusterSnapshot, LiveObject } from "./plan.ts";
+import type { ClusterSnapshot } from "./plan.ts";
 import { isOwnedBy } from "./usage.ts";
 
 export const podsOwnedBy = ({ objects }: ClusterSnapshot, workload: AnyObject): LiveObject[] =>

@@ -3,10 +3,9 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { localPortsAnnotation, localPortsOf, portIn } from "../../../wherry_api/networking/local_ports.ts";
-import type { Manifest } from "../manifest.ts";
+import type { LiveObject, Manifest } from "../manifest.ts";
 import { closedTargetPort, externalPortsOf, openRoutesOf } from "../record/exposure.ts";
 import { isKind } from "../record/workloads.ts";
-import type { LiveObject } from "./plan.ts";
 
 const withSpec = (object: AnyObject, fields: object): AnyObject => ({
   ...object,

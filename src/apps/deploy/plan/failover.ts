@@ -6,12 +6,12 @@ import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { builtInFailoverAfter, failoverClassName } from "../../../wherry_api/storage/replicated_classes.ts";
+import type { LiveObject } from "../manifest.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, hostnameLabel, isKind, projectOf } from "../record/workloads.ts";
 import { isFailoverOn } from "../settings/failover_mark.ts";
 import { isLocalClaim } from "./claim_settings.ts";
 import type { Comparison, ServiceChange } from "./comparison.ts";
-import type { LiveObject } from "./plan.ts";
 import { planSyncWrites } from "./sync_writes.ts";
 import { podTemplateOf, referencesObject } from "./usage.ts";
 

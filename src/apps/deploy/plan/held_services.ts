@@ -1,8 +1,9 @@
 /** Decides whose requests wait while the pods of a Compose service are swapped. */
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import type { LiveObject } from "../manifest.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { isKind, projectOf } from "../record/workloads.ts";
-import type { ClusterSnapshot, LiveObject } from "./plan.ts";
+import type { ClusterSnapshot } from "./plan.ts";
 import { backendNames, dependenciesOf, selects, writableVolumeKeys } from "./usage.ts";
 
 export const stopsFirst = ({ object }: LiveObject): boolean =>

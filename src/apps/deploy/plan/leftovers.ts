@@ -5,13 +5,13 @@
  */
 
 import { composeEnvironmentLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import type { LiveObject } from "../manifest.ts";
 import { keyOf } from "../manifest.ts";
 import { routesOf } from "../record/exposure.ts";
 import { appliersOf, isGitManager, isRollbackManager } from "../record/managers.ts";
 import { imageVolumeClaims, recordedServicesOf } from "../record/services.ts";
 import { isKind, isServiceOf, projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, isDeclaredInComposeFiles } from "./comparison.ts";
-import type { LiveObject } from "./plan.ts";
 import { belongsToAny, scheduledFor, selects } from "./usage.ts";
 
 export interface Leftovers {

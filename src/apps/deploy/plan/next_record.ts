@@ -3,15 +3,16 @@
  * It also maps each Compose volume (`identity`) to the PVC that holds its data (`backing`).
  */
 
+import { deploymentIdOf } from "../bundle.ts";
+import type { LiveObject } from "../manifest.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedData, RecordedObject, RecordedService } from "../record/record.ts";
 import { mergeRoutePorts, routePortsOf } from "../record/route_ports.ts";
 import { imageVolumeClaims, isSameBacking, serviceKey, withImageVolumes } from "../record/services.ts";
 import { projectOf, targetKey } from "../record/workloads.ts";
-import { type Comparison, deploymentIdOf, isDeclaredInComposeFiles } from "./comparison.ts";
+import { type Comparison, isDeclaredInComposeFiles } from "./comparison.ts";
 import { displacedDeployment } from "./hazards/owner.ts";
 import { allowsIpv6ByDefault } from "./ipv6_default.ts";
-import type { LiveObject } from "./plan.ts";
 import { restrictedRoutesToKeep } from "./restricted_routes.ts";
 import { isSameIdentity } from "./reuse_volumes.ts";
 import { overlapsOnVolumesByDefault, usesRollingUpdatesByDefault } from "./rolling_updates.ts";

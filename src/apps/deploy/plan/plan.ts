@@ -5,7 +5,6 @@
  * - A "hazard" is a risky change that the user must confirm.
  */
 
-import type { AnyObject } from "../../../client/rest/object.ts";
 import type { InstalledExtension } from "../../../wherry_api/deploy/database_api.ts";
 import type { ClaimToConvert } from "../../../wherry_api/deploy/failover.ts";
 import type { Note } from "../../../wherry_api/deploy/note.ts";
@@ -13,20 +12,10 @@ import type { ServiceDescription } from "../../../wherry_api/deploy/service_desc
 import type { EndedFork } from "../../../wherry_api/storage/fork.ts";
 import type { Original } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Mount } from "../../compose/mounts.ts";
-import type { Manifest, ObjectRef, Target } from "../manifest.ts";
+import type { HostFirewall } from "../context.ts";
+import type { LiveObject, Manifest, ObjectRef, Target } from "../manifest.ts";
 import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import type { Hazard } from "./hazard.ts";
-
-/** The owner's rules in a node's chain DOCKER-USER, as `iptables-save` prints them. */
-export interface HostFirewall {
-  readonly rules: readonly string[];
-  readonly podCidr: string | undefined;
-}
-
-/** An object that was read from the cluster. `object` always includes `apiVersion` and `kind`. */
-export interface LiveObject extends Target {
-  readonly object: AnyObject;
-}
 
 /** The state of the cluster, as far as the caller may read it. */
 export interface ClusterSnapshot {
@@ -255,3 +244,29 @@ export interface RemovalRequest {
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
 }
+
+export interface RunRequest {
+  readonly namespace: string;
+  /** The project name as the user wrote it, not the normalized label value. */
+  readonly project: string;
+  /**
+   * "resume" starts only the services that were stopped. "start" also re-runs the services that exited by themselves.
+   */
+  readonly action: "stop" | "resume" | "start" | "restart";
+  /**
+   * The names of the workloads to act on. The default is all workloads, with one exception: an orphan is not started if
+   * another service has taken over its data.
+   */
+  readonly workloads?: readonly string[] | undefined;
+  /** Whether "resume" also re-runs the services that exited by themselves, as `up --no-recreate` does. */
+  readonly rerunsExited?: boolean | undefined;
+  /** Whether a restart starts from the image, without the files that the services have changed. */
+  readonly isFresh?: boolean | undefined;
+  /** Shortens the time that containers get to exit. */
+  readonly graceSeconds?: number | undefined;
+  /** The IDs of the hazards (risky changes) that the user has confirmed. */
+  readonly allow?: readonly string[] | undefined;
+}
+
+export const objectsWithUids = ({ objects }: ClusterSnapshot, uids: readonly string[]): LiveObject[] =>
+  objects.filter(({ object }) => uids.includes(object.metadata?.uid ?? ""));

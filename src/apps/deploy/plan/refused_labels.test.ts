@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
-import { readInThisProcess } from "../bundle.ts";
+import { readInThisProcess } from "../load/resolve_bundle.ts";
 import type { DeployInput } from "../read/input.ts";
 import { openRoutesOf, routesOf } from "../record/exposure.ts";
 import { planAfter } from "./cluster.test_support.ts";

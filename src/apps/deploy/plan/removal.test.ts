@@ -2,9 +2,10 @@ import { describe, expect, test } from "bun:test";
 import { allKinds } from "../../../kinds/all.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
 import type { Mount } from "../../compose/mounts.ts";
+import type { LiveObject } from "../manifest.ts";
 import { refOf as ref } from "../manifest.ts";
 import type { DeploymentRecord } from "../record/record.ts";
-import type { ClusterSnapshot, LiveObject, Plan, RemovalRequest } from "./plan.ts";
+import type { ClusterSnapshot, Plan, RemovalRequest } from "./plan.ts";
 import { planRemoval } from "./removal.ts";
 import { removalSteps } from "./removal_steps.ts";
 

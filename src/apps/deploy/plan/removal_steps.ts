@@ -2,10 +2,11 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { composeEnvironmentLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import type { LiveObject } from "../manifest.ts";
 import { type Manifest, refOf, type Target } from "../manifest.ts";
 import { targetKey } from "../record/workloads.ts";
 import { isExternallyExposed } from "./external_exposure.ts";
-import type { ClusterSnapshot, KeptObject, LiveObject, Step } from "./plan.ts";
+import type { ClusterSnapshot, KeptObject, Step } from "./plan.ts";
 import { dependenciesOf, isOwnedBy, podTemplateOf, referencesObject, selects } from "./usage.ts";
 
 export interface RemovalSteps {

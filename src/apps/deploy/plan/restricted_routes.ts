@@ -9,12 +9,13 @@ import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
 import type { Bundle } from "../bundle.ts";
+import type { LiveObject } from "../manifest.ts";
 import { keyOf, type Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { openRoutesOf, routesOf } from "../record/exposure.ts";
 import type { RestrictedRoute } from "../record/record.ts";
 import { findByKindAndName, isKind, targetKey } from "../record/workloads.ts";
-import type { ClusterSnapshot, LiveObject } from "./plan.ts";
+import type { ClusterSnapshot } from "./plan.ts";
 
 /** Limits what a record can add to an Ingress, because the namespace's editors can write the record. */
 const proxyOptions = (annotations: Readonly<Record<string, string>>) =>

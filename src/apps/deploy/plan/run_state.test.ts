@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { HazardError } from "../context.ts";
 import { planRunStateOrThrow } from "../stop_start.ts";
 import { Cluster, planAfter, type ScenarioStep, service, serviceWithVolumes } from "./cluster.test_support.ts";
-import type { RunRequest } from "./run_state.ts";
+import type { RunRequest } from "./plan.ts";
 
 const shop = { namespace: "shop", project: "shop" };
 const pathOf = (name: string) => `/apis/apps/v1/namespaces/shop/deployments/${name}`;

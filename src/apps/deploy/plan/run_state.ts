@@ -8,6 +8,7 @@ import { fieldOf, listAt } from "../../../lib/record.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { objectName } from "../../compose/names.ts";
 import { isFinished, isStopped, startPatch, stepsThatStopped, stopPatch } from "../execute/stopped.ts";
+import type { LiveObject } from "../manifest.ts";
 import { keyOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { isActive, isKind, isServiceOf, targetKey } from "../record/workloads.ts";
@@ -15,32 +16,9 @@ import { withCopyHazards } from "./hazards/writer_copy.ts";
 import { oneOffHazards } from "./hazards/writer_one_off.ts";
 import { hazardsOfStarting } from "./hazards/writer_start.ts";
 import { runningStepHazard, runningStepsOf } from "./hazards/writer_step.ts";
-import type { ClusterSnapshot, LiveObject, Plan } from "./plan.ts";
+import type { ClusterSnapshot, Plan, RunRequest } from "./plan.ts";
 import { isReleaseCommand } from "./release_command.ts";
 import { dependenciesOf, isOwnedBy, podTemplateOf, scheduledFor, writableVolumeKeys } from "./usage.ts";
-
-export interface RunRequest {
-  readonly namespace: string;
-  /** The project name as the user wrote it, not the normalized label value. */
-  readonly project: string;
-  /**
-   * "resume" starts only the services that were stopped. "start" also re-runs the services that exited by themselves.
-   */
-  readonly action: "stop" | "resume" | "start" | "restart";
-  /**
-   * The names of the workloads to act on. The default is all workloads, with one exception: an orphan is not started if
-   * another service has taken over its data.
-   */
-  readonly workloads?: readonly string[] | undefined;
-  /** Whether "resume" also re-runs the services that exited by themselves, as `up --no-recreate` does. */
-  readonly rerunsExited?: boolean | undefined;
-  /** Whether a restart starts from the image, without the files that the services have changed. */
-  readonly isFresh?: boolean | undefined;
-  /** Shortens the time that containers get to exit. */
-  readonly graceSeconds?: number | undefined;
-  /** The IDs of the hazards (risky changes) that the user has confirmed. */
-  readonly allow?: readonly string[] | undefined;
-}
 
 export interface RunningImage {
   /** The container's name. */

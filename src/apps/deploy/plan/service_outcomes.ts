@@ -3,12 +3,13 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
 import { isStopped } from "../execute/stopped.ts";
+import type { LiveObject } from "../manifest.ts";
 import { keyOf } from "../manifest.ts";
 import type { Change, ServiceOutcome } from "../preview_types.ts";
 import { domainsOf, isClosedByLabels } from "../record/exposure.ts";
 import { imageVolumeClaims, mountsOfWorkload } from "../record/services.ts";
 import { containersOf, isActive, isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
-import type { ClusterSnapshot, LiveObject, Plan } from "./plan.ts";
+import type { ClusterSnapshot, Plan } from "./plan.ts";
 import { backendNames, belongsToAny, selects } from "./usage.ts";
 
 /** A step that has passed its dry run. */

@@ -4,6 +4,7 @@
  */
 import { fieldOf } from "../../../lib/record.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
+import type { LiveObject } from "../manifest.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { containersOf, isActive, isKind, isServiceOf, isTopLevelWorkload } from "../record/workloads.ts";
 import type { Comparison } from "./comparison.ts";
@@ -16,7 +17,7 @@ import {
   withoutNewPortsAndRoutes,
 } from "./external_exposure.ts";
 import type { Leftovers } from "./leftovers.ts";
-import type { LiveObject, Step, Upgrade } from "./plan.ts";
+import type { Step, Upgrade } from "./plan.ts";
 import { backendNames, selects } from "./usage.ts";
 
 export type Deletion = Extract<Step, { readonly type: "delete" }>;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { djangoKey } from "../../compose/source_code/frameworks.ts";
-import { readInThisProcess } from "../bundle.ts";
 import { loadApp } from "../load/load_app.ts";
+import { readInThisProcess } from "../load/resolve_bundle.ts";
 import { Cluster } from "../plan/cluster.test_support.ts";
 import { seededRandom } from "../route/seed.ts";
 

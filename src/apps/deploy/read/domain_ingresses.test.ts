@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { httpsRedirectOf } from "../../../wherry_api/networking/https_redirect.ts";
-import { readInThisProcess } from "../bundle.ts";
+import { readInThisProcess } from "../load/resolve_bundle.ts";
 import type { DeployInput } from "./input.ts";
 
 async function convert(settings: Partial<DeployInput>, labels: object = {}) {

@@ -8,6 +8,7 @@ import type { Note } from "../../../wherry_api/deploy/note.ts";
 import type { BuiltImages, Domain, EarlierChoices } from "../../compose/context.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { ServiceBuild } from "../../compose/service_builds.ts";
+import { limits } from "../input_limits.ts";
 import type { AppDefinition } from "../settings/definition.ts";
 import type { ConversionSettings, Detected } from "../settings/schema.ts";
 
@@ -167,15 +168,6 @@ export const failedRead = (problem: string): ReadResult => ({
   variables: [],
   missingFiles: [],
 });
-
-export const limits = {
-  files: 5000,
-  treeBytes: 16 << 20,
-  objects: 500,
-  /** The total size of all objects as JSON, after aliases and variables are expanded. */
-  objectBytes: 4 << 20,
-  depth: 100,
-} as const;
 
 /** Returns an error message if the tree is too large or has an invalid path. */
 export function fileTreeProblem(files: FileTree): string | undefined {

@@ -1,7 +1,8 @@
 import { DeployError } from "../context.ts";
+import { limits } from "../input_limits.ts";
 import { appKindOf, checkSettings } from "../settings/schema.ts";
 import { readCompose, readDockerfileApp } from "./compose.ts";
-import { type DeployInput, failedRead, fileTreeProblem, limits, type ParsedObject, type ReadResult } from "./input.ts";
+import { type DeployInput, failedRead, fileTreeProblem, type ParsedObject, type ReadResult } from "./input.ts";
 import { readManifests } from "./manifests.ts";
 import { selectInput } from "./select.ts";
 import { decodeUtf8 } from "./text.ts";

@@ -4,8 +4,8 @@ import { routeFor } from "../../../ingress/objects.test_support.ts";
 import { clusterWith } from "../../../ingress/traefik/objects.test_support.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
-import { readInThisProcess } from "../bundle.ts";
 import { ingressInFork, passwordSecretName } from "../fork/routes.ts";
+import { readInThisProcess } from "../load/resolve_bundle.ts";
 import type { DeployInput } from "./input.ts";
 
 /** Traefik's keys in `labels` lack "traefik.http.". */

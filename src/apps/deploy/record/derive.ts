@@ -5,9 +5,9 @@
 
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { objectName } from "../../compose/names.ts";
+import type { LiveObject } from "../manifest.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import { lastAppliedAnnotation } from "../patch/last_applied.ts";
-import type { LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { appliersOf, isGitManager } from "./managers.ts";
 import { isMemberOf } from "./membership.ts";

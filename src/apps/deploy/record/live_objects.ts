@@ -5,8 +5,7 @@ import { type AnyObject, findObject, readAnyList } from "../../../client/rest/ob
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { isAccessObject } from "../../../wherry_api/access/names.ts";
-import type { Target } from "../manifest.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject, Target } from "../manifest.ts";
 import { ignoreForbiddenOrNotFound } from "./store.ts";
 import { targetKey } from "./workloads.ts";
 

@@ -5,8 +5,8 @@
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { objectName } from "../../compose/names.ts";
+import type { LiveObject } from "../manifest.ts";
 import { keyOf, type Target } from "../manifest.ts";
-import type { LiveObject } from "../plan/plan.ts";
 import type { DeploymentId, DeploymentRecord } from "./record.ts";
 import { projectOf, targetKey } from "./workloads.ts";
 

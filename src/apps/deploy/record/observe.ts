@@ -34,21 +34,20 @@ import { sourceSecretRef } from "../../../wherry_api/deploy/source_secret.ts";
 import { environmentOwnerLabel } from "../../../wherry_api/deploy/values_label.ts";
 import { addressesOf, originalOf } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Bundle } from "../bundle.ts";
+import { deploymentIdOf } from "../bundle.ts";
 import { DeployError } from "../context.ts";
 import { findFork } from "../fork/find.ts";
-import type { ObjectRef, Target } from "../manifest.ts";
-import { deploymentIdOf } from "../plan/comparison.ts";
+import type { LiveObject, ObjectRef, Target } from "../manifest.ts";
 import { writesToHost } from "../plan/hazards/writer_start.ts";
-import type { ClusterSnapshot, LiveObject, PlanOptions, RemovalRequest } from "../plan/plan.ts";
-import type { RunRequest } from "../plan/run_state.ts";
+import type { ClusterSnapshot, PlanOptions, RemovalRequest, RunRequest } from "../plan/plan.ts";
 import { podTemplateOf } from "../plan/usage.ts";
-import { savedFilesLabel } from "../route/protocol.ts";
 import { readLimitProblems } from "../settings/limit_bounds.ts";
 import { currentRecord } from "./derive.ts";
 import { deriveSourceRecords } from "./derived_records.ts";
 import { type ListRequest, LiveObjects } from "./live_objects.ts";
 import { withoutForeignObjects } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
+import { savedFilesLabel } from "./secret_names.ts";
 import { dataKey, mountsOfWorkload } from "./services.ts";
 import {
   ignoreForbiddenOrNotFound,

@@ -11,8 +11,8 @@ import { describeService, type KnownFacts } from "../../../wherry_api/deploy/ser
 import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { type Backing, isSystemPath, writesToVolume } from "../../compose/mounts.ts";
+import type { LiveObject } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
-import type { LiveObject } from "../plan/plan.ts";
 import { backendNames, podTemplateOf, selects } from "../plan/usage.ts";
 import { externalPortsOf, routesOf } from "./exposure.ts";
 import type { RecordedMount, RecordedService } from "./record.ts";

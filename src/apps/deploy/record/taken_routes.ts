@@ -5,7 +5,7 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { recordedHostRoles, shareHostsAnnotation } from "../../../wherry_api/networking/host_record.ts";
 import type { Bundle } from "../bundle.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
 import { routesOf } from "./exposure.ts";
 import { ignoreForbiddenOrNotFound } from "./store.ts";
 import { isKind, projectOf } from "./workloads.ts";

@@ -4,7 +4,7 @@
  */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
 import { type Container, findByKindAndName } from "./workloads.ts";
 
 /** Returns the decoded key-value pairs of a Secret or a ConfigMap. */

@@ -3,8 +3,8 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { isFinished, isStopped } from "../execute/stopped.ts";
+import type { LiveObject } from "../manifest.ts";
 import { keyOf, refOf, type Target } from "../manifest.ts";
-import type { LiveObject } from "../plan/plan.ts";
 import { podTemplateOf, scheduledFor } from "../plan/usage.ts";
 
 export const targetKey = (target: Target): string => keyOf(refOf(target));

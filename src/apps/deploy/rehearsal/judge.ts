@@ -5,10 +5,10 @@ import type { ObjectRef } from "../manifest.ts";
 import { type Answer, withHosts } from "../readiness/baseline.ts";
 import { startupGraceMs } from "../readiness/judge.ts";
 import type { DeploymentId } from "../record/record.ts";
+import { readAppliedReleases } from "../releases/ledger.ts";
 import type { Baseline } from "../releases/release.ts";
 import { type CopyTrial, judgeCopy } from "../trial/copy.ts";
 import { observeBaseline } from "../trial/open.ts";
-import { readAppliedReleases } from "../trial/rollback.ts";
 import type { StandIn } from "./plan.ts";
 
 /** Returns production's baseline for the stand-ins. Unlike in a trial, a domain that is new or down must answer too. */

@@ -3,27 +3,12 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
-import { isSystemPath, type Mount } from "../../compose/mounts.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
+import { writablePathsOf } from "../plan/app_data.ts";
 import type { ClusterSnapshot } from "../plan/plan.ts";
 import { backendNames, dependenciesOf } from "../plan/usage.ts";
-import { isKind, isTopLevelWorkload, projectOf, targetKey } from "../record/workloads.ts";
-
-export const writablePathsOf = (mounts: readonly Pick<Mount, "isWritable" | "backing">[]): string[] =>
-  mounts
-    .flatMap(({ isWritable, backing }) => (isWritable && backing.type === "hostPath" ? backing.path : []))
-    .filter((path) => !isSystemPath(path) && !path.endsWith(".sock"));
-
-/** Another project's claims do not count. Those of a StatefulSet or of an image's VOLUME are in no mount. */
-export function hasData({ record, objects }: ClusterSnapshot, { project }: Bundle): boolean {
-  const mounts = record?.services.flatMap((service) => service.mounts) ?? [];
-  return (
-    writablePathsOf(mounts).length > 0 ||
-    mounts.some(({ backing }) => backing.type === "claim") ||
-    objects.some((one) => isKind(one, "PersistentVolumeClaim") && (projectOf(one) ?? project) === project)
-  );
-}
+import { isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
 
 /** Returns why a fork would say nothing about production, as a clause that follows "because". */
 export function whyNotRehearsable({ record, objects }: ClusterSnapshot, bundle: Bundle): string | undefined {
@@ -45,15 +30,6 @@ export function independentOf(changed: readonly string[], workloads: readonly Ma
   for (const name of affected)
     for (const one of workloads) if (Object.hasOwn(dependenciesOf(one.object), name)) affected.add(one.name);
   return workloads.filter(({ name }) => !affected.has(name));
-}
-
-/** Whether the deploy keeps every writable bind mount. A rollback with data can replace only what is mounted. */
-export function keepsPaths({ record }: ClusterSnapshot, { project, services }: Bundle): boolean {
-  const mounted = services.flatMap(({ mounts }) => writablePathsOf(mounts));
-  const before = (record?.services ?? []).flatMap(({ mounts, isRemoved }) =>
-    isRemoved ? [] : writablePathsOf(mounts),
-  );
-  return project === undefined || before.every((path) => mounted.includes(path));
 }
 
 /** Leaves out whatever is outside the app's namespace, because applying it would change production. */

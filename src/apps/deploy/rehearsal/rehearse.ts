@@ -11,18 +11,19 @@ import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
 import { egressAdvice, egressCaveat } from "../../../wherry_api/storage/fork_egress.ts";
 import { type ApplyBundleOptions, type ApprovedPlan, applyBundle } from "../apply.ts";
-import { type Bundle, deployCommandOf } from "../bundle.ts";
+import { type Bundle, deployCommandOf, deploymentIdOf } from "../bundle.ts";
 import { type DeployContext, DeployError, HazardError } from "../context.ts";
 import { endPauses } from "../databases/pause.ts";
 import type { CheckedPlan } from "../dry_run.ts";
 import { withLock } from "../execute/lock.ts";
 import { ForkInterrupted } from "../fork/client.ts";
 import { type Manifest, type ObjectRef, refOf } from "../manifest.ts";
-import { deploymentIdOf } from "../plan/comparison.ts";
+import { hasData, keepsPaths } from "../plan/app_data.ts";
 import { noBaseline } from "../readiness/baseline.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { isTopLevelWorkload } from "../record/workloads.ts";
 import { type ReleaseContent, readContent } from "../releases/content.ts";
+import { readAppliedReleases } from "../releases/ledger.ts";
 import type { Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
 import { snapshotOf } from "../releases/snapshot.ts";
@@ -31,21 +32,12 @@ import { failureDetails } from "../trial/conclusion.ts";
 import { judgeCopy } from "../trial/copy.ts";
 import { lastLogLines } from "../trial/last_log_lines.ts";
 import { changedObjects } from "../trial/open.ts";
-import { readAppliedReleases } from "../trial/rollback.ts";
 import { failureText, includesRef } from "../trial/rules.ts";
 import { defaultTrialTimeoutMs } from "../trial/run.ts";
 import { checkData, hasCheckCommand, withoutFailingChecks } from "./data_check.ts";
 import { createStandIns, forkNameFor, withFork } from "./fork.ts";
 import { baselineForFork, findFailing } from "./judge.ts";
-import {
-  bundleForFork,
-  hasData,
-  independentOf,
-  keepsPaths,
-  type StandIn,
-  standInsFor,
-  whyNotRehearsable,
-} from "./plan.ts";
+import { bundleForFork, independentOf, type StandIn, standInsFor, whyNotRehearsable } from "./plan.ts";
 import { isRestorable, requireConsistentBackup, undoCommandOf, untriedVolumes } from "./undo.ts";
 
 /** The new version has failed in the fork, or no fork could be made. Nothing was deployed. */

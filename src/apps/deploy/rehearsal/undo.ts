@@ -11,8 +11,6 @@ import { prepareRollback } from "../releases/rollback.ts";
 
 export const noUndoHazardId = "data:no-undo";
 
-export const undoCommandOf = (id: DeploymentId) => appCommand("rollback", id, "--with-data");
-
 /** The data that an image from a moved tag would open untried, and without a backup. */
 export const untriedVolumes = ({ volumes }: CreatedFork, { withMovedTag = [] }: Bundle): string[] =>
   volumes.flatMap(({ name, problem, writers }) =>
@@ -64,3 +62,5 @@ export async function isRestorable(
     throw error;
   }
 }
+
+export const undoCommandOf = (id: DeploymentId) => appCommand("rollback", id, "--with-data");

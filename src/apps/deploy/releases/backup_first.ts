@@ -16,15 +16,15 @@ import {
   releaseBackupsPath,
 } from "../../../wherry_api/storage/release_backup_api.ts";
 import type { ApprovedPlan } from "../apply.ts";
+import { deploymentIdOf } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
 import { isInvitedUser } from "../current_user.ts";
 import type { Manifest } from "../manifest.ts";
-import { deploymentIdOf } from "../plan/comparison.ts";
+import { hasData, keepsPaths } from "../plan/app_data.ts";
 import { writableVolumeKeys } from "../plan/usage.ts";
 import { containersOf, findByKindAndName, isKind, isTopLevelWorkload } from "../record/workloads.ts";
-import { hasData, keepsPaths } from "../rehearsal/plan.ts";
 import { undoCommandOf } from "../rehearsal/undo.ts";
-import { readAppliedReleases } from "../trial/rollback.ts";
+import { readAppliedReleases } from "./ledger.ts";
 import { isInPlace } from "./release.ts";
 
 /** A shorter build would only have to wait for the first pass. */

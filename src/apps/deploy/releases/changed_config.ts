@@ -3,9 +3,8 @@
  * restart pods for such a change. This module does no I/O.
  */
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import type { Manifest } from "../manifest.ts";
+import type { LiveObject, Manifest } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
-import type { LiveObject } from "../plan/plan.ts";
 import { podTemplateOf, referencesObject } from "../plan/usage.ts";
 import { decodedDataOf, keyReferenceOf } from "../record/variables.ts";
 import { containersOf, findByKindAndName, isKind } from "../record/workloads.ts";

@@ -22,6 +22,7 @@ import { isMemberOf } from "../record/membership.ts";
 import { observe } from "../record/observe.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { isKind } from "../record/workloads.ts";
+import { recordPodStates } from "../trial/before_stop.ts";
 import { readReleases } from "./ledger.ts";
 import {
   type ManualRollback,
@@ -33,7 +34,6 @@ import {
 } from "./manual_rollback.ts";
 import { codeMountsOf, hostPathsOf } from "./mounted_code.ts";
 import { listWorkloads } from "./pods.ts";
-import { recordPodStates } from "./recorder.ts";
 import { appliedReleases, type Release } from "./release.ts";
 import { changedServerFileNotes } from "./server_files.ts";
 

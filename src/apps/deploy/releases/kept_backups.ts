@@ -16,14 +16,9 @@ import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { podTemplateOf } from "../../../wherry_api/access/reach.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { backupAnnotation } from "../../../wherry_api/storage/volume_backup.ts";
-import { backupRefusals } from "../backup_limit.ts";
 import type { Bundle } from "../bundle.ts";
-import { type DeployContext, DeployError } from "../context.ts";
+import { deploymentIdOf } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
-import { lastApplied } from "../patch/last_applied.ts";
-import { deploymentIdOf } from "../plan/comparison.ts";
-import type { LiveObject } from "../plan/plan.ts";
-import { targetKey } from "../record/workloads.ts";
 import type { AppDefinition } from "../settings/definition.ts";
 import { withAnnotation } from "../settings/failover_mark.ts";
 import { definitionIn, readNewestContent } from "../settings/stored_definition.ts";
@@ -34,32 +29,6 @@ const keys = [backupAnnotation, excludeAnnotation, ...mountLists, ...commandAnno
 
 /** Marks an object whose backup settings are not those of its release's files. A deploy of other files removes it. */
 const keptAnnotation = "wherry.io/kept-backup-settings";
-
-/** `unrestored` are the workloads whose earlier version cannot have those settings. They must stay as they are. */
-export async function withKeptBackups(
-  context: DeployContext,
-  release: Bundle,
-  live: readonly LiveObject[],
-  isRestored: (manifest: Manifest) => boolean,
-) {
-  const liveOf = (manifest: Manifest) => live.find((one) => targetKey(one) === targetKey(manifest))?.object;
-  const newest = await readNewest(context.api, release);
-  const bundle = keeping(release, (manifest) => {
-    if (!isRestored(manifest)) return undefined;
-    const current = liveOf(manifest);
-    return current ? { current, applied: lastApplied(current) } : presentIn(newest, manifest);
-  });
-  const refusals = (await backupRefusals(context, bundle)).filter(({ manifest }) => isRestored(manifest));
-  const missing = refusals.find(({ manifest }) => liveOf(manifest) === undefined);
-  if (missing !== undefined)
-    throw new DeployError({ because: `${missing.manifest.name} cannot be restored: ${missing.message}` }, "Forbidden");
-  const unrestored = refusals.map(({ manifest }) => manifest);
-  const notes = unrestored.map(
-    ({ name }) =>
-      noteOf`NotRestoredForBackups: ${name} is not rolled back, because its earlier version cannot keep the present backup settings. Ask the app's owner to roll it back`,
-  );
-  return { bundle: { ...bundle, notes: [...bundle.notes, ...notes] }, unrestored };
-}
 
 /** A rollback restores the saved files too, so any user's deploy of those must keep the same settings. */
 export async function withBackupsOfRollback(api: RestClient, saved: Bundle): Promise<Bundle> {
@@ -80,18 +49,18 @@ interface Present {
   readonly applied: unknown;
 }
 
-async function readNewest(api: RestClient, bundle: Bundle) {
+export async function readNewest(api: RestClient, bundle: Bundle) {
   const id = deploymentIdOf(bundle);
   return id && readNewestContent(api, id);
 }
 
 /** A release still has the objects of an app that was removed. */
-function presentIn(release: ReleaseContent | undefined, { kind, name }: Manifest): Present | undefined {
+export function presentIn(release: ReleaseContent | undefined, { kind, name }: Manifest): Present | undefined {
   const current = release?.objects.find((one) => one.kind === kind.kind && one.metadata.name === name);
   return current && { current, applied: current };
 }
 
-function keeping(bundle: Bundle, presentOf: (manifest: Manifest) => Present | undefined): Bundle {
+export function keeping(bundle: Bundle, presentOf: (manifest: Manifest) => Present | undefined): Bundle {
   const manifests = bundle.manifests.map((manifest) => {
     const present = presentOf(manifest);
     if (present === undefined || withSettingsOf(present, manifest.object) === manifest.object) return manifest;

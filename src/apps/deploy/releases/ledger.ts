@@ -7,10 +7,11 @@ import { findObject, readAnyList } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import type { DeployContext } from "../context.ts";
 import { recordLabel, releasesKey } from "../record/keys.ts";
 import type { DeploymentId } from "../record/record.ts";
-import { recordPath } from "../record/store.ts";
-import { keptImages, parseReleases, type Release, withoutOldReleases } from "./release.ts";
+import { ignoreForbiddenOrNotFound, recordPath } from "../record/store.ts";
+import { appliedReleases, keptImages, parseReleases, type Release, withoutOldReleases } from "./release.ts";
 
 /** Returns the releases, newest first. */
 export async function readReleases(api: RestClient, id: DeploymentId): Promise<Release[]> {
@@ -58,3 +59,7 @@ export async function lastWriteTime(api: RestClient, id: DeploymentId): Promise<
     .sort()
     .at(-1);
 }
+
+/** The applied releases, newest first. Empty if the caller may not read them. */
+export const readAppliedReleases = async ({ api }: Pick<DeployContext, "api">, id: DeploymentId) =>
+  appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);

@@ -3,10 +3,10 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
-import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Bundle } from "../bundle.ts";
+import { deploymentIdOf } from "../bundle.ts";
 import type { DeployContext, DeployEvent } from "../context.ts";
 import { currentUser } from "../current_user.ts";
 import type { CheckedPlan } from "../dry_run.ts";
@@ -14,15 +14,13 @@ import { liveObject } from "../dry_run.ts";
 import { formatEventLog } from "../event_log.ts";
 import { describeRbacDenial } from "../failure_text.ts";
 import { refOf, type Target } from "../manifest.ts";
-import { deploymentIdOf } from "../plan/comparison.ts";
 import type { PlanOptions } from "../plan/plan.ts";
 import { observe } from "../record/observe.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord, writeRecord } from "../record/store.ts";
 import { settlePendingSettings } from "../settings/pending.ts";
 import { readDefinition } from "../settings/stored_definition.ts";
-import { interruptTrial, planTrial } from "../trial/open.ts";
-import type { Trial } from "../trial/rules.ts";
+import { planTrial } from "../trial/open.ts";
 import { keepFailedLogs, readContainerLogs } from "./container_logs.ts";
 import {
   deleteUnlistedContent,
@@ -33,6 +31,7 @@ import {
   writeContent,
 } from "./content.ts";
 import { lastWriteTime, readReleases, updateRelease, updateReleases } from "./ledger.ts";
+import type { Trial } from "./open_trial.ts";
 import { containerStatuses, listWorkloads, podsOf, withImageIds, withPodStates } from "./pods.ts";
 import {
   appliedReleases,
@@ -312,23 +311,5 @@ export async function recordFailedBuild(
     const text = `the log of the failed build was not saved: ${describeRbacDenial(error) ?? describeError(error)}`;
     if (!context.signal?.aborted) await context.report({ type: "note", code: "BuildLogNotSaved", text });
     return undefined;
-  }
-}
-
-/**
- * Stores the current state of the app's pods in its current release. Call this before the pods are stopped or removed.
- */
-export async function recordPodStates({ api, clock, report, signal }: DeployContext, id: DeploymentId): Promise<void> {
-  try {
-    if ((await readReleases(api, id)).length === 0) return;
-    const { objects } = await listWorkloads(api, id.namespace);
-    await updateReleases(api, id, (releases) =>
-      withCurrentRelease(releases, (current) => withPodStates(current, objects)),
-    );
-    await interruptTrial({ api, clock }, id);
-  } catch (error) {
-    signal?.throwIfAborted();
-    if (!isForbidden(error))
-      await report(noteOf`ReleaseNotUpdated: the newest release was not updated: ${describeError(error)}`);
   }
 }

@@ -7,7 +7,7 @@ import type { LocalDirectories } from "../../compose/context.ts";
 import { filesAnnotation } from "../../compose/context.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import { serverFilesDigest } from "../../compose/volumes/binds.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import type { ReleaseContent } from "./content.ts";
 

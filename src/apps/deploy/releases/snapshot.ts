@@ -6,10 +6,11 @@
 import { anyObject } from "../../../client/rest/object.ts";
 import type { ServiceInfo } from "../../compose/mounts.ts";
 import type { Bundle } from "../bundle.ts";
+import type { LiveObject } from "../manifest.ts";
 import { type Manifest, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { serviceChanges } from "../plan/comparison.ts";
-import type { ClusterSnapshot, LiveObject, PlanOptions } from "../plan/plan.ts";
+import type { ClusterSnapshot, PlanOptions } from "../plan/plan.ts";
 import { belongsToAny } from "../plan/usage.ts";
 import type { Change } from "../preview_types.ts";
 import type { RecordedService } from "../record/record.ts";

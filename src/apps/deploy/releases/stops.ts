@@ -4,8 +4,8 @@
  */
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { Bundle } from "../bundle.ts";
-import { stopRecordOf } from "../execute/pinned_images.ts";
 import { refOf } from "../manifest.ts";
+import { stopRecordOf } from "../record/last_images.ts";
 import { observeObjects } from "../record/observe.ts";
 import { isComposeWorkloadKind } from "../record/workloads.ts";
 

@@ -18,20 +18,6 @@ export const deployPath = "/wherry/v1/deploy";
 /** The maximum request size. Its files must fit into a release. */
 export const maxRequestBytes = 900_000;
 
-/** The label on the Secret in which earlier versions stored a DeployRequest. Its value is the app's name. */
-export const savedFilesLabel = "wherry.io/deployed-files";
-export const savedRequestKey = "request.json";
-/** The key in that Secret for the deployed objects, as a list of ObjectRefs. Used only for plain manifests. */
-export const savedObjectsKey = "objects.json";
-export const savedFilesSecretName = (name: string) => `wherry-deploy-${name}`;
-
-/**
- * The label on the Secret that stores a project's generated variables, one per key. The label's value is the normalized
- * project name.
- */
-export const generatedValuesLabel = "wherry.io/generated-values";
-export const generatedValuesSecret = (project: string) => `wherry-generated-${project}`;
-
 export const noPullForManifests =
   "--pull needs a Compose file or a Dockerfile. In manifests, change the tag, or use imagePullPolicy: Always and wherry rollout restart";
 
@@ -182,6 +168,3 @@ export type ApplyEvent =
  * operation's events.
  */
 export const operationIdParameter = "run";
-
-/** The name of the Secret with a project's saved domain and variables. */
-export const savedSettingsSecretName = (project: string) => `wherry-settings-${project}`;

@@ -7,10 +7,10 @@ import type { KeptUser } from "../../../wherry_api/access/kept_rights.ts";
 import { fieldManagerForUser } from "../change_author.ts";
 import type { DeployContext } from "../context.ts";
 import type { DeploymentId } from "../record/record.ts";
+import { readAppliedReleases } from "../releases/ledger.ts";
+import { withRetries } from "../retries.ts";
 import type { Conclusion, TrialRequest } from "../trial/conclusion.ts";
-import { withRetries } from "../trial/loop.ts";
 import { holdPromise, type PromisedRollback, type PromiseStore } from "../trial/promises.ts";
-import { readAppliedReleases } from "../trial/rollback.ts";
 import { runTrial, type TrialOptions, type TrialResult } from "../trial/run.ts";
 import { withEventLoopYield } from "./event_loop.ts";
 

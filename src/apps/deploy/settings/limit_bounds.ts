@@ -8,7 +8,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { isOlderRelease, wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
 import { cpusOf, type LimitBounds, limitBoundsPath } from "../../../wherry_api/deploy/limit_values.ts";
 import type { Bundle } from "../bundle.ts";
-import type { LiveObject } from "../plan/plan.ts";
+import type { LiveObject } from "../manifest.ts";
 import { containersOf, isServiceOf } from "../record/workloads.ts";
 import { limitKinds } from "./resource_limits.ts";
 import { serviceEntryText } from "./service_entry_text.ts";

@@ -12,10 +12,10 @@ import { composeProjectLabel } from "../../../wherry_api/storage/image_volumes.t
 import type { ComposedObject } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
 import { findFork } from "../fork/find.ts";
+import { savedSettingsSecretName } from "../record/secret_names.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { readContent } from "../releases/content.ts";
 import { readReleases } from "../releases/ledger.ts";
-import { savedSettingsSecretName } from "../route/protocol.ts";
 import { SavedSettings } from "./schema.ts";
 
 export interface ProjectRef {

@@ -9,27 +9,20 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import type { DeployContext } from "../context.ts";
 import { ingressOrServiceOutcome } from "../execute/ingress_service_outcome.ts";
 import { transientProblemGraceMs } from "../execute/outcome.ts";
-import { stopRecordOf } from "../execute/pinned_images.ts";
 import { type ObjectRef, pickObjectRefFields } from "../manifest.ts";
 import { baselineOf, baselineOfTrial, hasAnsweredHttp } from "../readiness/baseline.ts";
 import type { CrashCount } from "../readiness/crashes.ts";
 import { noSite, readSite } from "../readiness/site.ts";
 import { type LiveWorkload, readWorkloads, workloadKindOf } from "../readiness/workloads.ts";
+import { stopRecordOf } from "../record/last_images.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { keepFailedLogs } from "../releases/container_logs.ts";
 import { readReleases, updateRelease, updateReleases } from "../releases/ledger.ts";
+import type { Trial } from "../releases/open_trial.ts";
 import { appliedReleases, hasYetToServe, isOnTrial, maxFailureLength, type Release } from "../releases/release.ts";
 import { explainOverlap } from "./overlap.ts";
-import {
-  failureText,
-  includesRef,
-  type Judgement,
-  judgeTrial,
-  type RolloutIssue,
-  type Trial,
-  trialOfRelease,
-} from "./rules.ts";
+import { failureText, includesRef, type Judgement, judgeTrial, type RolloutIssue, trialOfRelease } from "./rules.ts";
 
 type Context = Pick<DeployContext, "api" | "clock" | "signal">;
 

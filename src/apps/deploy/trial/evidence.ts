@@ -6,10 +6,10 @@ import type { DeployContext } from "../context.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { readContent } from "../releases/content.ts";
+import type { Trial } from "../releases/open_trial.ts";
 import { listWorkloads } from "../releases/pods.ts";
 import type { Release } from "../releases/release.ts";
 import { describeMigrationRisk } from "./migration.ts";
-import type { Trial } from "./rules.ts";
 
 /** Describes an event during the trial that may have migrated data. Returns undefined if there was no such event. */
 export async function describePossibleMigration(

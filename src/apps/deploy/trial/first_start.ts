@@ -1,9 +1,10 @@
 /** Advises the owner of a generated app that has never run. */
 import type { DeployContext } from "../context.ts";
 import type { DeploymentId } from "../record/record.ts";
+import type { Trial } from "../releases/open_trial.ts";
 import { readSettings } from "../settings/saved.ts";
 import type { ConversionSettings } from "../settings/schema.ts";
-import type { RolloutIssue, Trial } from "./rules.ts";
+import type { RolloutIssue } from "./rules.ts";
 
 /** Returns one more line for the failure: the flag that the log asks for, or else the version that Wherry chose. */
 export async function firstStartAdvice(

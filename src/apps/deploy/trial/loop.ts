@@ -1,7 +1,7 @@
 /** The one loop in which a deploy, a rehearsal, a drill and `wherry fork` wait for an app. */
 import { sleep } from "../../../env/clock.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { DeployContext } from "../context.ts";
+import { withRetries } from "../retries.ts";
 import { advanceTrial, type TrialStep } from "./driver.ts";
 import { graceText, type RolloutIssue, waitText } from "./rules.ts";
 
@@ -9,8 +9,6 @@ export type LoopContext = Pick<DeployContext, "api" | "clock" | "signal" | "repo
 
 /** A timer that is this much overdue shows that the process has stalled. */
 const [tickMs, minStallMs] = [1000, 3000];
-/** How long the API may be unavailable during a trial. */
-const maxOutageMs = 300_000;
 /** A shorter wait is not reported. */
 const quietMs = 5000;
 
@@ -82,19 +80,5 @@ export class TrialLoop {
   }
 }
 
-/** Retries `work` while the API is unavailable, for example during a leader change. */
-export async function withRetries<T>(
-  { clock, signal }: Pick<DeployContext, "clock" | "signal">,
-  work: () => Promise<T>,
-  timeoutMs = 30_000,
-): Promise<T> {
-  for (let untilMs: number | undefined; ;)
-    try {
-      return await work();
-    } catch (error) {
-      untilMs ??= clock.monotonicMs() + timeoutMs;
-      const isPermanent = error instanceof StatusError && error.code < 429;
-      if (isPermanent || signal?.aborted || clock.monotonicMs() >= untilMs) throw error;
-      await sleep(clock, 1000, signal);
-    }
-}
+/** How long the API may be unavailable during a trial. */
+export const maxOutageMs = 300_000;

@@ -7,9 +7,9 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { postgresImagesCondition } from "../../../wherry_api/deploy/postgres_image.ts";
 import { dependsOnAnnotation } from "../../compose/context.ts";
+import type { LiveObject } from "../manifest.ts";
 import { refOf } from "../manifest.ts";
 import { withLastApplied } from "../patch/last_applied.ts";
-import type { LiveObject } from "../plan/plan.ts";
 import type { Release } from "../releases/release.ts";
 import { describeMigrationRisk, findPendingOneShotStep } from "./migration.ts";
 

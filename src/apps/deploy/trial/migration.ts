@@ -12,10 +12,10 @@ import { describeLive, describeService } from "../../../wherry_api/deploy/servic
 import { filesAnnotation } from "../../compose/context.ts";
 import { changesCollations } from "../databases/distribution.ts";
 import { isFinished } from "../execute/stopped.ts";
+import type { LiveObject } from "../manifest.ts";
 import { type ObjectRef, refOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { rerunOf } from "../plan/exited.ts";
-import type { LiveObject } from "../plan/plan.ts";
 import { isReleaseCommand, podAnnotationOf } from "../plan/release_command.ts";
 import { overlapsVersions } from "../plan/rolling_updates.ts";
 import {
@@ -27,11 +27,11 @@ import {
 import { dependenciesOf, podTemplateOf, referencesObject, writableVolumeKeys } from "../plan/usage.ts";
 import { imageVolumeClaims } from "../record/services.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../record/workloads.ts";
+import type { Trial } from "../releases/open_trial.ts";
 import { containerStatuses, currentPodsOf, imageIdOf, isOneShotWorkload, podsOf } from "../releases/pods.ts";
 import type { Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
 import { isPodReady } from "../workload_status.ts";
-import type { Trial } from "./rules.ts";
 
 /** What an update replaces, and the services that replace it. */
 export interface Versions {

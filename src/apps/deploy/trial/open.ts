@@ -12,6 +12,7 @@ import { readSite } from "../readiness/site.ts";
 import { readWorkloads } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { readReleases, updateRelease } from "../releases/ledger.ts";
+import type { OpeningOptions } from "../releases/open_trial.ts";
 import {
   appliedReleases,
   asReplaced,
@@ -70,15 +71,6 @@ function onlyFollowsTags({ preview }: CheckedPlan): boolean {
   const isOfImages = ({ fields }: Change) =>
     fields.length > 0 && fields.every(({ path }) => path.endsWith(exactImagesAnnotation));
   return changes.length > 0 && changes.every(isOfImages);
-}
-
-export interface OpeningOptions {
-  /** The objects that the deploy applies. */
-  readonly objects: readonly ObjectRef[];
-  /** For a rollback: the trial that it resumes, or null if nothing may follow it. */
-  readonly resumes: StoredTrial | null | undefined;
-  /** For a rollback: the number of the restored release. */
-  readonly restores: number | undefined;
 }
 
 /** Returns the new release's trial, without its start time if it does not continue an earlier one. */

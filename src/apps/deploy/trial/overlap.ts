@@ -14,9 +14,10 @@ import type { DeploymentId } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../record/store.ts";
 import { containersOf } from "../record/workloads.ts";
 import { updateRelease } from "../releases/ledger.ts";
+import type { Trial } from "../releases/open_trial.ts";
 import { maxFailureLength, type Release } from "../releases/release.ts";
 import { hasMetLock, lockAdvice } from "./lock_evidence.ts";
-import { includesRef, type Judgement, type RolloutIssue, type Trial } from "./rules.ts";
+import { includesRef, type Judgement, type RolloutIssue } from "./rules.ts";
 
 type Context = Pick<DeployContext, "api" | "clock">;
 

@@ -9,21 +9,16 @@ import { describeRbacDenial } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { type PreviewOptions, preview } from "../preview.ts";
 import type { DeploymentId, Owner } from "../record/record.ts";
-import { ignoreForbiddenOrNotFound } from "../record/store.ts";
-import { readReleases } from "../releases/ledger.ts";
+import { readAppliedReleases } from "../releases/ledger.ts";
+import type { Trial } from "../releases/open_trial.ts";
 import { listWorkloads } from "../releases/pods.ts";
 import type { ReleaseOrigin } from "../releases/recorder.ts";
-import { appliedReleases, type Release } from "../releases/release.ts";
+import type { Release } from "../releases/release.ts";
 import { applyRollback, prepareRollback, type Rollback } from "../releases/rollback.ts";
 import { listStopIds } from "../releases/stops.ts";
 import { readDefinition } from "../settings/stored_definition.ts";
 import { describePossibleMigration } from "./evidence.ts";
 import { findPendingOneShotStep } from "./migration.ts";
-import type { Trial } from "./rules.ts";
-
-/** The applied releases, newest first. Empty if the caller may not read them. */
-export const readAppliedReleases = async ({ api }: Pick<DeployContext, "api">, id: DeploymentId) =>
-  appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);
 
 export type RollbackOutcome =
   | { readonly result: ApplyResult; readonly release: number }

@@ -19,14 +19,8 @@ import type { Site } from "../readiness/site.ts";
 import { type LiveWorkload, workloadKindOf } from "../readiness/workloads.ts";
 import type { DeploymentId } from "../record/record.ts";
 import { containersOf } from "../record/workloads.ts";
+import type { Trial } from "../releases/open_trial.ts";
 import type { Release, StoredTrial } from "../releases/release.ts";
-
-export interface Trial extends StoredTrial {
-  /** The release on trial. Undefined if the deploy could not be recorded. */
-  readonly release?: number | undefined;
-  /** The workloads, Services and routes whose failure is the release's fault. */
-  readonly workloads: ObjectRef[];
-}
 
 /** Something that is failing, or not ready yet. */
 export interface RolloutIssue {

@@ -10,10 +10,12 @@ import { CrashCount } from "../readiness/crashes.ts";
 import { startupGraceMs } from "../readiness/judge.ts";
 import type { Owner } from "../record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
-import { updateRelease } from "../releases/ledger.ts";
+import { readAppliedReleases, updateRelease } from "../releases/ledger.ts";
+import type { Trial } from "../releases/open_trial.ts";
 import type { ReleaseOrigin } from "../releases/recorder.ts";
 import { maxFailureLength, type Release } from "../releases/release.ts";
 import { kindAndName } from "../releases/scope.ts";
+import { withRetries } from "../retries.ts";
 import {
   type Conclusion,
   type Continuation,
@@ -26,17 +28,9 @@ import { EarlyReport, wrongPortAdvice } from "./early_report.ts";
 import { describePossibleMigration } from "./evidence.ts";
 import { firstStartAdvice } from "./first_start.ts";
 import { lastLogLines } from "./last_log_lines.ts";
-import { TrialLoop, withRetries } from "./loop.ts";
-import { noFallback, readAppliedReleases, rollBackTrial } from "./rollback.ts";
-import {
-  failureText,
-  includesRef,
-  type Judgement,
-  minTrialMs,
-  type RolloutIssue,
-  type Trial,
-  trialOfRelease,
-} from "./rules.ts";
+import { TrialLoop } from "./loop.ts";
+import { noFallback, rollBackTrial } from "./rollback.ts";
+import { failureText, includesRef, type Judgement, minTrialMs, type RolloutIssue, trialOfRelease } from "./rules.ts";
 
 export interface TrialOptions extends Pick<ReleaseOrigin, "via" | "user"> {
   /** Values to mask in log lines, besides those of the pod's Secrets. */

@@ -2,12 +2,12 @@
 
 import { rfc3339 } from "../../../env/clock.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
+import { deploymentIdOf } from "../../deploy/bundle.ts";
 import { DeployError, HazardError } from "../../deploy/context.ts";
 import { type App, deployApp } from "../../deploy/deploy_app.ts";
 import { gitSyncHolderIdentity, LockLostError } from "../../deploy/execute/lock.ts";
 import { RegistryError } from "../../deploy/execute/pull.ts";
 import { refOf } from "../../deploy/manifest.ts";
-import { deploymentIdOf } from "../../deploy/plan/comparison.ts";
 import { checkBundle, type Preview, preview } from "../../deploy/preview.ts";
 import { CrashCount } from "../../deploy/readiness/crashes.ts";
 import { writeRecordFromBundle } from "../../deploy/record/adopt.ts";

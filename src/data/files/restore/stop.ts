@@ -4,8 +4,8 @@ import { endPauses } from "../../../apps/deploy/databases/pause.ts";
 import { resumeAfterSteps } from "../../../apps/deploy/execute/resume.ts";
 import { patchWorkload } from "../../../apps/deploy/execute/run_steps.ts";
 import { stopWriters } from "../../../apps/deploy/execute/stop_writers.ts";
+import type { LiveObject } from "../../../apps/deploy/manifest.ts";
 import { hasExited } from "../../../apps/deploy/plan/exited.ts";
-import type { LiveObject } from "../../../apps/deploy/plan/plan.ts";
 import { writableVolumeKeys } from "../../../apps/deploy/plan/usage.ts";
 import { projectRecordName } from "../../../apps/deploy/record/keys.ts";
 import { observeRemoval } from "../../../apps/deploy/record/observe.ts";
@@ -17,7 +17,7 @@ import {
   isTopLevelWorkload,
   projectOf,
 } from "../../../apps/deploy/record/workloads.ts";
-import { withRetries } from "../../../apps/deploy/trial/loop.ts";
+import { withRetries } from "../../../apps/deploy/retries.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import {

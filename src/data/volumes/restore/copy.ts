@@ -5,8 +5,8 @@
 
 import { lastAppliedAnnotation } from "../../../apps/deploy/patch/last_applied.ts";
 import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
+import { savedFilesLabel } from "../../../apps/deploy/record/secret_names.ts";
 import { releaseLabel } from "../../../apps/deploy/releases/content.ts";
-import { savedFilesLabel } from "../../../apps/deploy/route/protocol.ts";
 import { settingsForCopy } from "../../../apps/deploy/settings/for_copy.ts";
 import { parseSettingsSecret, settingsData, settingsLabel } from "../../../apps/deploy/settings/saved.ts";
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";

@@ -11,13 +11,13 @@ import {
 import { releaseService } from "../../../compose/dockerfile_app.ts";
 import { objectName } from "../../../compose/names.ts";
 import { templateFileOf } from "../../../compose/template/header.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { descriptionOf, type RecordedService } from "../../record/record.ts";
+import { savedSettingsSecretName } from "../../record/secret_names.ts";
 import { findByKindAndName } from "../../record/workloads.ts";
-import { savedSettingsSecretName } from "../../route/protocol.ts";
 import { parseSettingsSecret } from "../../settings/saved.ts";
 import { type Comparison, hazard, isDeclaredInComposeFiles } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import type { LiveObject } from "../plan.ts";
 
 const isDatabase = ({ name, interpolated }: RecordedService) => isAddedDatabase(name, interpolated);
 

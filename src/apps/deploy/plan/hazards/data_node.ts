@@ -7,10 +7,10 @@ import { volumeAnnotations } from "../../../../kinds/storage/volume_annotations.
 import { fieldOf } from "../../../../lib/record.ts";
 import { imageVolumeOf } from "../../../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../../../wherry_api/storage/local_path.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { hostnameLabel, isActive, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import type { LiveObject } from "../plan.ts";
 import { podTemplateOf, referencesObject } from "../usage.ts";
 
 const pinnedNodeOf = (workload: LiveObject | undefined) =>

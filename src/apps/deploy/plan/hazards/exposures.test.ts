@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { generatedHeading } from "../../../compose/source_code/generated_dockerfile.ts";
-import { readInThisProcess, resolveBundle } from "../../bundle.ts";
+import { readInThisProcess, resolveBundle } from "../../load/resolve_bundle.ts";
 import { generatedLogin } from "../../settings/password_hash.ts";
 import type { ConversionSettings } from "../../settings/schema.ts";
 import { Cluster, dropDeploymentRecords, type HazardTestCase, hazardsAfter, service } from "../cluster.test_support.ts";

@@ -5,12 +5,12 @@ import { accessRestrictionTypes } from "../../../../wherry_api/networking/access
 import { formatEntries, localPortsAnnotation, localPortsOf } from "../../../../wherry_api/networking/local_ports.ts";
 import { debuggingVariables } from "../../../compose/source_code/exposures.ts";
 import { causeOf, type DebugRules, debugRulesFor, servedSecretsFor, upstreamsFor } from "../../debugging/rule.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { domainsOf, isClosedByLabels } from "../../record/exposure.ts";
 import { variablesOf } from "../../record/variables.ts";
 import { containersOf, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard, type ServiceChange } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import type { LiveObject } from "../plan.ts";
 import { manualAnnotationsOf } from "../restricted_routes.ts";
 import { backendNames, dependenciesOf, selects } from "../usage.ts";
 

@@ -8,12 +8,12 @@
  * is in use.
  */
 import { fieldOf, listAt } from "../../../../lib/record.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { decodedDataOf, keyReferenceOf } from "../../record/variables.ts";
 import { containersOf, findByKindAndName, isKind, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import type { LiveObject } from "../plan.ts";
 import { backendNames, podTemplateOf, selects } from "../usage.ts";
 
 /** Returns the Secrets and ConfigMaps that the workload's pods need in order to start, each with its required keys. */

@@ -7,6 +7,7 @@
  */
 import { kindSlashName } from "../../../../client/rest/object.ts";
 import { goJson } from "../../../../lib/json/go_json.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied, withoutLastApplied } from "../../patch/last_applied.ts";
 import { areDifferentProjects } from "../../record/project_name.ts";
@@ -14,7 +15,7 @@ import { type DeploymentRecord, isSameOwner, type Owner, titleOfRecord } from ".
 import { isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import type { ClusterSnapshot, LiveObject } from "../plan.ts";
+import type { ClusterSnapshot } from "../plan.ts";
 
 const ownerOf = ({ bundle }: Comparison): Owner => bundle.owner ?? { type: "user" };
 

@@ -6,17 +6,18 @@ import { canonicalJson } from "../../../../lib/json/fields.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import { accessRestrictionTypes } from "../../../../wherry_api/networking/access_restrictions.ts";
-import { stopRecordOf } from "../../execute/pinned_images.ts";
 import { isStopped, stepsThatStopped } from "../../execute/stopped.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { workloadKindOf } from "../../readiness/workloads.ts";
 import { routesOf } from "../../record/exposure.ts";
+import { stopRecordOf } from "../../record/last_images.ts";
 import { findByKindAndName, isKind, isTopLevelWorkload } from "../../record/workloads.ts";
 import { readReleases } from "../../releases/ledger.ts";
 import { appliedReleases } from "../../releases/release.ts";
 import type { Comparison } from "../comparison.ts";
 import { reopensLocalPort } from "../external_exposure.ts";
-import type { ClusterSnapshot, LiveObject, Plan } from "../plan.ts";
+import type { ClusterSnapshot, Plan } from "../plan.ts";
 
 /** What an Ingress admits, as comparable text. Empty for a restriction that it does not have. */
 function restrictionsOf({ object, namespace }: LiveObject, objects: readonly LiveObject[]) {

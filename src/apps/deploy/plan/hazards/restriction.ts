@@ -10,6 +10,7 @@ import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label
 import { type Note, noteOf } from "../../../../wherry_api/deploy/note.ts";
 import { accessRestrictionTypes, allowsAllAddresses } from "../../../../wherry_api/networking/access_restrictions.ts";
 import { everyDomain } from "../../../compose/domain_text.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { keyOf, type Manifest } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import {
@@ -26,7 +27,6 @@ import { isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/w
 import { type Comparison, hazard } from "../comparison.ts";
 import { opensPortOrRoute } from "../external_exposure.ts";
 import type { Hazard } from "../hazard.ts";
-import type { LiveObject } from "../plan.ts";
 import { closedRoutes, containsRoute, manualAnnotationsOf, restrictedRoutesToKeep } from "../restricted_routes.ts";
 import { podTemplateOf, selects } from "../usage.ts";
 

@@ -8,7 +8,7 @@ import { listAt } from "../../../../lib/record.ts";
 import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import { pauseOf } from "../../../../wherry_api/deploy/databases.ts";
 import { builtImagePrefix } from "../../../builds/image_name.ts";
-import type { Manifest } from "../../manifest.ts";
+import type { LiveObject, Manifest } from "../../manifest.ts";
 import type { RecordedMount } from "../../record/record.ts";
 import { containsData, isSameBacking, mountsOfWorkload, overlapsData } from "../../record/services.ts";
 import {
@@ -24,7 +24,6 @@ import {
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { Leftovers } from "../leftovers.ts";
-import type { LiveObject } from "../plan.ts";
 import { describeBacking } from "../reuse_volumes.ts";
 import { withCopyHazards } from "./writer_copy.ts";
 

@@ -1,10 +1,11 @@
 /** Keeps a namespace's copy from its original's host paths, ports, domains and schedules, even if that is down. */
 import { addressesOf, copyOfAnnotation, isScheduledCommand } from "../../../../wherry_api/storage/namespace_copy.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { containsData, mountsOfWorkload, overlapsData } from "../../record/services.ts";
 import { isActive, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
 import { hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import type { ClusterSnapshot, LiveObject } from "../plan.ts";
+import type { ClusterSnapshot } from "../plan.ts";
 import { describeBacking } from "../reuse_volumes.ts";
 
 const hostWritesOf = (workload: LiveObject) =>

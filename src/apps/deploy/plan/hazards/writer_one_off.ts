@@ -9,13 +9,13 @@ import { equalJson } from "../../../../lib/json/fields.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { oneOffLabel, runsServiceCommandLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { isFinished } from "../../execute/stopped.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { lastApplied } from "../../patch/last_applied.ts";
 import { containersOf, isActive, isKind, isTopLevelWorkload, projectOf } from "../../record/workloads.ts";
 import { hasJobFailed } from "../../workload_status.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import { hasExited } from "../exited.ts";
 import type { Hazard } from "../hazard.ts";
-import type { LiveObject } from "../plan.ts";
 import { writableVolumeKeys } from "../usage.ts";
 
 /**

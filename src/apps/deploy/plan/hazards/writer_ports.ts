@@ -3,13 +3,12 @@
  * service.
  */
 import { fieldOf } from "../../../../lib/record.ts";
-import type { Manifest } from "../../manifest.ts";
+import type { LiveObject, Manifest } from "../../manifest.ts";
 import { externalPortsOf, portsConflict } from "../../record/exposure.ts";
 import { isActive, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { Leftovers } from "../leftovers.ts";
-import type { LiveObject } from "../plan.ts";
 import { selects } from "../usage.ts";
 import { type Handover, orphanRemedy } from "./writer.ts";
 

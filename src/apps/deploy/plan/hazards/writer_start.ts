@@ -3,12 +3,14 @@
  * deployed under a new name or in another project, with the same data. Starting the stopped service would then give
  * that data two writers.
  */
+
+import type { LiveObject } from "../../manifest.ts";
 import type { RecordedService } from "../../record/record.ts";
 import { overlapsData, recordedServicesOf } from "../../record/services.ts";
 import { isActive, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
-import type { ClusterSnapshot, LiveObject } from "../plan.ts";
+import type { ClusterSnapshot } from "../plan.ts";
 import { describeBacking } from "../reuse_volumes.ts";
 import { runningStepsOf } from "./writer_step.ts";
 

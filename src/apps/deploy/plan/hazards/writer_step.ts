@@ -1,11 +1,12 @@
 /** Detects a start of a service while the one-shot step that it was stopped for still runs, as after Ctrl-C. */
 import { stoppedForAnnotation } from "../../../../wherry_api/deploy/compose_label.ts";
 import { isFinished, isStopped } from "../../execute/stopped.ts";
+import type { LiveObject } from "../../manifest.ts";
 import { findByKindAndName, isActive, isTopLevelWorkload, targetKey } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import { podsOwnedBy } from "../exited.ts";
 import type { Hazard } from "../hazard.ts";
-import type { ClusterSnapshot, LiveObject } from "../plan.ts";
+import type { ClusterSnapshot } from "../plan.ts";
 
 /** Whether the one-shot step runs, or is about to. Its pods count, because a Job's status follows them with a delay. */
 export function isStepRunning(observed: ClusterSnapshot, step: LiveObject): boolean {

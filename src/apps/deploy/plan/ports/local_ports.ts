@@ -24,14 +24,14 @@ import {
 } from "../../../../wherry_api/networking/local_ports.ts";
 import type { Bundle } from "../../bundle.ts";
 import { upstreamsFor } from "../../debugging/rule.ts";
-import type { Manifest } from "../../manifest.ts";
+import type { LiveObject, Manifest } from "../../manifest.ts";
 import type { DeploymentRecord } from "../../record/record.ts";
 import { findByKindAndName, isKind, isServiceOf, projectOf } from "../../record/workloads.ts";
 import { isSet } from "../../settings/schema.ts";
 import { hazard, serviceChanges } from "../comparison.ts";
 import { closesPortOrRoute, opensPortOrRoute } from "../external_exposure.ts";
 import { closingHazardId, type Hazard } from "../hazard.ts";
-import type { ClusterSnapshot, LiveObject, PlanOptions } from "../plan.ts";
+import type { ClusterSnapshot, PlanOptions } from "../plan.ts";
 import { manualAnnotationsOf } from "../restricted_routes.ts";
 import { selects } from "../usage.ts";
 

@@ -8,7 +8,8 @@ import { readFile } from "node:fs/promises";
 import type { Clock, Timer } from "../../../../env/clock.ts";
 import { preferAsOomVictim } from "../../../../env/real/host/oom_victim.ts";
 import { parseJson } from "../../../../lib/json/text.ts";
-import { type DeployInput, failedRead, fileTreeProblem, limits, type Reader, type ReadResult } from "../input.ts";
+import { limits } from "../../input_limits.ts";
+import { type DeployInput, failedRead, fileTreeProblem, type Reader, type ReadResult } from "../input.ts";
 
 /** The first line of the child's input. The contents of the files follow it. */
 export interface InputHeader extends Omit<DeployInput, "files"> {

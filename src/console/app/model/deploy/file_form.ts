@@ -5,12 +5,8 @@
 
 import type { FieldChange } from "../../../../apps/deploy/field_diff.ts";
 import type { Preview } from "../../../../apps/deploy/preview.ts";
-import {
-  type DeployRequest,
-  type Inspection,
-  type RequestFile,
-  savedSettingsSecretName,
-} from "../../../../apps/deploy/route/protocol.ts";
+import { savedSettingsSecretName } from "../../../../apps/deploy/record/secret_names.ts";
+import type { DeployRequest, Inspection, RequestFile } from "../../../../apps/deploy/route/protocol.ts";
 import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import { withEdits } from "../edited_fields.ts";
 import { type SettingsForm, settingsFormOf, settingsOfForm } from "./settings_form.ts";
