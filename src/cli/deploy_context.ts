@@ -3,7 +3,7 @@ import { type Hazard, hazardText } from "../apps/deploy/plan/hazard.ts";
 import { readObject } from "../client/rest/object.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import type { Cli } from "./cli.ts";
-import { localNodeName } from "./compose/files.ts";
+import { localNodeName } from "./client/local_node_name.ts";
 import { leftToPerson } from "./errors.ts";
 import { acceptsHazards, canAskAboutHazards, type Question } from "./hazard_prompt.ts";
 import { showNotices, showOutput } from "./output/events.ts";

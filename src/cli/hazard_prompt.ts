@@ -2,7 +2,7 @@
 import { closingHazardId } from "../apps/deploy/plan/hazard.ts";
 import type { Terminal } from "../env/terminal.ts";
 import type { GlobalFlags } from "./cli.ts";
-import { printableLines } from "./sources/source_details.ts";
+import { printableLines } from "./printable_lines.ts";
 
 interface Asker {
   readonly env: { readonly terminal: Terminal };

@@ -17,7 +17,7 @@ import { imageOfApp } from "../../wherry_api/deploy/image_app.ts";
 import type { Cli } from "../cli.ts";
 import { kindOf } from "../objects/resource_args.ts";
 import { textWidth, wrapText } from "../output/word_wrap.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 import { withSharedReads } from "../status/shared_reads.ts";
 import { readDiagnosisInput } from "../why/diagnosis_input.ts";
 import { noFaultText } from "../why/past/past_text.ts";

@@ -8,7 +8,7 @@ import type { Cli } from "../cli.ts";
 import { withFailure } from "../errors.ts";
 import { showProgress, withProgress } from "../images/progress.ts";
 import { showOutput } from "../output/events.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 import { BuildSteps } from "./build_steps.ts";
 
 export const archiveWithProgress = (cli: Cli, context: PackedContext) =>

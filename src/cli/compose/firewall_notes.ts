@@ -9,8 +9,8 @@ import { composeText } from "../../wherry_api/deploy/compose_ports.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { portIn } from "../../wherry_api/networking/local_ports.ts";
 import type { Cli } from "../cli.ts";
+import { localNodeName } from "../client/local_node_name.ts";
 import { showNotices } from "../output/events.ts";
-import { localNodeName } from "./files.ts";
 
 /** Considers only the objects that the deploy creates and the Services that it changes, so notes are not repeated. */
 export async function noteFirewallGaps(cli: Cli, manifests: readonly Manifest[], preview: Preview): Promise<void> {

@@ -1,11 +1,11 @@
 import type { RunningCommand } from "../../env/command_runner.ts";
 import { describeError } from "../../env/log.ts";
 import type { Cli } from "../cli.ts";
+import { localNodeName } from "../client/local_node_name.ts";
 import { type DockerHost, inspectImage, localDockerHost, nodeDockerHosts } from "../images/docker_hosts.ts";
 import { recordPull } from "../images/node_api.ts";
 import { readOutput } from "../ssh.ts";
 import type { Container } from "./containers.ts";
-import { localNodeName } from "./files.ts";
 import { reportStep } from "./lifecycle.ts";
 
 /** Returns the output of a Docker command. Throws if Docker does not respond in time. */

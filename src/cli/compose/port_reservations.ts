@@ -14,8 +14,8 @@ import { fieldOf, listAt } from "../../lib/record.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { hostReportAnnotations, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
+import { localNodeName } from "../client/local_node_name.ts";
 import { showNotices } from "../output/events.ts";
-import { localNodeName } from "./files.ts";
 
 const maxAttempts = 3;
 

@@ -37,8 +37,8 @@ import {
 import { UsageError } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
+import { printableLines } from "../printable_lines.ts";
 import { readUserFile } from "../read_file.ts";
-import { printableLines } from "../sources/source_details.ts";
 import { type DetectedFiles, detectAppType } from "./detect.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
 import { identifyRepository } from "./repository.ts";

@@ -11,7 +11,7 @@ import type { Cli } from "../cli.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
 import type { DeployedApp } from "./report.ts";
 import { deployFiles } from "./saved_app.ts";

@@ -20,7 +20,7 @@ import type { Cli } from "../cli.ts";
 import { findTarget } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { baseName } from "../path.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 import type { DeployRequest } from "./settings.ts";
 
 export async function printComposeFile(cli: Cli, request: DeployRequest): Promise<void> {

@@ -4,7 +4,7 @@ import { generateFor } from "../../apps/deploy/read/source_code.ts";
 import { mergeSettings } from "../../apps/deploy/settings/schema.ts";
 import { describeError } from "../../env/log.ts";
 import type { Cli } from "../cli.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 import { detectSourceCode, settingsOfDirectory } from "./detect.ts";
 import type { DeployRequest } from "./settings.ts";
 

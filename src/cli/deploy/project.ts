@@ -35,7 +35,7 @@ import { deployContext } from "../deploy_context.ts";
 import { withFailure } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
 import { printable } from "../output/table.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 import { isAboutMounts, type KeptMounts } from "./kept_mounts.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";

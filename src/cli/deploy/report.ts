@@ -16,7 +16,7 @@ import type { Cli } from "../cli.ts";
 import { ExitError, withFailure } from "../errors.ts";
 import { trustInternalCaHint } from "../objects/expose_host.ts";
 import { showNotices, warningOf } from "../output/events.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 import { printAddresses } from "./addresses.ts";
 
 export interface DeployedApp {

@@ -20,7 +20,7 @@ import { domainChangeNotes, replacedDomain } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { acceptsHazards, ask } from "../hazard_prompt.ts";
 import { showNotices, warningOf } from "../output/events.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 import { showLogin } from "../templates/login.ts";
 import { readTemplate } from "../templates/template_api.ts";
 import { withNamedHost } from "./domain_change.ts";

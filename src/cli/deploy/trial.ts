@@ -12,7 +12,7 @@ import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { showNotices } from "../output/events.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 import type { DeployRequest } from "./settings.ts";
 
 export function trialOnServer(

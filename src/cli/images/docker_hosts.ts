@@ -7,7 +7,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { scanArchive } from "../../lib/images/archive.ts";
 import { ImageInspection } from "../../lib/images/inspection.ts";
 import type { Cli } from "../cli.ts";
-import { localNodeName } from "../compose/files.ts";
+import { localNodeName } from "../client/local_node_name.ts";
 import { UsageError } from "../errors.ts";
 import { savedSshTarget } from "../kubeconfig/connect.ts";
 import { readOutput, runOverSsh, shellQuote } from "../ssh.ts";

@@ -34,7 +34,7 @@ import { httpsRedirectAnnotation } from "../../wherry_api/networking/https_redir
 import { type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
-import { localNodeName } from "../compose/files.ts";
+import { localNodeName } from "../client/local_node_name.ts";
 import { releasePortReservations } from "../compose/port_reservations.ts";
 import { UsageError } from "../errors.ts";
 import { printChange } from "../output/formats.ts";

@@ -9,7 +9,7 @@ import { createRestoreContext } from "../backup/restore_context.ts";
 import type { Cli } from "../cli.ts";
 import { needsYes, withFailure } from "../errors.ts";
 import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
-import { printableLines } from "../sources/source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 
 export async function planRollbackWithData(cli: Cli, context: DeployContext, request: ManualRollbackRequest) {
   const plan = await planDataRollback(context, request);

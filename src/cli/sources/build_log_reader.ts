@@ -3,7 +3,7 @@ import { query } from "../../client/rest/api_connection.ts";
 import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
-import { printableLines } from "./source_details.ts";
+import { printableLines } from "../printable_lines.ts";
 
 /** Whether a leader failover could explain the error. If so, a retry may succeed once a new leader is elected. */
 export const mayBeCausedByFailover = (error: unknown): boolean =>

@@ -21,9 +21,10 @@ import { parseDurationMs } from "../flags.ts";
 import { acceptsHazards } from "../hazard_prompt.ts";
 import type { ErrorCode } from "../output/event_schema.ts";
 import { showNotices, showOutput, warningOf } from "../output/events.ts";
+import { printableLines } from "../printable_lines.ts";
 import { BuildLogReader, mayBeCausedByFailover } from "./build_log_reader.ts";
 import { previewLines, previewLoginLines } from "./preview_flags.ts";
-import { formatRemovedObjects, overrideLines, printableLines, rolloutLines } from "./source_details.ts";
+import { formatRemovedObjects, overrideLines, rolloutLines } from "./source_details.ts";
 
 export const jsonOption = new Option("-o, --output <format>", "Output format").choices(["json"] as const);
 

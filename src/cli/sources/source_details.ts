@@ -15,9 +15,6 @@ import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../out
 import { printable } from "../output/table.ts";
 import { previewLines, previewLoginLines } from "./preview_flags.ts";
 
-/** Removes control characters from each line, because text from a repository is untrusted. */
-export const printableLines = (text: string): string => text.split("\n").map(printable).join("\n");
-
 /** Lists the objects that have been removed from the repository. */
 export const formatRemovedObjects = ({ status, namespace }: Source): string =>
   status.removed.map((object) => objectText(object, namespace)).join(", ");

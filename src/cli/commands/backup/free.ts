@@ -22,7 +22,7 @@ import { formatFileSize } from "../../../lib/byte_size.ts";
 import { hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
 import { isBucket, openDestination } from "../../backup/destination.ts";
 import type { Cli } from "../../cli.ts";
-import { localNodeName } from "../../compose/files.ts";
+import { localNodeName } from "../../client/local_node_name.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { printable } from "../../output/table.ts";
 import { askForConfirmation } from "../../volumes/replica_prompts.ts";

@@ -15,7 +15,7 @@ import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } fr
 import { lowerWorkFactorOnSmallHost, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";
 import { commandLimitOption, dumpLimitOption, memoryLimitOption, VolumeDataOutput } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
-import { localNodeName } from "../../compose/files.ts";
+import { localNodeName } from "../../client/local_node_name.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";

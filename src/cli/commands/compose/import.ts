@@ -1,8 +1,8 @@
 import { Option } from "@commander-js/extra-typings";
 import { describeError } from "../../../env/log.ts";
 import type { Cli } from "../../cli.ts";
+import { localNodeName } from "../../client/local_node_name.ts";
 import { checkedProjectName, findDefinition, requireDefinition } from "../../compose/definition.ts";
-import { localNodeName } from "../../compose/files.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { type DockerContainer, listProjectsHint, projectContainers } from "../../compose/import/docker_project.ts";
 import { describePlan, planImport, selectServicesToImport } from "../../compose/import/plan.ts";

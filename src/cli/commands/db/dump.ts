@@ -9,7 +9,7 @@ import { databaseOption, rethrowPlainly, selectDatabase } from "../../databases/
 import { UsageError } from "../../errors.ts";
 import { withProgress } from "../../images/progress.ts";
 import { absolutePath } from "../../path.ts";
-import { printableLines } from "../../sources/source_details.ts";
+import { printableLines } from "../../printable_lines.ts";
 import { checkDestination, writeWhole } from "../../write_file.ts";
 
 export function define(cli: Cli) {

@@ -20,7 +20,7 @@ import { decompress } from "../../images/decompress.ts";
 import { showProgress, withProgress } from "../../images/progress.ts";
 import { eventsOption, showNotices } from "../../output/events.ts";
 import { absolutePath, directoryOf } from "../../path.ts";
-import { printableLines } from "../../sources/source_details.ts";
+import { printableLines } from "../../printable_lines.ts";
 
 export function define(cli: Cli) {
   return new Command()

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import type { Cli } from "../../cli.ts";
-import { localNodeName } from "../../compose/files.ts";
+import { localNodeName } from "../../client/local_node_name.ts";
 
 export function define(cli: Cli) {
   return new Command()

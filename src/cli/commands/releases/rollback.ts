@@ -24,9 +24,9 @@ import { ExitError, UsageError, withFailure } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { eventsOption } from "../../output/events.ts";
+import { printableLines } from "../../printable_lines.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
 import { planRollbackWithData } from "../../releases/with_data.ts";
-import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
   return new Command()

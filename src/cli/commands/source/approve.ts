@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Approval } from "../../../apps/sources/source.ts";
 import type { Cli } from "../../cli.ts";
+import { printableLines } from "../../printable_lines.ts";
 import { callSourceApi, jsonOption, timeoutOption, waitAndReportSync } from "../../sources/source_api.ts";
-import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
   return new Command()

@@ -2,9 +2,9 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { sourcesPath } from "../../../apps/sources/sources_path.ts";
 import { WebhookSetup } from "../../../apps/sources/webhooks/webhook.ts";
 import type { Cli } from "../../cli.ts";
+import { printableLines } from "../../printable_lines.ts";
 import { readSecretFile, rethrowWithUpgradeHint } from "../../sources/provider_settings.ts";
 import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";
-import { printableLines } from "../../sources/source_details.ts";
 
 export function define(cli: Cli) {
   return new Command()

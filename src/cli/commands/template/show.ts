@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
 import { composePath } from "../../../apps/templates/protocol.ts";
 import type { Cli } from "../../cli.ts";
+import { printableLines } from "../../printable_lines.ts";
 import { jsonOption, printJson } from "../../sources/source_api.ts";
-import { printableLines } from "../../sources/source_details.ts";
 import { readTemplate } from "../../templates/template_api.ts";
 
 export function define(cli: Cli) {

@@ -23,7 +23,7 @@ import { UsageError } from "../../errors.ts";
 import { parsePeriodFlags } from "../../flags.ts";
 import { printable } from "../../output/table.ts";
 import { textWidth } from "../../output/word_wrap.ts";
-import { printableLines } from "../../sources/source_details.ts";
+import { printableLines } from "../../printable_lines.ts";
 import { readDiagnosisInput, readPastEvents } from "../../why/diagnosis_input.ts";
 import { tellWorkloadPast } from "../../why/past/tell_past.ts";
 import { findTarget } from "../../why/target.ts";

@@ -27,6 +27,7 @@ import { equalJson } from "../../../lib/json/fields.ts";
 import { isDataPort } from "../../../wherry_api/deploy/data_servers.ts";
 import { loopbackAddress } from "../../../wherry_api/networking/local_ports.ts";
 import type { Cli } from "../../cli.ts";
+import { localNodeName } from "../../client/local_node_name.ts";
 import { deployContext, questionOf } from "../../deploy_context.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { acceptsHazards } from "../../hazard_prompt.ts";
@@ -40,7 +41,6 @@ import {
   loadServices,
   manifestFilter,
 } from "../deployment.ts";
-import { localNodeName } from "../files.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
 import { dockerHostsIfAllReachable } from "../node_images.ts";
 import { awaitWorkloads, stateForCondition } from "../readiness.ts";
