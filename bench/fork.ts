@@ -1,7 +1,7 @@
 /** Compares `wherry fork` of PostgreSQL with restic and pg_dump. The method is in bench/benchmarks.md. */
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { passwordSecretRef } from "../src/data/volumes/backup/password.ts";
+import { passwordSecretRef } from "../src/data/volumes/repository/password.ts";
 import { eventually, must } from "../test/e2e/support/command.ts";
 import { DockerInNamespace } from "../test/e2e/support/docker_in_namespace.ts";
 import { wherry } from "../test/e2e/support/volume_cluster.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Destination } from "../src/data/backup/destination.ts";
 import { directoryDestination } from "../src/data/backup/directory.ts";
 import { s3Destination } from "../src/data/backup/s3.ts";
-import { repositoryName, writeSmallFile } from "../src/data/volumes/backup/repository.ts";
+import { repositoryName, writeSmallFile } from "../src/data/volumes/repository/repository.ts";
 import { logOf, WalArchive } from "../src/data/volumes/wal/archive.ts";
 import { baseAt, hourMs, segmentName, startMs } from "../src/data/volumes/wal/history.test_support.ts";
 import { databaseLogs, expiredSegments, keptBases } from "../src/data/volumes/wal/retention.ts";

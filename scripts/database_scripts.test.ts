@@ -1,7 +1,7 @@
 /** Has ShellCheck read the scripts that run in a database's container, as they are sent there. */
 import { expect, test } from "bun:test";
-import { lackedExtensionScript } from "../src/apps/deploy/databases/extensions.ts";
-import { isServingScript, newScript, oldScript } from "../src/apps/deploy/databases/upgrade_job.ts";
+import { isServingScript, newScript, oldScript } from "../src/apps/apply/databases/upgrade_job.ts";
+import { lackedExtensionScript } from "../src/apps/deploy/steps/required_extensions.ts";
 import { postgresScripts } from "../src/data/databases/postgres.ts";
 import { replayCommand } from "../src/data/volumes/wal/replay/script.ts";
 import * as walCommands from "../src/data/volumes/wal/scripts.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { parse } from "yaml";
-import { commandTable } from "../src/cli/command_table.ts";
+import { commandTable } from "../src/cli/command_table/all.ts";
 import { rootPage } from "../src/cli/help/pages.ts";
 import { renderHelp } from "../src/cli/help/render.ts";
 import { readConfig } from "../src/server/config/read_config.ts";

@@ -3,7 +3,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Cli } from "../src/cli/cli.ts";
-import type { CommandEntry } from "../src/cli/command_table/entry.ts";
+import type { CommandEntry } from "../src/cli/command_entry.ts";
 import {
   commandPage,
   commandSections,

@@ -32,7 +32,7 @@ async function run(): Promise<number> {
       return runNetnsHelperCommand(args);
     case "read-deploy-input":
       // Hidden: a server runs this command to parse a user's files without blocking its own event loop.
-      return (await import("./apps/deploy/read/real/child.ts")).readFromStandardInput();
+      return (await import("./apps/load/read/real/child.ts")).readFromStandardInput();
     case "log-worker":
       // Hidden: a node runs this command to archive or search its logs.
       await (await import("./health/logs/real/worker.ts")).runLogWorker();

@@ -1,7 +1,7 @@
 /** One Compose project in Git, and the two tools that deploy it: a source of Wherry, and Docker Compose. */
 import { createHmac, randomUUID } from "node:crypto";
 import { join } from "node:path";
-import { WebhookSetup } from "../../src/apps/sources/webhooks/webhook.ts";
+import { WebhookSetup } from "../../src/apps/sources/definition/webhook.ts";
 import type { FileChanges, GitServer } from "../../test/e2e/support/git_server.ts";
 import type { UserShell } from "../../test/e2e/support/user_shell.ts";
 

@@ -5,7 +5,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { databasesOf } from "../../src/apps/compose/databases.ts";
+import { databasesOf } from "../../src/apps/compose/source_code/databases.ts";
 import { eventually } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import { executable, stockKubectl } from "../../test/e2e/support/node_under_test.ts";

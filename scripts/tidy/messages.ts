@@ -5,7 +5,7 @@ const checkedModules = /^src\/(apps|cli|console|data|health|wherry_api)\//;
 
 /** These read another program's messages, those that mirror Kubernetes' or etcd's, or an earlier release's. */
 const readers = new Set([
-  "src/apps/deploy/dry_run.ts",
+  "src/apps/check/dry_run.ts",
   "src/cli/client/last_known_state.ts",
   "src/console/app/model/metrics/plot_markers.ts",
   "src/data/backup/encryption.ts",

@@ -1,7 +1,7 @@
-import type { LocalDirectories } from "../apps/compose/context.ts";
+import type { LocalDirectories } from "../apps/compose/service/context.ts";
 import type { ApiConnection } from "../client/rest/api_connection.ts";
 import type { SwapFile } from "../cluster/installation/swap_plan.ts";
-import type { Restic } from "../data/volumes/backup/restic.ts";
+import type { Restic } from "../data/volumes/repository/restic.ts";
 import type { RestoreFiles } from "../data/volumes/restore/files.ts";
 import type { Clock } from "../env/clock.ts";
 import type { CommandRunner } from "../env/command_runner.ts";
@@ -16,7 +16,7 @@ import type { Random } from "../env/random.ts";
 import type { TcpServer } from "../env/tcp_server.ts";
 import type { Terminal } from "../env/terminal.ts";
 import type { KindRegistry } from "../kinds/registry.ts";
-import type { CommandEvent, ResultEvent } from "./output/event_schema.ts";
+import type { CommandEvent, ResultEvent } from "./event_schema.ts";
 
 /** All I/O that a command can do. main.ts passes the real implementations, and tests pass fakes. */
 export interface CliEnv {

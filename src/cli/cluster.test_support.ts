@@ -7,7 +7,7 @@ import { notFound } from "../kinds/meta/status_error.ts";
 import { SimulatedPki } from "../sim/devices/pki.ts";
 import { SeededRandom } from "../sim/random.ts";
 import type { CliEnv } from "./cli.ts";
-import { runCommandLine } from "./run.ts";
+import { runCommandLine } from "./program/run.ts";
 
 export interface RecordedRequest {
   /** The host and port, such as "boat:6443". */

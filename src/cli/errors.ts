@@ -1,7 +1,7 @@
 import { ConnectionFailed } from "../client/rest/errors.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
-import type { ErrorCode } from "./output/event_schema.ts";
+import type { ErrorCode } from "./event_schema.ts";
 
 /**
  * A usage error, which makes the CLI exit with code 2. The message should state the invalid value, the reason and the

@@ -1,10 +1,10 @@
 /** The tasks that run only on the leader. */
 
-import { endAbandonedStops } from "../apps/deploy/execute/abandoned_stops.ts";
-import { keepGates } from "../apps/deploy/gate/keeper.ts";
-import { createRecordInformer, publishKeptImages } from "../apps/deploy/releases/publish_images.ts";
-import { monitorTrials } from "../apps/deploy/trial/monitor.ts";
-import { type PromisedRollback, watchAbandonedPromises } from "../apps/deploy/trial/promises.ts";
+import { endAbandonedStops } from "../apps/apply/execute/abandoned_stops.ts";
+import { createRecordInformer, publishKeptImages } from "../apps/apply/releases/publish_images.ts";
+import { keepGates } from "../apps/judge/gate/keeper.ts";
+import { monitorTrials } from "../apps/judge/trial/monitor.ts";
+import { type PromisedRollback, watchAbandonedPromises } from "../apps/judge/trial/promises.ts";
 import { Client } from "../client/client.ts";
 import type { ControllerMetrics } from "../client/controller_meters.ts";
 import type { NodeRpcClient } from "../cluster/rpc/operation.ts";
@@ -14,7 +14,7 @@ import { runAllControllers } from "../control/controllers.ts";
 import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { runBackupSchedule } from "../data/volumes/backup/scheduler/scheduler.ts";
-import { DeletionRecorder } from "../data/volumes/trash/deletion_recorder.ts";
+import { DeletionRecorder } from "../data/volumes/undelete/deletion_recorder.ts";
 import { WalController } from "../data/volumes/wal/controller.ts";
 import { describeError } from "../env/log.ts";
 import { IncidentStore } from "../health/incidents/incident_store.ts";

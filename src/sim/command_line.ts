@@ -1,7 +1,7 @@
 /** Runs the real `wherry` CLI on a simulated host, as the cluster's administrator. */
 
 import type { CliEnv } from "../cli/cli.ts";
-import { runCommandLine } from "../cli/run.ts";
+import { runCommandLine } from "../cli/program/run.ts";
 import { sleep } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
 import type { HttpClient } from "../env/http.ts";

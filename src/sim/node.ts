@@ -8,7 +8,7 @@ import type { Transport } from "../client/transport.ts";
 import type { NodeUpgradeHandler } from "../cluster/upgrade/node_protocol.ts";
 import type { AppFiles } from "../console/app_files.ts";
 import type { Layers } from "../data/files/node/layers.ts";
-import type { Restic } from "../data/volumes/backup/restic.ts";
+import type { Restic } from "../data/volumes/repository/restic.ts";
 import type { RestoreFiles } from "../data/volumes/restore/files.ts";
 import { sleep, withinTime } from "../env/clock.ts";
 import type { CommandRunner } from "../env/command_runner.ts";

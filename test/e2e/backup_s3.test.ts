@@ -8,7 +8,7 @@ import { type S3Access, s3Destination } from "../../src/data/backup/s3.ts";
 import { listBackups, saveBackup } from "../../src/data/backup/save.ts";
 import { quickKeyPrefix } from "../../src/data/volumes/backup/real/quick_key.ts";
 import { realRestic } from "../../src/data/volumes/backup/real/restic.ts";
-import { repositoryLocation } from "../../src/data/volumes/backup/repository.ts";
+import { repositoryLocation } from "../../src/data/volumes/repository/repository.ts";
 import { realHttpClient } from "../../src/env/real/http/client.ts";
 import { S3Server, weed } from "./support/s3_server.ts";
 

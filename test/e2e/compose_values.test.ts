@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import * as fc from "fast-check";
 import { z } from "zod";
-import { ComposeError } from "../../src/apps/compose/compose_error.ts";
 import { projectToObjects } from "../../src/apps/compose/objects.ts";
-import { readProject } from "../../src/apps/compose/project.ts";
+import { readProject } from "../../src/apps/compose/project/project.ts";
+import { ComposeError } from "../../src/apps/compose/syntax/compose_error.ts";
 import { installedCompose } from "./support/docker_compose.ts";
 
 const compose = installedCompose();

@@ -3,8 +3,8 @@ import { expect, test } from "bun:test";
 import type { Option } from "@commander-js/extra-typings";
 import { idleCli } from "../../scripts/reference_docs.ts";
 import { stockTool } from "../../scripts/stock_kubectl.ts";
-import type { CommandEntry } from "../../src/cli/command_table/entry.ts";
-import { commandTable } from "../../src/cli/command_table.ts";
+import type { CommandEntry } from "../../src/cli/command_entry.ts";
+import { commandTable } from "../../src/cli/command_table/all.ts";
 import { globalOptions } from "../../src/cli/global_flags.ts";
 import {
   unsupportedKubectlCommands,

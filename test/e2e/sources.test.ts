@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { Source, SourceList, sourcesPath } from "../../src/apps/sources/source.ts";
+import { Source, SourceList, sourcesPath } from "../../src/apps/sources/definition/source.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { eventually } from "./support/command.ts";
 import { startSshServer } from "./support/git_over_ssh.ts";

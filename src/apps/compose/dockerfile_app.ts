@@ -4,15 +4,13 @@ import { posix } from "node:path";
 import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../wherry_api/deploy/compose_label.ts";
 import { imageOfDockerfile } from "../../wherry_api/deploy/image_app.ts";
 import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
-import { parseCommand } from "./command_line.ts";
-import { ComposeError } from "./compose_error.ts";
-import type { BuiltImages, EarlierChoices } from "./context.ts";
-import { databaseService, databasesOf, databaseVolume, passwordVariables } from "./databases.ts";
-import type { DomainOptions } from "./domain.ts";
-import { normalisedProjectName } from "./namespace.ts";
-import { type Project, readProject, type Source } from "./project.ts";
-import { likelyHttpPort } from "./route_port.ts";
-import { schedulesKey } from "./schedules.ts";
+import { schedulesKey } from "./pods/schedules.ts";
+import { normalisedProjectName } from "./project/namespace.ts";
+import { type Project, readProject, type Source } from "./project/project.ts";
+import type { DomainOptions } from "./routing/domain.ts";
+import { likelyHttpPort } from "./routing/route_port.ts";
+import type { BuiltImages, EarlierChoices } from "./service/context.ts";
+import { databaseService, databasesOf, databaseVolume, passwordVariables } from "./source_code/databases.ts";
 import { developmentServerNote, isDevelopmentServer } from "./source_code/development_server.ts";
 import { appliesTo, frameworkNotes, keyVariables, providedVariables } from "./source_code/frameworks.ts";
 import {
@@ -27,6 +25,8 @@ import {
 import { withApache } from "./source_code/php_server.ts";
 import { parseProcfile, processArguments } from "./source_code/procfile.ts";
 import { runtimeVariables } from "./source_code/runtime_limits.ts";
+import { parseCommand } from "./syntax/command_line.ts";
+import { ComposeError } from "./syntax/compose_error.ts";
 
 export interface DockerfileApp extends DomainOptions {
   readonly name: string;

@@ -2,10 +2,10 @@ import { describe, expect, test } from "bun:test";
 import { isRecord } from "../../lib/record.ts";
 import { composeSettingsOf } from "../../wherry_api/deploy/compose_settings.ts";
 import { textsOf } from "../../wherry_api/deploy/note.ts";
-import type { ComposedObject, LocalFile } from "./context.ts";
 import { projectToObjects } from "./objects.ts";
-import { readProject } from "./project.ts";
-import type { YamlMapping } from "./short_syntax.ts";
+import { readProject } from "./project/project.ts";
+import type { ComposedObject, LocalFile } from "./service/context.ts";
+import type { YamlMapping } from "./syntax/short_syntax.ts";
 
 interface ConvertOptions {
   readonly files?: Readonly<Record<string, string>>;

@@ -1,6 +1,17 @@
 import { type Note, type NoteTag, noteOf, uniqueNotes } from "../../wherry_api/deploy/note.ts";
 import { composeProjectLabel } from "../../wherry_api/storage/image_volumes.ts";
-import { ComposeError, MissingFileError } from "./compose_error.ts";
+import { loginAddresses } from "./labels/traefik_routes.ts";
+import { scheduleObjectsOf } from "./pods/schedules.ts";
+import { assignBuiltImages, type ServiceBuild, serviceBuilds } from "./pods/service_builds.ts";
+import { type Workload, workloadOf } from "./pods/workload.ts";
+import { withCoolifyExtensions } from "./project/coolify.ts";
+import { objectName, objectNames } from "./project/names.ts";
+import { projectNamespace } from "./project/namespace.ts";
+import type { Project, ProjectFiles } from "./project/project.ts";
+import { readService, type ServiceSpec } from "./project/service_spec.ts";
+import { ignoredProjectKeyNotes } from "./project/unsupported.ts";
+import { type DomainOptions, resolveDomains } from "./routing/domain.ts";
+import { networkObjectsOf } from "./routing/services.ts";
 import type {
   BuiltImages,
   ComposedObject,
@@ -8,23 +19,12 @@ import type {
   Domain,
   EarlierChoices,
   LocalDirectories,
-} from "./context.ts";
-import { withCoolifyExtensions } from "./coolify.ts";
-import { type DomainOptions, resolveDomains } from "./domain.ts";
-import { parseEnvFile } from "./env_file.ts";
-import { loginAddresses } from "./labels/traefik_routes.ts";
-import type { ServiceInfo } from "./mounts.ts";
-import { objectName, objectNames } from "./names.ts";
-import { projectNamespace } from "./namespace.ts";
-import { mainServiceOf } from "./pod_groups.ts";
-import type { Project, ProjectFiles } from "./project.ts";
-import { scheduleObjectsOf } from "./schedules.ts";
-import { assignBuiltImages, type ServiceBuild, serviceBuilds } from "./service_builds.ts";
-import { readService, type ServiceSpec } from "./service_spec.ts";
-import { networkObjectsOf } from "./services.ts";
+} from "./service/context.ts";
+import type { ServiceInfo } from "./service/mounts.ts";
+import { mainServiceOf } from "./service/pod_groups.ts";
 import { imageExposuresOf } from "./source_code/exposures.ts";
-import { ignoredProjectKeyNotes } from "./unsupported.ts";
-import { type Workload, workloadOf } from "./workload.ts";
+import { ComposeError, MissingFileError } from "./syntax/compose_error.ts";
+import { parseEnvFile } from "./syntax/env_file.ts";
 
 /** The result of converting a Compose project to Kubernetes objects. */
 export interface ConvertedProject {

@@ -2,7 +2,6 @@
 
 import { sleep } from "../../env/clock.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
-import { ComposeError } from "../compose/compose_error.ts";
 import {
   type ApplyBundleOptions,
   type ApplyResult,
@@ -13,33 +12,34 @@ import {
   convertPlannedVolumes,
   type ReleaseListener,
   requireApproved,
-} from "./apply.ts";
-import { ServiceBuildFailed } from "./builds/build_services.ts";
-import type { Bundle } from "./bundle.ts";
-import { deploymentIdOf } from "./bundle.ts";
-import type { DeployContext, DeployEvent } from "./context.ts";
-import { checkUpgrades } from "./databases/checks.ts";
-import { requireExtensions } from "./databases/extensions.ts";
-import { LockExpiredError } from "./execute/lock.ts";
-import { isStopped } from "./execute/stopped.ts";
-import { type ImageOptions, resolveImages } from "./images/resolve.ts";
-import { keyOf, type ObjectRef, refOf } from "./manifest.ts";
-import { appOf, askForData, withEarlyRiskNote } from "./outside_data/notes.ts";
-import { type BundlePlan, checkBundle, type Preview } from "./preview.ts";
-import { readinessOf } from "./readiness/judge.ts";
-import { readWorkloads, workloadKindOf } from "./readiness/workloads.ts";
-import { requireNoDataRollback } from "./record/marks.ts";
-import type { DeploymentId } from "./record/record.ts";
+} from "../apply/apply.ts";
+import { type ImageOptions, resolveImages } from "../apply/images/resolve.ts";
+import { type ReleaseOrigin, recordFailedBuild } from "../apply/releases/recorder.ts";
+import { LockExpiredError } from "../apply/workloads/lock.ts";
+import { appOf, askForData, withEarlyRiskNote } from "../check/outside_data/notes.ts";
+import { type BundlePlan, checkBundle, type Preview } from "../check/preview.ts";
+import { ComposeError } from "../compose/syntax/compose_error.ts";
+import { type Conclusion, failedApplyText, type TrialRequest } from "../judge/trial/conclusion.ts";
+import { changedObjects } from "../judge/trial/open.ts";
+import { ServiceBuildFailed } from "../load/builds/build_services.ts";
+import type { DeployContext, DeployEvent } from "../model/api/context.ts";
+import type { Bundle } from "../model/bundle.ts";
+import { deploymentIdOf } from "../model/bundle.ts";
+import { keyOf, type ObjectRef, refOf } from "../model/objects/manifest.ts";
+import { isStopped } from "../model/objects/stopped.ts";
+import { readinessOf } from "../model/readiness/judge.ts";
+import { readWorkloads, workloadKindOf } from "../model/readiness/workloads.ts";
+import { requireNoDataRollback } from "../model/record/marks.ts";
+import type { DeploymentId } from "../model/record/record.ts";
+import { updateRelease } from "../model/releases/ledger.ts";
+import { maxTrialWorkloads } from "../model/releases/release.ts";
+import { type Policy, resolvePolicy } from "./policy/policy.ts";
+import type { PolicyChange } from "./protocol/protocol.ts";
 import { RehearsalError, rehearse } from "./rehearsal/rehearse.ts";
-import { backUpFirst, readAhead } from "./releases/backup_first.ts";
-import { updateRelease } from "./releases/ledger.ts";
-import { type ReleaseOrigin, recordFailedBuild } from "./releases/recorder.ts";
-import { maxTrialWorkloads } from "./releases/release.ts";
-import type { PolicyChange } from "./route/protocol.ts";
-import { watchSettings } from "./settings/changed_meanwhile.ts";
-import { type Conclusion, failedApplyText, type TrialRequest } from "./trial/conclusion.ts";
-import { changedObjects } from "./trial/open.ts";
-import { type Policy, resolvePolicy } from "./updates/policy.ts";
+import { backUpFirst, readAhead } from "./steps/backup_first.ts";
+import { watchSettings } from "./steps/changed_meanwhile.ts";
+import { requireExtensions } from "./steps/required_extensions.ts";
+import { checkUpgrades } from "./steps/upgrade_checks.ts";
 
 export interface BuiltBundle {
   /** The objects with the new images. */

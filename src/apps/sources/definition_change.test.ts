@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import { defaultSettings, type SourceChange } from "./definition/source.ts";
 import { withChange } from "./definition_change.ts";
-import { defaultSettings, type SourceChange } from "./source.ts";
 
 const spec = { ...defaultSettings, url: "https://git.test/shop.git" };
 const storedCredentials = { username: "ada", token: "old" };

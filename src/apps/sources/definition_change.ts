@@ -11,11 +11,11 @@ import {
   mergeSettings,
   sourcePolicyNames,
   sourcePolicyOf,
-} from "../deploy/settings/schema.ts";
+} from "../model/settings/schema.ts";
+import type { DraftDefinition } from "./commit/load_commit.ts";
+import type { Credentials, SourceChange } from "./definition/source.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
-import type { DraftDefinition } from "./load_commit.ts";
-import type { Credentials, SourceChange } from "./source.ts";
-import { SourceError } from "./source_error.ts";
+import { SourceError } from "./git/source_error.ts";
 
 const invalid = (message: string) => new SourceError("Invalid", message);
 

@@ -1,12 +1,12 @@
 /** Derives a source's `status.history`, which clients read, from its app's releases. */
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { releasesKey } from "../deploy/record/keys.ts";
-import { recordName } from "../deploy/record/store.ts";
-import { appliedReleases, parseReleases, type Release } from "../deploy/releases/release.ts";
-import type { SourceContext } from "./context.ts";
-import type { SourceStatus } from "./source.ts";
-import type { StoredSource } from "./stored_source.ts";
+import { releasesKey } from "../model/record/keys.ts";
+import { recordName } from "../model/record/store.ts";
+import { appliedReleases, parseReleases, type Release } from "../model/releases/release.ts";
+import type { SourceContext } from "./definition/context.ts";
+import type { SourceStatus } from "./definition/source.ts";
+import type { StoredSource } from "./definition/stored_source.ts";
 
 const historyLength = 10;
 

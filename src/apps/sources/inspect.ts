@@ -2,18 +2,18 @@
  * Reports what Wherry would deploy from a Git repository, so that the user can check before adding it as a Git source.
  */
 import { textsOf } from "../../wherry_api/deploy/note.ts";
-import { objectName } from "../compose/names.ts";
-import { DeployError } from "../deploy/context.ts";
-import { refOf } from "../deploy/manifest.ts";
-import type { SourceContext } from "./context.ts";
+import { objectName } from "../compose/project/names.ts";
+import { DeployError } from "../model/api/context.ts";
+import { refOf } from "../model/objects/manifest.ts";
 import {
   type CommitRequest,
   createAttemptContext,
   type OpenCommit,
   resolveNewestCommit,
   withCommit,
-} from "./load_commit.ts";
-import type { SourceInspection } from "./source.ts";
+} from "./commit/load_commit.ts";
+import type { SourceContext } from "./definition/context.ts";
+import type { SourceInspection } from "./definition/source.ts";
 
 /** Throws SourceError if the repository cannot be read. A problem with its files is part of the result. */
 export async function inspectRepository(

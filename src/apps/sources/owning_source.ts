@@ -1,9 +1,9 @@
 import { equalJson } from "../../lib/json/fields.ts";
-import { DeployError } from "../deploy/context.ts";
-import { ignoreForbiddenOrNotFound } from "../deploy/record/store.ts";
-import type { FindOwningSource } from "../deploy/releases/manual_rollback.ts";
-import { toRecordedObjects } from "./inventory.ts";
-import { Source, sourcesPath } from "./source.ts";
+import type { FindOwningSource } from "../judge/rollback/manual_rollback.ts";
+import { DeployError } from "../model/api/context.ts";
+import { ignoreForbiddenOrNotFound } from "../model/record/store.ts";
+import { toRecordedObjects } from "./definition/inventory.ts";
+import { Source, sourcesPath } from "./definition/source.ts";
 
 /**
  * Returns the Git source that deploys the app, if any. The app's stored record names the source in `owner`, but any

@@ -5,12 +5,12 @@ import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { equalJson } from "../../lib/json/fields.ts";
-import { type LogPosition, logPage } from "./builds/build_log.ts";
-import type { SourceContext } from "./context.ts";
+import { type LogPosition, logPage } from "./definition/build_log.ts";
+import type { SourceContext } from "./definition/context.ts";
+import type { BuildLogPage } from "./definition/source.ts";
+import { isPreview, parseStoredSource, type StoredSource } from "./definition/stored_source.ts";
 import { PreviewKeeper } from "./previews/keeper.ts";
-import type { BuildLogPage } from "./source.ts";
-import { SourceSync } from "./source_sync.ts";
-import { isPreview, parseStoredSource, type StoredSource } from "./stored_source.ts";
+import { SourceSync } from "./sync/source_sync.ts";
 import type { SyncContext } from "./sync/sync_state.ts";
 
 interface Loop {

@@ -2,8 +2,8 @@
 import type { Client } from "../../client/client.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { secretOfSource } from "./source_secrets.ts";
-import { encodeValue, listStoredSources } from "./stored_source.ts";
+import { secretOfSource } from "./definition/source_secrets.ts";
+import { encodeValue, listStoredSources } from "./definition/stored_source.ts";
 
 /** Their `pausedBy`. It tells them from the sources that a user has paused, which stay paused. */
 const pausedForPractice = "a restore for practice";

@@ -1,13 +1,13 @@
 /** Limits a change with `keepUser`, which anybody who may deploy the app can make. See "Guarantees" in DESIGN.md. */
-import { backupRefusals } from "../deploy/backup_limit.ts";
-import type { Bundle } from "../deploy/bundle.ts";
-import type { DeployContext } from "../deploy/context.ts";
-import { isInvitedUser } from "../deploy/current_user.ts";
-import type { ReadResult } from "../deploy/read/input.ts";
-import { settingNames } from "../deploy/settings/schema.ts";
-import { maySelectFiles } from "./saved_variables.ts";
-import type { SourceChange } from "./source.ts";
-import { SourceError } from "./source_error.ts";
+import { backupRefusals } from "../judge/rollback/backup_limit.ts";
+import type { DeployContext } from "../model/api/context.ts";
+import type { Bundle } from "../model/bundle.ts";
+import type { ReadResult } from "../model/deploy_input.ts";
+import { isInvitedUser } from "../model/record/current_user.ts";
+import { settingNames } from "../model/settings/schema.ts";
+import { maySelectFiles } from "./definition/saved_variables.ts";
+import type { SourceChange } from "./definition/source.ts";
+import { SourceError } from "./git/source_error.ts";
 
 const requestFields: readonly string[] = ["allow", "keepUser", "sync"];
 const buildSettings: readonly string[] = ["profiles", "buildArgs", "buildContext", "target"];

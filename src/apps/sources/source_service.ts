@@ -12,15 +12,15 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { ignoreNotFound, isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
-import { withService } from "../compose/domain_text.ts";
-import { isAddedDatabaseHazard } from "../deploy/plan/hazards/added_services.ts";
-import { type Preview, preview } from "../deploy/preview.ts";
-import { noPullForManifests } from "../deploy/route/protocol.ts";
-import { type NamedApp, withAutoHost } from "../deploy/settings/auto_host.ts";
-import { editsOf } from "../deploy/settings/edits.ts";
-import { readSettings } from "../deploy/settings/saved.ts";
-import { type Settings, sourcePolicyOf, withOptIns } from "../deploy/settings/schema.ts";
-import { resolvePolicy } from "../deploy/updates/policy.ts";
+import { editsOf } from "../check/edits.ts";
+import { type Preview, preview } from "../check/preview.ts";
+import { withService } from "../compose/syntax/domain_text.ts";
+import { resolvePolicy } from "../deploy/policy/policy.ts";
+import { noPullForManifests } from "../deploy/protocol/protocol.ts";
+import { type NamedApp, withAutoHost } from "../model/settings/auto_host.ts";
+import { readSettings } from "../model/settings/saved.ts";
+import { type Settings, sourcePolicyOf, withOptIns } from "../model/settings/schema.ts";
+import { isAddedDatabaseHazard } from "../plan/hazards/added_services.ts";
 import {
   droppedSettingsHazards,
   NeedsApproval,
@@ -28,27 +28,33 @@ import {
   requireConfirmed,
   requireNoProblems,
   unrecordedOwnerHazards,
-} from "./commit_check.ts";
-import { type SourceContext, sourcePermission, type User } from "./context.ts";
-import { deploysSameObjects, withChange } from "./definition_change.ts";
-import { parseRepositoryUrl } from "./git/repository_url.ts";
-import { inspectRepository } from "./inspect.ts";
-import { toRecordedObjects } from "./inventory.ts";
+} from "./commit/commit_check.ts";
 import {
   createAttemptContext,
   type DraftDefinition,
   failureOf,
   resolveNewestCommit,
   withCommit,
-} from "./load_commit.ts";
-import { type NewSourceFiles, savedVariables } from "./saved_variables.ts";
-import { requireOnlyAppSettings, requireSameBackups, requireSameFiles } from "./settings_edit.ts";
-import type { SyncRequest } from "./source.ts";
-import { type Approval, defaultSettings, type NewSource, type SourceChange, type SourceInspection } from "./source.ts";
-import { SourceError } from "./source_error.ts";
-import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
-import { nameFromUrl, shortCommit } from "./source_text.ts";
-import { impersonationFlag, requireBuildPermission, requireSignature, resolveUserIdentity } from "./source_user.ts";
+} from "./commit/load_commit.ts";
+import { type SourceContext, sourcePermission, type User } from "./definition/context.ts";
+import { toRecordedObjects } from "./definition/inventory.ts";
+import { type NewSourceFiles, savedVariables } from "./definition/saved_variables.ts";
+import type { SyncRequest } from "./definition/source.ts";
+import {
+  type Approval,
+  defaultSettings,
+  type NewSource,
+  type SourceChange,
+  type SourceInspection,
+} from "./definition/source.ts";
+import { secretOfSource, sourceSecretType } from "./definition/source_secrets.ts";
+import { nameFromUrl, shortCommit } from "./definition/source_text.ts";
+import {
+  impersonationFlag,
+  requireBuildPermission,
+  requireSignature,
+  resolveUserIdentity,
+} from "./definition/source_user.ts";
 import {
   type Definition,
   encodeValue,
@@ -59,8 +65,13 @@ import {
   type SyncControl,
   signedData,
   sourceTypeOf,
-} from "./stored_source.ts";
-import { updateSource } from "./update_source.ts";
+} from "./definition/stored_source.ts";
+import { updateSource } from "./definition/update_source.ts";
+import { deploysSameObjects, withChange } from "./definition_change.ts";
+import { parseRepositoryUrl } from "./git/repository_url.ts";
+import { SourceError } from "./git/source_error.ts";
+import { inspectRepository } from "./inspect.ts";
+import { requireOnlyAppSettings, requireSameBackups, requireSameFiles } from "./settings_edit.ts";
 
 const maxSources = 200;
 

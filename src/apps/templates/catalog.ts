@@ -1,9 +1,9 @@
 /** Describes templates. It parses no YAML, because a server does that only in a child process. */
 import { z } from "zod";
-import { coolifyGeneratorOf, refersToDomain } from "../compose/coolify.ts";
-import { headerOf, plainText, withTemplateName } from "../compose/template/header.ts";
-import { mainDomainOf } from "../compose/template/main_domain.ts";
-import { StoredFile } from "../deploy/settings/definition.ts";
+import { coolifyGeneratorOf, refersToDomain } from "../compose/project/coolify.ts";
+import { headerOf, plainText, withTemplateName } from "../compose/project/header.ts";
+import { mainDomainOf } from "../compose/project/main_domain.ts";
+import { StoredFile } from "../model/settings/definition.ts";
 import { gitea } from "./built_in/gitea.ts";
 import { nodeRed } from "./built_in/node_red.ts";
 import { wordpress } from "./built_in/wordpress.ts";

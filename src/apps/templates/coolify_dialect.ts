@@ -2,7 +2,7 @@
  * Rewrites what only Coolify accepts as the Compose file that it means. It runs when a repository is fetched, so the
  * owner reads the file that is deployed, and no deployed app changes. It parses no YAML (see DESIGN.md).
  */
-import { isSystemPath } from "../compose/mounts.ts";
+import { isSystemPath } from "../compose/service/mounts.ts";
 
 /** A bind mount of an absolute path, in either syntax. Only a line below `volumes` is one. */
 const absoluteMount = /^([ \t]*(?:- ["']?|source: ["']?(?:\$\{\w+:-)?))(\/[\w./-]*)(?=:|\}|["']?$)/;

@@ -1,9 +1,9 @@
 /** Finds the login of an app that is from a template. The web console imports this file. */
 
 import { urlOfHost } from "../../wherry_api/networking/apps_domain.ts";
-import { everyDomain } from "../compose/domain_text.ts";
-import { domainPasswordVariable, domainUser, headerOf } from "../compose/template/header.ts";
-import { generatedLogin } from "../deploy/settings/password_hash.ts";
+import { domainPasswordVariable, domainUser, headerOf } from "../compose/project/header.ts";
+import { everyDomain } from "../compose/syntax/domain_text.ts";
+import { generatedLogin } from "../model/settings/password_hash.ts";
 
 type Row = readonly [label: string, value: string];
 
@@ -46,7 +46,7 @@ export function loginUrlOf(
   httpsRedirect?: string,
   passwords: Readonly<Record<string, string>> = {},
 ): string | undefined {
-  // A domain with a password has HTTPS even with --no-https-redirect (../deploy/load/login_over_https.ts).
+  // A domain with a password has HTTPS even with --no-https-redirect (../load/login_over_https.ts).
   const hasHttps =
     httpsRedirect !== "off" || [everyDomain, hostname ?? ""].some((key) => Object.hasOwn(passwords, key));
   const path = /^\/[\w./-]*$/.exec(headerOf(text).get("login-path") ?? "")?.[0] ?? "";

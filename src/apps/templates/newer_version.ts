@@ -1,7 +1,7 @@
 /** The files that move an app to the current version of its template. The web console imports this file. */
 import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
-import { templateFileOf } from "../compose/template/header.ts";
-import type { RequestFile } from "../deploy/route/protocol.ts";
+import { templateFileOf } from "../compose/project/header.ts";
+import type { RequestFile } from "../deploy/protocol/protocol.ts";
 
 const imageValue = /(?<=^[ \t]+image:[ \t]*["']?)[^\s"']+/gm;
 const contentOf = ({ text, base64 }: RequestFile) => text ?? base64;

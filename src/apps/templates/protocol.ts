@@ -1,5 +1,5 @@
 /** The messages of the routes for templates. The web console imports this file, so it has only types and constants. */
-import type { RequestFile } from "../deploy/route/protocol.ts";
+import type { RequestFile } from "../deploy/protocol/protocol.ts";
 
 export const templatesPath = "/wherry/v1/templates";
 export const templateRepositoriesPath = "/wherry/v1/template-repositories";

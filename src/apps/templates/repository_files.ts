@@ -1,9 +1,9 @@
 /** Finds the templates in a commit. A template that breaks a rule gets a problem, and leaves the others usable. */
 
-import { headerOf, plainText } from "../compose/template/header.ts";
-import { toStoredFile } from "../deploy/settings/definition.ts";
+import { headerOf, plainText } from "../compose/project/header.ts";
+import { toStoredFile } from "../model/settings/definition.ts";
 import type { FetchedCommit, TreeEntry } from "../sources/git/git.ts";
-import { SourceError } from "../sources/source_error.ts";
+import { SourceError } from "../sources/git/source_error.ts";
 import type { StoredTemplate } from "./catalog.ts";
 import { fromCoolifyDialect } from "./coolify_dialect.ts";
 import { composePath } from "./protocol.ts";

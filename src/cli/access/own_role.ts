@@ -1,11 +1,11 @@
 /** Tells an invited user in their own words what they may not do. The server decides, with or without this. */
 
-import { ownApps } from "../../apps/deploy/record/own_apps.ts";
+import { ownApps } from "../../apps/model/record/own_apps.ts";
 import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli, Session } from "../cli.ts";
+import { jobSecretOf } from "../client/session.ts";
 import { withFailure } from "../errors.ts";
 import { printable } from "../output/table.ts";
-import { jobSecretOf } from "../session.ts";
 
 /** Empty for the owner, an `admin` and the users of kubeconfigs and service accounts. */
 export const invitedApps = (session: Promise<Session>) =>

@@ -1,11 +1,11 @@
 /** Finds the apps that the user may see, and the one that a name stands for. See "Names" in DESIGN.md. */
 
-import { objectName } from "../../apps/compose/names.ts";
-import { projectNamespace } from "../../apps/compose/namespace.ts";
-import { findFork } from "../../apps/deploy/fork/find.ts";
-import type { DeploymentId, DeploymentRecord } from "../../apps/deploy/record/record.ts";
-import { ignoreForbiddenOrNotFound, listRecords, readRecord } from "../../apps/deploy/record/store.ts";
-import { settingsPath } from "../../apps/deploy/settings/saved.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import { projectNamespace } from "../../apps/compose/project/namespace.ts";
+import { findFork } from "../../apps/model/record/find_fork.ts";
+import type { DeploymentId, DeploymentRecord } from "../../apps/model/record/record.ts";
+import { ignoreForbiddenOrNotFound, listRecords, readRecord } from "../../apps/model/record/store.ts";
+import { settingsPath } from "../../apps/model/settings/saved.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { findObject, readAnyList } from "../../client/rest/object.ts";
 import { type AppRef, namespaceToName } from "../../health/diagnosis/command_text.ts";

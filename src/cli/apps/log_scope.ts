@@ -1,6 +1,6 @@
 /** Decides whose lines `wherry logs` searches: an app, a service, a workload, a pod or a namespace. */
 
-import { objectName } from "../../apps/compose/names.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { serviceSelects } from "../../health/diagnosis/routing.ts";
@@ -15,7 +15,7 @@ import { haveAllExited } from "../compose/lifecycle.ts";
 import { UsageError } from "../errors.ts";
 import { isPod } from "../objects/pod_owner.ts";
 import { parsePodTarget } from "../objects/resource_args.ts";
-import { searchLogs } from "./log_search.ts";
+import { searchLogs } from "../output/log_search.ts";
 import { projectOf, type Selection } from "./selection.ts";
 
 export interface LogScope {

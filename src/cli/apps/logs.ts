@@ -8,9 +8,9 @@ import type { Cli } from "../cli.ts";
 import { findServices, listContainers } from "../compose/containers.ts";
 import { printServiceLogs } from "../compose/log_lines.ts";
 import { UsageError } from "../errors.ts";
+import { printSearch } from "../output/log_search.ts";
 import { printable } from "../output/table.ts";
 import { appScope, type LogScope, objectScope, plainScope, scopeOfName } from "./log_scope.ts";
-import { printSearch } from "./log_search.ts";
 import { projectOf, type Selection, selectInstead, serviceNamed, UnknownServiceError } from "./selection.ts";
 import { readAppState } from "./state.ts";
 

@@ -1,6 +1,6 @@
 /** `wherry run APP`: a `compose run --rm` of the app's saved files. */
 
-import { objectName } from "../../apps/compose/names.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
 import { quoted } from "../../health/diagnosis/command_text.ts";
 import { requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";

@@ -1,8 +1,8 @@
 /** Reads the argument APP or APP/SERVICE. See "Names" in DESIGN.md. */
 
-import { objectName } from "../../apps/compose/names.ts";
-import { backendNames } from "../../apps/deploy/plan/usage.ts";
-import { readSettings } from "../../apps/deploy/settings/saved.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import { backendNames } from "../../apps/model/objects/usage.ts";
+import { readSettings } from "../../apps/model/settings/saved.ts";
 import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { readAnyList } from "../../client/rest/object.ts";
 import { quoted, wherryCommand } from "../../health/diagnosis/command_text.ts";

@@ -1,10 +1,10 @@
 /** Reads the health, the addresses and the release of apps. The verdicts are those of `wherry status`. */
 
-import { objectName } from "../../apps/compose/names.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
-import { readReleases } from "../../apps/deploy/releases/ledger.ts";
-import { appliedReleases, type Release, withShownOutcome } from "../../apps/deploy/releases/release.ts";
-import { urlsOfIngresses } from "../../apps/deploy/urls.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
+import { readReleases } from "../../apps/model/releases/ledger.ts";
+import { appliedReleases, type Release, withShownOutcome } from "../../apps/model/releases/release.ts";
+import { urlsOfIngresses } from "../../apps/model/urls.ts";
 import type { ClusterApp } from "../../health/diagnosis/apps.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";

@@ -1,5 +1,5 @@
 import { resumeAfterPractice } from "../../apps/sources/practice_pause.ts";
-import { endQuarantine, isInPractice } from "../../data/volumes/restore/cluster/quarantine.ts";
+import { endQuarantine, isInPractice } from "../../data/volumes/restore/quarantine.ts";
 import type { Cli } from "../cli.ts";
 import { clientOf } from "./schedule.ts";
 

@@ -13,7 +13,7 @@ import { objectNamesInBackup, readNamespaceFromBackup } from "../../data/backup/
 import { restoreBackup } from "../../data/backup/restore.ts";
 import { restoredSettingsFile } from "../../data/backup/restored_settings.ts";
 import { destinationAt } from "../../data/backup/schedule.ts";
-import { ResticError, type ResticRepository } from "../../data/volumes/backup/restic.ts";
+import { ResticError, type ResticRepository } from "../../data/volumes/repository/restic.ts";
 import {
   chooseClusterData,
   describeSourceBackups,

@@ -1,8 +1,8 @@
 /** Checks the outcome of a restore that replaces the data of a namespace's apps. */
 
-import { listRecords } from "../../apps/deploy/record/store.ts";
-import { observeBeforeRestart } from "../../apps/deploy/trial/restart.ts";
-import { defaultTrialTimeoutMs } from "../../apps/deploy/trial/run.ts";
+import { defaultTrialTimeoutMs } from "../../apps/judge/rollback/follow_trial.ts";
+import { observeBeforeRestart } from "../../apps/judge/trial/restart.ts";
+import { listRecords } from "../../apps/model/record/store.ts";
 import { willBeWritten } from "../../data/volumes/restore/plan.ts";
 import type { NamespacePlan } from "../../data/volumes/restore/restore_namespace.ts";
 import { timeOfData } from "../../data/volumes/wal/replay/choose.ts";

@@ -19,8 +19,8 @@ import {
 import { describePlan, readBackupOrigin, readClusterUid, runPlan } from "../../data/volumes/restore/run_plan.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
+import { serverOnlyError } from "../help/server_only.ts";
 import { absolutePath, baseName } from "../path.ts";
-import { serverOnlyError } from "../server_only.ts";
 import { restoreCluster } from "./restore_cluster.ts";
 import { createRestoreContext } from "./restore_context.ts";
 import type { RestoreFlags } from "./restore_flags.ts";

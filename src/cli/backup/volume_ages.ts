@@ -11,7 +11,7 @@ import { readItemStatuses } from "../../data/volumes/backup/record_status.ts";
 import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf } from "../../lib/duration.ts";
-import type { VolumeItem } from "../output/event_schema.ts";
+import type { VolumeItem } from "../event_schema.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 

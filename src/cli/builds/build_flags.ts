@@ -1,8 +1,8 @@
 /** Prepares an image build from the flags of `wherry build`. */
-import type { BuildSecret } from "../../apps/compose/service_builds.ts";
-import type { BuildFiles } from "../../apps/deploy/builds/build_files.ts";
-import { InvalidBuildSetting, type PreparedBuild, prepareBuild } from "../../apps/deploy/builds/prepare.ts";
-import type { Selection } from "../../apps/deploy/builds/untracked/selection.ts";
+import type { BuildSecret } from "../../apps/compose/pods/service_builds.ts";
+import type { BuildFiles } from "../../apps/load/builds/files/build_files.ts";
+import { InvalidBuildSetting, type PreparedBuild, prepareBuild } from "../../apps/load/builds/files/prepare.ts";
+import type { Selection } from "../../apps/load/builds/untracked/selection.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, baseName } from "../path.ts";

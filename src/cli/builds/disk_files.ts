@@ -1,7 +1,7 @@
-import type { BuildFiles } from "../../apps/deploy/builds/build_files.ts";
+import type { BuildFiles } from "../../apps/load/builds/files/build_files.ts";
 import type { Cli } from "../cli.ts";
-import { checkoutOf } from "../laptop/checkout.ts";
 import { readUserFile } from "../read_file.ts";
+import { checkoutOf } from "./checkout.ts";
 import { repositoryOnDisk } from "./tracked_files.ts";
 
 /** Reads a build's Dockerfile, secrets and contexts from the user's disk. */

@@ -1,8 +1,8 @@
 /** Finds out whether an app would lack variables if its build left out its env files, and says what to do. */
 import { posix } from "node:path";
-import { parseEnvFile } from "../../apps/compose/env_file.ts";
-import { namesOf } from "../../apps/deploy/builds/untracked/questions.ts";
-import type { Selection } from "../../apps/deploy/builds/untracked/selection.ts";
+import { parseEnvFile } from "../../apps/compose/syntax/env_file.ts";
+import { namesOf } from "../../apps/load/builds/untracked/questions.ts";
+import type { Selection } from "../../apps/load/builds/untracked/selection.ts";
 import type { Cli } from "../cli.ts";
 import { projectFiles } from "../compose/files.ts";
 

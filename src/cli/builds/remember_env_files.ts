@@ -1,7 +1,7 @@
 import { posix } from "node:path";
-import { addEnvFiles } from "../../apps/deploy/builds/untracked/stored.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
-import { type ProjectRef, readSettings } from "../../apps/deploy/settings/saved.ts";
+import { addEnvFiles } from "../../apps/load/builds/untracked/stored.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
+import { type ProjectRef, readSettings } from "../../apps/model/settings/saved.ts";
 import type { Cli } from "../cli.ts";
 
 /** Records the --env-file of a command that builds nothing, so that no later build gets the files unasked. */

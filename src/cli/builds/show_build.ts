@@ -2,13 +2,13 @@
 
 import type { PackedContext } from "../../apps/builds/context/pack.ts";
 import type { BuildEvent } from "../../apps/builds/protocol.ts";
-import { type BuildServicesOptions, ServiceBuildFailed } from "../../apps/deploy/builds/build_services.ts";
+import { type BuildServicesOptions, ServiceBuildFailed } from "../../apps/load/builds/build_services.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
 import { withFailure } from "../errors.ts";
 import { showProgress, withProgress } from "../images/progress.ts";
 import { showOutput } from "../output/events.ts";
-import { printableLines } from "../printable_lines.ts";
+import { printableLines } from "../output/printable_lines.ts";
 import { BuildSteps } from "./build_steps.ts";
 
 export const archiveWithProgress = (cli: Cli, context: PackedContext) =>

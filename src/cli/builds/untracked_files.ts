@@ -1,20 +1,20 @@
 /** Chooses the files on the user's disk that Git does not track and a build gets. It asks if it must. */
-import type { Deployer } from "../../apps/deploy/builds/untracked/decide.ts";
-import { type Selection, type SelectionRequest, surveyBuilds } from "../../apps/deploy/builds/untracked/selection.ts";
-import { type Hazard, hazardText } from "../../apps/deploy/plan/hazard.ts";
-import { readRecord } from "../../apps/deploy/record/store.ts";
-import { type ProjectRef, readSettings } from "../../apps/deploy/settings/saved.ts";
+import type { Deployer } from "../../apps/load/builds/untracked/decide.ts";
+import { type Selection, type SelectionRequest, surveyBuilds } from "../../apps/load/builds/untracked/selection.ts";
+import { type Hazard, hazardText } from "../../apps/model/objects/hazard.ts";
+import { readRecord } from "../../apps/model/record/store.ts";
+import { type ProjectRef, readSettings } from "../../apps/model/settings/saved.ts";
 import { invitedApps, isCiJob } from "../access/own_role.ts";
 import type { Cli, GlobalFlags } from "../cli.ts";
-import { IgnoredFiles } from "../deploy/ignored_files.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import { withFailure } from "../errors.ts";
-import { ask, canAskAboutHazards } from "../hazard_prompt.ts";
 import { showNotices } from "../output/events.ts";
 import { printable } from "../output/table.ts";
+import { ask, canAskAboutHazards } from "../settings/hazard_prompt.ts";
 import { shellQuote } from "../ssh.ts";
 import { diskBuildFiles } from "./disk_files.ts";
 import { type AppVariables, adviseOnVariables, type VariableAdvice } from "./env_file_advice.ts";
+import { IgnoredFiles } from "./ignored_files.ts";
 
 export interface BuildsOnDisk extends Pick<SelectionRequest, "app" | "builds"> {
   /** The project's directory. */

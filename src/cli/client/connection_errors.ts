@@ -3,7 +3,7 @@
 import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { describeError } from "../../env/log.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { ClusterAccess } from "../kubeconfig/parse.ts";
+import type { ClusterAccess } from "./kubeconfig.ts";
 
 /**
  * Returns pairs of an error pattern and its explanation. The patterns are tried in order against the codes and messages

@@ -16,8 +16,8 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { accountTokenPrefix, ownerTokenPrefix } from "../../wherry_api/access/names.ts";
 import type { Impersonation } from "../cli.ts";
-import type { ClusterAccess } from "../kubeconfig/parse.ts";
 import { connectionFailure, connectionLostError, notAnApiServerError } from "./connection_errors.ts";
+import type { ClusterAccess } from "./kubeconfig.ts";
 
 export interface HttpConnectionOptions {
   readonly access: ClusterAccess;

@@ -1,8 +1,8 @@
-import type { Target } from "../../apps/deploy/manifest.ts";
-import * as wait from "../../apps/deploy/wait.ts";
+import * as wait from "../../apps/model/api/wait.ts";
+import type { Target } from "../../apps/model/objects/manifest.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "./deploy_context.ts";
 
 /**
  * Watches an object until `isDone` returns true or the timeout expires. Wraps `waitForObject` from deploy/wait.ts,

@@ -1,5 +1,5 @@
+import type { CommandEntry } from "../command_entry.ts";
 import { createCommand } from "./create.ts";
-import type { CommandEntry } from "./entry.ts";
 
 export const objectsCommands: readonly CommandEntry[] = [
   {

@@ -1,4 +1,4 @@
-import type { CommandEntry } from "./entry.ts";
+import type { CommandEntry } from "../command_entry.ts";
 
 export const podsCommands: readonly CommandEntry[] = [
   {

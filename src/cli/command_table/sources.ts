@@ -1,4 +1,4 @@
-import type { CommandEntry } from "./entry.ts";
+import type { CommandEntry } from "../command_entry.ts";
 
 /**
  * The commands for deploying apps. A "source" is a Git repository that the cluster deploys from. A "hazard" is a risky

@@ -1,4 +1,4 @@
-import type { CommandEntry } from "./entry.ts";
+import type { CommandEntry } from "../command_entry.ts";
 
 /**
  * The commands for volume data. "Kept data" is a volume's old data, which is preserved after a failover, a rollback or

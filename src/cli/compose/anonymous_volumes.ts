@@ -2,8 +2,8 @@
  * Implements `compose up --renew-anon-volumes` (-V), which replaces the services' anonymous volumes with empty ones.
  * Without this flag, Wherry reuses anonymous volumes even after `down`, because they may hold a database.
  */
-import { refOf } from "../../apps/deploy/manifest.ts";
-import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
+import { refOf } from "../../apps/model/objects/manifest.ts";
+import type { RemovalRequest } from "../../apps/plan/facts/plan.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeDeployment } from "./deployment.ts";
 import { withAllowFlagHints } from "./hazards.ts";

@@ -1,14 +1,14 @@
 /** `wherry apply -f` for a Compose file: deploys as `compose up` does, but with kubectl's flags and output. */
 
-import type { DeployEvent } from "../../apps/deploy/context.ts";
+import { type Preview, preview } from "../../apps/check/preview.ts";
 import { deployApp } from "../../apps/deploy/deploy_app.ts";
-import { keyOf, type Manifest, refOf } from "../../apps/deploy/manifest.ts";
-import type { ApplyObjectResult } from "../../apps/deploy/objects.ts";
-import { type Preview, preview } from "../../apps/deploy/preview.ts";
+import type { DeployEvent } from "../../apps/model/api/context.ts";
+import type { ApplyObjectResult } from "../../apps/model/api/objects.ts";
+import { keyOf, type Manifest, refOf } from "../../apps/model/objects/manifest.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { imageNamesOf } from "../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import type { PushResult } from "../images/push_image.ts";
 import { markDeployedBuilds, recordBuilds } from "./builds/history.ts";
 import { buildWithLocalDocker } from "./builds/local_docker.ts";

@@ -1,8 +1,9 @@
 /** Converts a project to the normalized form that `docker compose config` prints. */
-import { parseEnvFile, parseRawEnvFile } from "../../apps/compose/env_file.ts";
-import type { Project, ProjectFiles } from "../../apps/compose/project.ts";
-import { readService, type ServiceSpec } from "../../apps/compose/service_spec.ts";
-import type { YamlMapping } from "../../apps/compose/short_syntax.ts";
+
+import type { Project, ProjectFiles } from "../../apps/compose/project/project.ts";
+import { readService, type ServiceSpec } from "../../apps/compose/project/service_spec.ts";
+import { parseEnvFile, parseRawEnvFile } from "../../apps/compose/syntax/env_file.ts";
+import type { YamlMapping } from "../../apps/compose/syntax/short_syntax.ts";
 import { isRecord } from "../../lib/record.ts";
 
 export const serviceSpec = ({ services }: Project, name: string) => readService(name, services[name] ?? {}, () => {});

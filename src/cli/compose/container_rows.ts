@@ -1,7 +1,7 @@
 /** Builds the rows of `wherry compose ps`, using the same field names and wording as Docker Compose. */
 
-import { isFinished, isStopped } from "../../apps/deploy/execute/stopped.ts";
-import { closedTargetPort } from "../../apps/deploy/record/exposure.ts";
+import { closedTargetPort } from "../../apps/model/objects/exposure.ts";
+import { isFinished, isStopped } from "../../apps/model/objects/stopped.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { publishedPortsOf } from "../../wherry_api/networking/held_ports.ts";

@@ -2,7 +2,7 @@
  * Converts the containers of a Compose project's pods to the states and replica numbers that Docker Compose reports.
  */
 
-import { objectName } from "../../apps/compose/names.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
 import { readList } from "../../client/rest/object.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";

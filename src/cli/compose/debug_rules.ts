@@ -1,13 +1,13 @@
 /** Adds to a project's bundle what its files on the user's disk say about debugging. */
 import { posix } from "node:path";
 import type { ConvertedProject } from "../../apps/compose/objects.ts";
-import { surveyBuilds } from "../../apps/deploy/builds/untracked/selection.ts";
-import type { Bundle } from "../../apps/deploy/bundle.ts";
-import { examineDebugging } from "../../apps/deploy/debugging/examine.ts";
+import { surveyBuilds } from "../../apps/load/builds/untracked/selection.ts";
+import { examineDebugging } from "../../apps/load/debugging/examine.ts";
+import type { Bundle } from "../../apps/model/bundle.ts";
 import { diskBuildFiles } from "../builds/disk_files.ts";
+import { IgnoredFiles } from "../builds/ignored_files.ts";
 import type { Cli } from "../cli.ts";
-import { IgnoredFiles } from "../deploy/ignored_files.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import type { TargetWithFiles } from "./target.ts";
 
 interface LoadedProject {

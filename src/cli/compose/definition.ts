@@ -1,17 +1,17 @@
 /** Finds and reads a Compose project's files, following the same rules as Docker Compose. */
 
-import { ComposeError } from "../../apps/compose/compose_error.ts";
-import type { BuiltImages, EarlierChoices } from "../../apps/compose/context.ts";
 import { usesProcfile } from "../../apps/compose/dockerfile_app.ts";
-import { parseEnvFile } from "../../apps/compose/env_file.ts";
-import { composeFileNames, overrideFileNames } from "../../apps/compose/file_names.ts";
-import { normalisedProjectName } from "../../apps/compose/namespace.ts";
-import type { Project, Source } from "../../apps/compose/project.ts";
-import { type AppFiles, envFilesOf, type ProjectChoices, readAppProject } from "../../apps/deploy/read/app_project.ts";
-import type { TreeFiles } from "../../apps/deploy/read/tree_files.ts";
-import type { Owner } from "../../apps/deploy/record/record.ts";
-import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
-import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
+import { normalisedProjectName } from "../../apps/compose/project/namespace.ts";
+import type { Project, Source } from "../../apps/compose/project/project.ts";
+import type { BuiltImages, EarlierChoices } from "../../apps/compose/service/context.ts";
+import { ComposeError } from "../../apps/compose/syntax/compose_error.ts";
+import { parseEnvFile } from "../../apps/compose/syntax/env_file.ts";
+import { composeFileNames, overrideFileNames } from "../../apps/compose/syntax/file_names.ts";
+import { type AppFiles, envFilesOf, type ProjectChoices, readAppProject } from "../../apps/load/read/app_project.ts";
+import type { TreeFiles } from "../../apps/load/read/tree_files.ts";
+import type { Owner } from "../../apps/model/record/record.ts";
+import type { AppDefinition } from "../../apps/model/settings/definition.ts";
+import type { SavedSettings } from "../../apps/model/settings/schema.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf, splitPathList } from "../path.ts";
 import { projectFiles } from "./files.ts";

@@ -3,16 +3,16 @@
  * kubectl-style output.
  */
 
-import type { DeployEvent } from "../../apps/deploy/context.ts";
-import type { ObjectRef } from "../../apps/deploy/manifest.ts";
-import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
-import { isWritableBindMount } from "../../apps/deploy/record/record.ts";
-import { readRecord } from "../../apps/deploy/record/store.ts";
-import { previewRemoval } from "../../apps/deploy/remove.ts";
+import { previewRemoval } from "../../apps/deploy/lifecycle/remove.ts";
+import type { DeployEvent } from "../../apps/model/api/context.ts";
+import type { ObjectRef } from "../../apps/model/objects/manifest.ts";
+import { isWritableBindMount } from "../../apps/model/record/record.ts";
+import { readRecord } from "../../apps/model/record/store.ts";
+import type { RemovalRequest } from "../../apps/plan/facts/plan.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import { listOneOffContainers } from "./containers.ts";
 import type { ComposeDeployment } from "./deployment.ts";
 import { withAllowFlagHints } from "./hazards.ts";

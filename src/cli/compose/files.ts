@@ -1,13 +1,13 @@
 import { posix } from "node:path";
-import type { LocalDirectories, LocalFile } from "../../apps/compose/context.ts";
-import type { ProjectFiles } from "../../apps/compose/project.ts";
-import type { HostOrigin } from "../../apps/deploy/settings/definition.ts";
+import type { ProjectFiles } from "../../apps/compose/project/project.ts";
+import type { LocalDirectories, LocalFile } from "../../apps/compose/service/context.ts";
+import type { HostOrigin } from "../../apps/model/settings/definition.ts";
 import { DiskError } from "../../env/disk.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { decodeWithBom } from "../../lib/windows/text.ts";
+import { checkoutOf } from "../builds/checkout.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "../client/local_node_name.ts";
-import { checkoutOf } from "../laptop/checkout.ts";
 
 export function projectFiles(cli: Cli): ProjectFiles {
   const { env, replacedFiles } = cli;

@@ -1,7 +1,7 @@
 /** Tells the owner where the rules in DOCKER-USER no longer protect an app as they did with Docker. */
 
-import type { Manifest } from "../../apps/deploy/manifest.ts";
-import type { Preview } from "../../apps/deploy/preview.ts";
+import type { Preview } from "../../apps/check/preview.ts";
+import type { Manifest } from "../../apps/model/objects/manifest.ts";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";

@@ -1,5 +1,5 @@
 /** Keeps commands in a fork from moving Docker tags, which all apps on a node share. */
-import { findFork } from "../../apps/deploy/fork/find.ts";
+import { findFork } from "../../apps/model/record/find_fork.ts";
 import type { Cli } from "../cli.ts";
 
 export const isInFork = async (cli: Cli, namespace: string): Promise<boolean> =>

@@ -1,8 +1,8 @@
 /** Reads the Compose files among the `-f` arguments of `apply`, `delete` and the other kubectl commands. */
 
-import { ComposeError } from "../../apps/compose/compose_error.ts";
-import type { ComposedObject } from "../../apps/compose/context.ts";
-import type { Source } from "../../apps/compose/project.ts";
+import type { Source } from "../../apps/compose/project/project.ts";
+import type { ComposedObject } from "../../apps/compose/service/context.ts";
+import { ComposeError } from "../../apps/compose/syntax/compose_error.ts";
 import { textsOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";

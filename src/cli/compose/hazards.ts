@@ -4,11 +4,11 @@
  */
 
 import { Option } from "@commander-js/extra-typings";
-import { DeployError, HazardError } from "../../apps/deploy/context.ts";
-import { closingHazardId, type Hazard } from "../../apps/deploy/plan/hazard.ts";
-import type { Preview } from "../../apps/deploy/preview.ts";
+import type { Preview } from "../../apps/check/preview.ts";
 import { RehearsalError } from "../../apps/deploy/rehearsal/rehearse.ts";
 import { noUndoHazardId } from "../../apps/deploy/rehearsal/undo.ts";
+import { DeployError, HazardError } from "../../apps/model/api/context.ts";
+import { closingHazardId, type Hazard } from "../../apps/model/objects/hazard.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { isUsedByBuild } from "../builds/untracked_files.ts";
 import type { Cli } from "../cli.ts";

@@ -1,6 +1,6 @@
 /** Helpers for the commands that stop, start and watch a project's services. */
 
-import { isFinished, isStopped } from "../../apps/deploy/execute/stopped.ts";
+import { isFinished, isStopped } from "../../apps/model/objects/stopped.ts";
 import { hasCompleted } from "../../wherry_api/deploy/compose_settings.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { composeServiceLabel } from "../../wherry_api/storage/image_volumes.ts";

@@ -1,6 +1,6 @@
 /** Prints the logs of a project's containers, and prefixes each line with the service name. */
 
-import { objectName } from "../../apps/compose/names.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { rfc3339, sleep, withinTime } from "../../env/clock.ts";
@@ -10,9 +10,9 @@ import { logRemovedText } from "../../kinds/core/pod/waiting_container.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isUnwritten } from "../../wherry_api/metrics/logs.ts";
-import { gapText, searchLogs } from "../apps/log_search.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
+import { gapText, searchLogs } from "../output/log_search.ts";
 import { type Container, listContainers, type ServiceSelection } from "./containers.ts";
 import { haveAllExited } from "./lifecycle.ts";
 import type { TargetProject } from "./target.ts";

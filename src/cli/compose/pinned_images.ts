@@ -2,11 +2,11 @@
  * Finds the images that a Compose project's workloads currently run, so that restarting them does not switch to a newer
  * image with the same tag (see deploy/execute/pinned_images.ts).
  */
-import { type InspectImage, inspectThroughApi, pinnedImages } from "../../apps/deploy/execute/pinned_images.ts";
-import type { LiveObject } from "../../apps/deploy/manifest.ts";
+import { type InspectImage, inspectThroughApi, pinnedImages } from "../../apps/apply/workloads/pinned_images.ts";
+import type { LiveObject } from "../../apps/model/objects/manifest.ts";
 import { sourceRepositoriesOf } from "../../lib/images/inspection.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import { inspectImage } from "../images/docker_hosts.ts";
 import { listContainers, specOf } from "./containers.ts";
 import { workloadNameOf } from "./lifecycle.ts";

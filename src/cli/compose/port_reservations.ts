@@ -4,7 +4,7 @@
  * and then starts it in Wherry, the project would have to wait that long for its ports.
  */
 
-import type { Manifest } from "../../apps/deploy/manifest.ts";
+import type { Manifest } from "../../apps/model/objects/manifest.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readObject } from "../../client/rest/object.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";

@@ -1,15 +1,15 @@
 /** Waits until a project's services are running or healthy, with Compose's conditions on top of the one judge. */
 
-import { objectName } from "../../apps/compose/names.ts";
-import { durationSeconds } from "../../apps/compose/units.ts";
-import { refOf } from "../../apps/deploy/manifest.ts";
-import { comparePorts, noBaseline } from "../../apps/deploy/readiness/baseline.ts";
-import { readinessOf } from "../../apps/deploy/readiness/judge.ts";
-import { readSite } from "../../apps/deploy/readiness/site.ts";
-import { type LiveWorkload, readWorkloads } from "../../apps/deploy/readiness/workloads.ts";
-import { readAppliedReleases } from "../../apps/deploy/releases/ledger.ts";
-import { unattendedTimeoutMs } from "../../apps/deploy/trial/driver.ts";
-import { judgeTrial } from "../../apps/deploy/trial/rules.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import { durationSeconds } from "../../apps/compose/syntax/units.ts";
+import { unattendedTimeoutMs } from "../../apps/judge/trial/driver.ts";
+import { judgeTrial } from "../../apps/judge/trial/rules.ts";
+import { refOf } from "../../apps/model/objects/manifest.ts";
+import { comparePorts, noBaseline } from "../../apps/model/readiness/baseline.ts";
+import { readinessOf } from "../../apps/model/readiness/judge.ts";
+import { readSite } from "../../apps/model/readiness/site.ts";
+import { type LiveWorkload, readWorkloads } from "../../apps/model/readiness/workloads.ts";
+import { readAppliedReleases } from "../../apps/model/releases/ledger.ts";
 import { sleep } from "../../env/clock.ts";
 import { serviceCommand } from "../../health/diagnosis/command_text.ts";
 import { fieldOf } from "../../lib/record.ts";

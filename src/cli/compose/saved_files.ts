@@ -3,22 +3,22 @@
  * they see neither this host's disk nor its shell.
  */
 
-import type { BuiltImages } from "../../apps/compose/context.ts";
-import { databaseImagesIn } from "../../apps/deploy/compose/earlier_choices.ts";
-import { readInThisProcess } from "../../apps/deploy/load/resolve_bundle.ts";
-import { appFilesOf } from "../../apps/deploy/read/compose.ts";
-import { selectInput } from "../../apps/deploy/read/select.ts";
-import { generateFor } from "../../apps/deploy/read/source_code.ts";
-import { TreeFiles } from "../../apps/deploy/read/tree_files.ts";
-import { readRecord } from "../../apps/deploy/record/store.ts";
-import { readReleases } from "../../apps/deploy/releases/ledger.ts";
-import { appliedReleases } from "../../apps/deploy/releases/release.ts";
+import type { BuiltImages } from "../../apps/compose/service/context.ts";
+import type { DeployRequest } from "../../apps/deploy/protocol/protocol.ts";
 import { loadRequest, savedRequestOf, toDeployInput } from "../../apps/deploy/route/load_request.ts";
-import type { DeployRequest } from "../../apps/deploy/route/protocol.ts";
-import { type ProjectRef, readSettings } from "../../apps/deploy/settings/saved.ts";
-import { readDefinition as readSavedDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { databaseImagesIn } from "../../apps/load/project/earlier_choices.ts";
+import { appFilesOf } from "../../apps/load/read/compose.ts";
+import { selectInput } from "../../apps/load/read/select.ts";
+import { generateFor } from "../../apps/load/read/source_code.ts";
+import { TreeFiles } from "../../apps/load/read/tree_files.ts";
+import { readInThisProcess } from "../../apps/load/resolve_bundle.ts";
+import { readRecord } from "../../apps/model/record/store.ts";
+import { readReleases } from "../../apps/model/releases/ledger.ts";
+import { appliedReleases } from "../../apps/model/releases/release.ts";
+import { type ProjectRef, readSettings } from "../../apps/model/settings/saved.ts";
+import { readDefinition as readSavedDefinition } from "../../apps/model/settings/stored_definition.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import { UsageError } from "../errors.ts";
 import { noFileError, type ProjectDefinition, readDefinition } from "./definition.ts";
 import type { ProjectFlags } from "./project_flags.ts";

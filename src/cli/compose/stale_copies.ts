@@ -1,10 +1,10 @@
 /** `compose restart` reads no files, but Docker Compose's containers see a changed secret or config after a restart. */
 
-import { resolvePath } from "../../apps/compose/project.ts";
-import { encodedFilesOf } from "../../apps/deploy/plan/copied_files.ts";
-import { withoutTrailingSlash } from "../../apps/deploy/record/services.ts";
-import { ignoreForbiddenOrNotFound, readRecord } from "../../apps/deploy/record/store.ts";
-import { containersOf } from "../../apps/deploy/record/workloads.ts";
+import { resolvePath } from "../../apps/compose/project/project.ts";
+import { containersOf } from "../../apps/model/objects/workloads.ts";
+import { withoutTrailingSlash } from "../../apps/model/record/services.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../../apps/model/record/store.ts";
+import { encodedFilesOf } from "../../apps/plan/volumes/copied_files.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";

@@ -1,13 +1,14 @@
 /** Implements `compose stop`, `start` and `restart`, and prints progress in Docker Compose's format. */
-import type { DeployContext } from "../../apps/deploy/context.ts";
-import { reportMissingImageVolumeData } from "../../apps/deploy/execute/outcome.ts";
-import type { RunRequest } from "../../apps/deploy/plan/plan.ts";
-import { recordedServicesOf } from "../../apps/deploy/record/services.ts";
-import { changeRunState, planRunStateOrThrow, type RunOptions } from "../../apps/deploy/stop_start.ts";
+
+import { reportMissingImageVolumeData } from "../../apps/apply/workloads/outcome.ts";
+import { changeRunState, planRunStateOrThrow, type RunOptions } from "../../apps/deploy/lifecycle/stop_start.ts";
+import type { DeployContext } from "../../apps/model/api/context.ts";
+import { recordedServicesOf } from "../../apps/model/record/services.ts";
+import type { RunRequest } from "../../apps/plan/facts/plan.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
+import { checkNotWrittenByDocker } from "./docker_project.ts";
 import { withAllowFlagHints } from "./hazards.ts";
-import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { reportStep } from "./lifecycle.ts";
 import { findImagesToPin } from "./pinned_images.ts";
 import { awaitWorkloads, startTimeoutMs } from "./readiness.ts";

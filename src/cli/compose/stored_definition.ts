@@ -1,12 +1,12 @@
 /** Collects the files and values that a project's conversion has used on this host, for the release to store. */
 
 import { posix } from "node:path";
-import type { BuiltImages, LocalDirectories, MountSource } from "../../apps/compose/context.ts";
-import { variableAliasesIn } from "../../apps/compose/coolify.ts";
-import { parseEnvFile } from "../../apps/compose/env_file.ts";
-import type { Project, ProjectFiles } from "../../apps/compose/project.ts";
-import { mainDomainVariables } from "../../apps/compose/template/main_domain.ts";
-import type { ConvertedApp } from "../../apps/deploy/read/convert.ts";
+import { variableAliasesIn } from "../../apps/compose/project/coolify.ts";
+import { mainDomainVariables } from "../../apps/compose/project/main_domain.ts";
+import type { Project, ProjectFiles } from "../../apps/compose/project/project.ts";
+import type { BuiltImages, LocalDirectories, MountSource } from "../../apps/compose/service/context.ts";
+import { parseEnvFile } from "../../apps/compose/syntax/env_file.ts";
+import type { ConvertedApp } from "../../apps/load/read/convert.ts";
 import {
   AppDefinition,
   type HostOrigin,
@@ -14,7 +14,7 @@ import {
   type StoredFile,
   toStoredFile,
   withoutBuildValues,
-} from "../../apps/deploy/settings/definition.ts";
+} from "../../apps/model/settings/definition.ts";
 import { listAt } from "../../lib/record.ts";
 import type { ProjectDefinition } from "./definition.ts";
 import type { TargetWithFiles } from "./target.ts";
@@ -124,7 +124,7 @@ async function usedEnvironment(
   { services }: ConvertedApp,
   texts: ReadonlyMap<string, string>,
 ): Promise<Record<string, string>> {
-  const { variablesIn } = await import("../../apps/deploy/read/variables.ts");
+  const { variablesIn } = await import("../../apps/load/read/variables.ts");
   const dotEnvPath = `${project.directory}/.env`;
   const inDotEnv = ignoresDotEnv ? {} : parseEnvFile(texts.get(dotEnvPath) ?? "", dotEnvPath, project.environment);
   const usesHome = [...texts.values()].some((text) => text.includes("~"));

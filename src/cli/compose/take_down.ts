@@ -1,22 +1,22 @@
 /** Removes a Compose project or some of its services. Used by `down`, `wait`, `up -V`, `import` and `delete -f`. */
 
-import { objectName } from "../../apps/compose/names.ts";
-import type { Project } from "../../apps/compose/project.ts";
-import type { DeployContext } from "../../apps/deploy/context.ts";
-import { refOf } from "../../apps/deploy/manifest.ts";
-import { removeAndWait } from "../../apps/deploy/objects.ts";
-import type { RemovalRequest } from "../../apps/deploy/plan/plan.ts";
-import { skipsTrash } from "../../apps/deploy/plan/removal.ts";
-import { gracePeriodProblems } from "../../apps/deploy/plan/run_state.ts";
-import type { Preview } from "../../apps/deploy/preview.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
-import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
-import { applyRemoval, previewRemoval } from "../../apps/deploy/remove.ts";
+import type { Preview } from "../../apps/check/preview.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import type { Project } from "../../apps/compose/project/project.ts";
+import { applyRemoval, previewRemoval } from "../../apps/deploy/lifecycle/remove.ts";
+import type { DeployContext } from "../../apps/model/api/context.ts";
+import { removeAndWait } from "../../apps/model/api/objects.ts";
+import { refOf } from "../../apps/model/objects/manifest.ts";
+import { isComposeWorkloadKind } from "../../apps/model/objects/workloads.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
+import type { RemovalRequest } from "../../apps/plan/facts/plan.ts";
+import { skipsTrash } from "../../apps/plan/removal.ts";
+import { gracePeriodProblems } from "../../apps/plan/run_state.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import { ExitError } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
 import { rememberCurrentImages } from "./builds/history.ts";

@@ -1,18 +1,22 @@
 /** Locates the Compose project that a command refers to: its exact name and its namespace. */
 
-import { objectName } from "../../apps/compose/names.ts";
-import { normalisedProjectName, projectNameAnnotation, projectNamespace } from "../../apps/compose/namespace.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import {
+  normalisedProjectName,
+  projectNameAnnotation,
+  projectNamespace,
+} from "../../apps/compose/project/namespace.ts";
+import { loadOrGenerateValues } from "../../apps/load/generated_values.ts";
 import {
   findNamespaceWithRecord,
   findProjectNamespace,
   projectNameIn,
-} from "../../apps/deploy/compose/project_namespace.ts";
-import { DeployError } from "../../apps/deploy/context.ts";
-import { loadOrGenerateValues } from "../../apps/deploy/generated_values.ts";
-import { mainHostOf } from "../../apps/deploy/read/app_project.ts";
-import { dockerfileAppVariables } from "../../apps/deploy/read/generated.ts";
-import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
-import type { SavedSettings } from "../../apps/deploy/settings/schema.ts";
+} from "../../apps/load/project/project_namespace.ts";
+import { mainHostOf } from "../../apps/load/read/app_project.ts";
+import { dockerfileAppVariables } from "../../apps/load/read/generated.ts";
+import { DeployError } from "../../apps/model/api/context.ts";
+import { appsDeployedFrom, readSettings } from "../../apps/model/settings/saved.ts";
+import type { SavedSettings } from "../../apps/model/settings/schema.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { describeError } from "../../env/log.ts";
@@ -155,7 +159,7 @@ export async function withGeneratedValues(cli: Cli, target: TargetWithFiles): Pr
   const isYaml = (path: string) => definition.paths.includes(path) || /\.ya?ml$/.test(path);
   const texts = [...definition.readTexts].flatMap(([path, text]) => (!dockerfile && isYaml(path) ? text : []));
   if (passwords.length === 0 && !texts.some((text) => text.includes("SERVICE_"))) return target;
-  const { variablesIn } = await import("../../apps/deploy/read/variables.ts");
+  const { variablesIn } = await import("../../apps/load/read/variables.ts");
   const { api } = await cli.session();
   const variables = variablesIn(texts, "", mainHostOf(definition.settings));
   const { environment, mainDomain } = definition.fullProject;

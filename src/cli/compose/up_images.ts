@@ -1,14 +1,14 @@
 /** Pulls and builds images for `up` and `run`, as Compose does before it changes a container. */
 
 import { Option } from "@commander-js/extra-typings";
-import { imageOf } from "../../apps/compose/container.ts";
-import { type ServiceBuild, shortImageName } from "../../apps/compose/service_builds.ts";
-import { inspectThroughApi } from "../../apps/deploy/execute/pinned_images.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+import { inspectThroughApi } from "../../apps/apply/workloads/pinned_images.ts";
+import { imageOf } from "../../apps/compose/pods/container.ts";
+import { type ServiceBuild, shortImageName } from "../../apps/compose/pods/service_builds.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
 import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import { type DockerHost, inspectImage, nodeDockerHosts } from "../images/docker_hosts.ts";
 import { showNotices, warningOf } from "../output/events.ts";
 import { type BuilderFlags, buildAndRecord } from "./builds/builder.ts";

@@ -1,9 +1,9 @@
 /** Prints where a deployed app can be reached. */
 
-import type { Bundle } from "../../apps/deploy/bundle.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
-import { isKind } from "../../apps/deploy/record/workloads.ts";
-import { urlsOf } from "../../apps/deploy/urls.ts";
+import type { Bundle } from "../../apps/model/bundle.ts";
+import { isKind } from "../../apps/model/objects/workloads.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
+import { urlsOf } from "../../apps/model/urls.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { ipv4OnlyPortsOf, ipv6Annotation, ipv6ChoiceOf } from "../../kinds/core/service/annotations.ts";
@@ -15,7 +15,7 @@ import { localPortsOf, loopbackAddress } from "../../wherry_api/networking/local
 import { type HostReport, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
 import { type Notice, showNotices, warningOf } from "../output/events.ts";
-import { reportPendingCertificates } from "./pending_certificates.ts";
+import { reportPendingCertificates } from "../output/pending_certificates.ts";
 
 export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
   const { api } = await cli.session();

@@ -1,12 +1,12 @@
 /** Reads an invited user's checkout with the app's own values and files in place of theirs. See DESIGN.md. */
-import { readRecord } from "../../apps/deploy/record/store.ts";
-import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
+import { readRecord } from "../../apps/model/record/store.ts";
+import type { AppDefinition } from "../../apps/model/settings/definition.ts";
 import { isCiJob } from "../access/own_role.ts";
+import { IgnoredFiles } from "../builds/ignored_files.ts";
 import type { Cli } from "../cli.ts";
+import { privateFilesOf, withDeployedEnv } from "../compose/builds/deployed_env.ts";
 import type { ProjectDefinition } from "../compose/definition.ts";
 import type { TargetProject, TargetWithFiles } from "../compose/target.ts";
-import { privateFilesOf, withDeployedEnv } from "./deployed_env.ts";
-import { IgnoredFiles } from "./ignored_files.ts";
 import { KeptMounts } from "./kept_mounts.ts";
 import { readLiveFiles } from "./live_files.ts";
 

@@ -1,13 +1,13 @@
 /** Finds the app's version of a mount's source: in its release, or on the server. Paths are those of the checkout. */
 import { posix } from "node:path";
-import type { LocalFile, MountSource } from "../../apps/compose/context.ts";
-import { DeployError } from "../../apps/deploy/context.ts";
-import { TreeFiles } from "../../apps/deploy/read/tree_files.ts";
-import { type AppDefinition, toFileTree } from "../../apps/deploy/settings/definition.ts";
+import type { LocalFile, MountSource } from "../../apps/compose/service/context.ts";
+import { TreeFiles } from "../../apps/load/read/tree_files.ts";
+import { DeployError } from "../../apps/model/api/context.ts";
+import { type AppDefinition, toFileTree } from "../../apps/model/settings/definition.ts";
 import { describeError } from "../../env/log.ts";
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
+import type { IgnoredFiles } from "../builds/ignored_files.ts";
 import { absolutePath } from "../path.ts";
-import type { IgnoredFiles } from "./ignored_files.ts";
 import type { LiveFile, ServiceMount } from "./live_files.ts";
 
 export interface DeployedInput {

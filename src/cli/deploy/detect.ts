@@ -1,20 +1,20 @@
 /** Finds out what `wherry deploy` should deploy from a directory. */
 import { posix } from "node:path";
 import { withoutIgnored } from "../../apps/builds/context/without_ignored.ts";
-import { normalisedProjectName } from "../../apps/compose/namespace.ts";
-import { DeployError } from "../../apps/deploy/context.ts";
-import { isReadByGenerator, languageByMarker, localEnvFiles } from "../../apps/deploy/generate/source_tree.ts";
-import { limits } from "../../apps/deploy/input_limits.ts";
-import type { FileTree, TreeFile } from "../../apps/deploy/read/input.ts";
-import { type Selection, selectInput } from "../../apps/deploy/read/select.ts";
-import { adviceFor, findSourceCode } from "../../apps/deploy/read/source_code.ts";
-import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
+import { normalisedProjectName } from "../../apps/compose/project/namespace.ts";
+import { isReadByGenerator, languageByMarker, localEnvFiles } from "../../apps/dockerfiles/recipe/source_tree.ts";
+import { type Selection, selectInput } from "../../apps/load/read/select.ts";
+import { adviceFor, findSourceCode } from "../../apps/load/read/source_code.ts";
+import { DeployError } from "../../apps/model/api/context.ts";
+import type { FileTree, TreeFile } from "../../apps/model/deploy_input.ts";
+import { limits } from "../../apps/model/objects/input_limits.ts";
+import { appsDeployedFrom, readSettings } from "../../apps/model/settings/saved.ts";
 import { diskBuildFiles } from "../builds/disk_files.ts";
 import type { Cli } from "../cli.ts";
 import { findTarget } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
+import { printableLines } from "../output/printable_lines.ts";
 import { absolutePath, baseName } from "../path.ts";
-import { printableLines } from "../printable_lines.ts";
 import type { DeployRequest } from "./settings.ts";
 
 export interface DetectedFiles extends Selection {

@@ -1,13 +1,13 @@
 /** Reviews what the flags of `wherry deploy` do to an app's domains. */
 
-import { isServedInFork, unservedDomainError } from "../../apps/deploy/fork/fit_bundle.ts";
-import { type NamedApp, withAutoHost } from "../../apps/deploy/settings/auto_host.ts";
-import { hostsOf } from "../../apps/deploy/settings/domains.ts";
-import type { ConversionSettings, SettingsChange } from "../../apps/deploy/settings/schema.ts";
+import { isServedInFork, unservedDomainError } from "../../apps/load/fork/fit_bundle.ts";
+import { type NamedApp, withAutoHost } from "../../apps/model/settings/auto_host.ts";
+import { hostsOf } from "../../apps/model/settings/domains.ts";
+import type { ConversionSettings, SettingsChange } from "../../apps/model/settings/schema.ts";
 import type { Fork } from "../../wherry_api/storage/fork.ts";
 import type { Cli } from "../cli.ts";
-import { domainChangeNotes } from "../domain_flags.ts";
 import { type Notice, showNotices } from "../output/events.ts";
+import { domainChangeNotes } from "../settings/domain_flags.ts";
 
 /** Returns the notes to print. Throws if the change adds a domain that the fork would not serve. */
 export function reviewDomainChange(

@@ -1,17 +1,17 @@
 /** Deploys an image for `wherry deploy --image`. It reads nothing from the current directory. */
 
-import { findFork } from "../../apps/deploy/fork/find.ts";
-import { readRecord } from "../../apps/deploy/record/store.ts";
 import { savedRequestOf } from "../../apps/deploy/route/load_request.ts";
-import { readSettings } from "../../apps/deploy/settings/saved.ts";
-import { mergeSettings, type Settings } from "../../apps/deploy/settings/schema.ts";
-import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { findFork } from "../../apps/model/record/find_fork.ts";
+import { readRecord } from "../../apps/model/record/store.ts";
+import { readSettings } from "../../apps/model/settings/saved.ts";
+import { mergeSettings, type Settings } from "../../apps/model/settings/schema.ts";
+import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
 import { imageAppFiles, imageOfApp, isImageReference } from "../../wherry_api/deploy/image_app.ts";
 import type { Cli } from "../cli.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
-import { printableLines } from "../printable_lines.ts";
+import { printableLines } from "../output/printable_lines.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
 import type { DeployedApp } from "./report.ts";
 import { deployFiles } from "./saved_app.ts";

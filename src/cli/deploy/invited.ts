@@ -1,14 +1,14 @@
 /** Deploys an invited user's checkout: their code, with the configuration that the app runs with. */
 
-import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
 import { isCiJob, requireRoleDeploy } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
-import { isCreatorsDirectory } from "../compose/invited.ts";
 import { resolveTarget } from "../compose/target.ts";
 import { withAppConfiguration } from "./app_configuration.ts";
 import type { DetectedFiles } from "./detect.ts";
 import { findProject, readWithoutSettings } from "./find_project.ts";
 import { findInvitedApp } from "./invited_app.ts";
+import { isCreatorsDirectory } from "./invited_project.ts";
 import { deployProject } from "./project.ts";
 import type { DeployedApp } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";

@@ -1,6 +1,6 @@
 /** Finds the app that an invited person means, if their checkout is not named after it. */
 import { posix } from "node:path";
-import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
 import { invitedApps } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import type { ProjectDefinition } from "../compose/definition.ts";

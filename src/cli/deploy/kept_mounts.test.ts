@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { realLocalFiles } from "../../env/real/fs/local_files.ts";
+import { IgnoredFiles } from "../builds/ignored_files.ts";
 import type { Cli } from "../cli.ts";
 import { filesOf } from "./deployed_files.ts";
-import { IgnoredFiles } from "./ignored_files.ts";
 import { KeptMounts } from "./kept_mounts.ts";
 
 const base = mkdtempSync(`${tmpdir()}/wherry-kept-`);

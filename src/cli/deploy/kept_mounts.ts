@@ -1,17 +1,17 @@
 /** Gives an invited user's deploy the app's own version of each mounted file that is not code. See DESIGN.md. */
 
 import { posix } from "node:path";
-import type { LocalDirectories, LocalFile, MountSource } from "../../apps/compose/context.ts";
+import type { LocalDirectories, LocalFile, MountSource } from "../../apps/compose/service/context.ts";
 import { placeholderFilePattern } from "../../apps/compose/volumes/binds.ts";
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
+import { checkoutOf } from "../builds/checkout.ts";
 import { isUsedByBuild } from "../builds/untracked_files.ts";
 import type { Cli } from "../cli.ts";
 import { localDirectories, readLocalFiles } from "../compose/files.ts";
 import { withFailure } from "../errors.ts";
-import { acceptsHazards, ask, canAskAboutHazards } from "../hazard_prompt.ts";
-import { checkoutOf } from "../laptop/checkout.ts";
 import { printable } from "../output/table.ts";
 import { absolutePath } from "../path.ts";
+import { acceptsHazards, ask, canAskAboutHazards } from "../settings/hazard_prompt.ts";
 import { shellQuote } from "../ssh.ts";
 import { byPath, DeployedFiles, type DeployedInput, filesOf, linksLoss, unreadLoss } from "./deployed_files.ts";
 import type { LiveFile, ServiceMount } from "./live_files.ts";

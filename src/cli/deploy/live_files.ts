@@ -1,5 +1,5 @@
 /** Reads the files that an app has now at a mount, because a server's may have changed since the last deploy. */
-import type { Mount } from "../../apps/compose/mounts.ts";
+import type { Mount } from "../../apps/compose/service/mounts.ts";
 import { readTar } from "../../lib/tar.ts";
 import { isWithin } from "../../wherry_api/storage/host_paths.ts";
 import type { Cli } from "../cli.ts";

@@ -1,18 +1,18 @@
 /** Applies a named set of manifests for `wherry deploy`. Unlike `wherry apply`, this records a release. */
 
-import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
-import { currentUser } from "../../apps/deploy/current_user.ts";
+import { type Preview, preview, withEdits } from "../../apps/check/preview.ts";
 import { deployApp } from "../../apps/deploy/deploy_app.ts";
-import { loadApp } from "../../apps/deploy/load/load_app.ts";
-import { readInThisProcess } from "../../apps/deploy/load/resolve_bundle.ts";
-import { type Preview, preview, withEdits } from "../../apps/deploy/preview.ts";
-import { noPullForManifests } from "../../apps/deploy/route/protocol.ts";
-import { toStoredFiles } from "../../apps/deploy/settings/definition.ts";
-import { isSet, settingNames } from "../../apps/deploy/settings/schema.ts";
-import { settingTable } from "../../apps/deploy/settings/table.ts";
+import { noPullForManifests } from "../../apps/deploy/protocol/protocol.ts";
+import { loadApp } from "../../apps/load/load_app.ts";
+import { readInThisProcess } from "../../apps/load/resolve_bundle.ts";
+import { fieldManagerForUser } from "../../apps/model/objects/change_author.ts";
+import { currentUser } from "../../apps/model/record/current_user.ts";
+import { toStoredFiles } from "../../apps/model/settings/definition.ts";
+import { isSet, settingNames } from "../../apps/model/settings/schema.ts";
+import { settingTable } from "../../apps/model/settings/table.ts";
 import type { Cli } from "../cli.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
-import { deployContext } from "../deploy_context.ts";
 import { UsageError } from "../errors.ts";
 import type { DetectedFiles } from "./detect.ts";
 import { type DeployedApp, printChanges } from "./report.ts";

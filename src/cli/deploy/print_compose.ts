@@ -2,25 +2,25 @@
 
 import { posix } from "node:path";
 import { dockerfileComposeFile } from "../../apps/compose/dockerfile_app.ts";
-import { normalisedProjectName } from "../../apps/compose/namespace.ts";
+import { normalisedProjectName } from "../../apps/compose/project/namespace.ts";
 import { djangoKey } from "../../apps/compose/source_code/frameworks.ts";
-import { databaseImagesIn } from "../../apps/deploy/compose/earlier_choices.ts";
-import { usesRollingUpdate } from "../../apps/deploy/plan/rolling_updates.ts";
-import { selectInput } from "../../apps/deploy/read/select.ts";
-import { generateFor } from "../../apps/deploy/read/source_code.ts";
-import { decodeText } from "../../apps/deploy/read/text.ts";
-import { readRecord } from "../../apps/deploy/record/store.ts";
-import { toFileTree } from "../../apps/deploy/settings/definition.ts";
-import { appsDeployedFrom, readSettings } from "../../apps/deploy/settings/saved.ts";
-import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { databaseImagesIn } from "../../apps/load/project/earlier_choices.ts";
+import { selectInput } from "../../apps/load/read/select.ts";
+import { generateFor } from "../../apps/load/read/source_code.ts";
+import { decodeText } from "../../apps/model/api/text.ts";
+import { readRecord } from "../../apps/model/record/store.ts";
+import { toFileTree } from "../../apps/model/settings/definition.ts";
+import { appsDeployedFrom, readSettings } from "../../apps/model/settings/saved.ts";
+import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
+import { usesRollingUpdate } from "../../apps/plan/rolling_updates.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import type { Cli } from "../cli.ts";
 import { findTarget } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
+import { printableLines } from "../output/printable_lines.ts";
 import { baseName } from "../path.ts";
-import { printableLines } from "../printable_lines.ts";
 import type { DeployRequest } from "./settings.ts";
 
 export async function printComposeFile(cli: Cli, request: DeployRequest): Promise<void> {

@@ -1,10 +1,10 @@
 /** Prints the Dockerfile that a deploy of a directory without one would use. */
 import { posix } from "node:path";
-import { generateFor } from "../../apps/deploy/read/source_code.ts";
-import { mergeSettings } from "../../apps/deploy/settings/schema.ts";
+import { generateFor } from "../../apps/load/read/source_code.ts";
+import { mergeSettings } from "../../apps/model/settings/schema.ts";
 import { describeError } from "../../env/log.ts";
 import type { Cli } from "../cli.ts";
-import { printableLines } from "../printable_lines.ts";
+import { printableLines } from "../output/printable_lines.ts";
 import { detectSourceCode, settingsOfDirectory } from "./detect.ts";
 import type { DeployRequest } from "./settings.ts";
 

@@ -1,14 +1,14 @@
 /** Checks, builds and applies a Compose project or a Dockerfile app for `wherry deploy`. */
 
-import type { BuiltImages } from "../../apps/compose/context.ts";
-import { objectName } from "../../apps/compose/names.ts";
-import type { BuiltServices } from "../../apps/deploy/builds/build_services.ts";
-import { type Preview, withEdits } from "../../apps/deploy/preview.ts";
-import { isClosedByLabels } from "../../apps/deploy/record/exposure.ts";
-import { readRecord } from "../../apps/deploy/record/store.ts";
+import { type Preview, withEdits } from "../../apps/check/preview.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import type { BuiltImages } from "../../apps/compose/service/context.ts";
+import { resolvePolicy } from "../../apps/deploy/policy/policy.ts";
 import { RehearsalError } from "../../apps/deploy/rehearsal/rehearse.ts";
-import { keepRehearsedSettings } from "../../apps/deploy/settings/pending.ts";
-import { resolvePolicy } from "../../apps/deploy/updates/policy.ts";
+import type { BuiltServices } from "../../apps/load/builds/build_services.ts";
+import { isClosedByLabels } from "../../apps/model/objects/exposure.ts";
+import { readRecord } from "../../apps/model/record/store.ts";
+import { keepRehearsedSettings } from "../../apps/model/settings/pending.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject } from "../../client/rest/object.ts";
 import { describeError } from "../../env/log.ts";
@@ -16,6 +16,7 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { noteOf, textsOf } from "../../wherry_api/deploy/note.ts";
 import { showBuilds } from "../builds/show_build.ts";
 import type { Cli } from "../cli.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
 import { selectProjectFiles } from "../compose/builds/untracked_files.ts";
@@ -26,16 +27,15 @@ import {
   deployServices,
   loadServices,
 } from "../compose/deployment.ts";
+import { warnOfDockerProject } from "../compose/docker_project.ts";
 import { withPlanHazards } from "../compose/hazards.ts";
-import { warnOfDockerProject } from "../compose/import/docker_project.ts";
 import { dockerHostsIfAllReachable } from "../compose/node_images.ts";
 import { projectExists, type TargetWithFiles } from "../compose/target.ts";
 import { planImages, prepareImages } from "../compose/up_images.ts";
-import { deployContext } from "../deploy_context.ts";
 import { withFailure } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
+import { printableLines } from "../output/printable_lines.ts";
 import { printable } from "../output/table.ts";
-import { printableLines } from "../printable_lines.ts";
 import { isAboutMounts, type KeptMounts } from "./kept_mounts.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";

@@ -1,13 +1,13 @@
 /** Prints the outcome of `wherry deploy`. */
 
-import { deploymentIdOf } from "../../apps/deploy/bundle.ts";
+import type { Preview } from "../../apps/check/preview.ts";
 import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
-import { keyOf, refOf } from "../../apps/deploy/manifest.ts";
-import type { Preview } from "../../apps/deploy/preview.ts";
-import { isComposeWorkloadKind } from "../../apps/deploy/record/workloads.ts";
-import { readReleases } from "../../apps/deploy/releases/ledger.ts";
-import { appliedReleases, savedLogsHint } from "../../apps/deploy/releases/release.ts";
-import { continuationText, failureDetails } from "../../apps/deploy/trial/conclusion.ts";
+import { continuationText, failureDetails } from "../../apps/judge/trial/conclusion.ts";
+import { deploymentIdOf } from "../../apps/model/bundle.ts";
+import { keyOf, refOf } from "../../apps/model/objects/manifest.ts";
+import { isComposeWorkloadKind } from "../../apps/model/objects/workloads.ts";
+import { readReleases } from "../../apps/model/releases/ledger.ts";
+import { appliedReleases, savedLogsHint } from "../../apps/model/releases/release.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import { legacyTextForOwner } from "../../wherry_api/deploy/legacy_text.ts";
@@ -16,7 +16,7 @@ import type { Cli } from "../cli.ts";
 import { ExitError, withFailure } from "../errors.ts";
 import { trustInternalCaHint } from "../objects/expose_host.ts";
 import { showNotices, warningOf } from "../output/events.ts";
-import { printableLines } from "../printable_lines.ts";
+import { printableLines } from "../output/printable_lines.ts";
 import { printAddresses } from "./addresses.ts";
 
 export interface DeployedApp {

@@ -1,17 +1,17 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
 
-import type { PolicyChange } from "../../apps/deploy/route/protocol.ts";
-import { hasEntry } from "../../apps/deploy/settings/entry_keys.ts";
-import type { ConversionSettings, SavedSettings } from "../../apps/deploy/settings/schema.ts";
+import type { PolicyChange } from "../../apps/deploy/protocol/protocol.ts";
+import { hasEntry } from "../../apps/model/settings/entry_keys.ts";
+import type { ConversionSettings, SavedSettings } from "../../apps/model/settings/schema.ts";
 import {
   appKindOf,
   mergeSettings,
   type SettingName,
   type SettingsChange,
   settingNames,
-} from "../../apps/deploy/settings/schema.ts";
-import { settingTable, settingTexts } from "../../apps/deploy/settings/table.ts";
-import { withNamedWeb } from "../../apps/deploy/settings/update_order.ts";
+} from "../../apps/model/settings/schema.ts";
+import { settingTable, settingTexts } from "../../apps/model/settings/table.ts";
+import { withNamedWeb } from "../../apps/model/settings/update_order.ts";
 import { quoted } from "../../health/diagnosis/command_text.ts";
 import { isRecord } from "../../lib/record.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";

@@ -1,14 +1,14 @@
 /** Deploys a template's files for `wherry deploy --template`. It reads nothing from the current directory. */
 
-import { templateFileOf } from "../../apps/compose/template/header.ts";
-import { HazardError } from "../../apps/deploy/context.ts";
-import { readRecord } from "../../apps/deploy/record/store.ts";
+import { editsOf } from "../../apps/check/edits.ts";
+import { templateFileOf } from "../../apps/compose/project/header.ts";
+import type { DeployRequest as FilesRequest } from "../../apps/deploy/protocol/protocol.ts";
 import { savedRequestOf } from "../../apps/deploy/route/load_request.ts";
-import type { DeployRequest as FilesRequest } from "../../apps/deploy/route/protocol.ts";
-import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
-import { editsOf } from "../../apps/deploy/settings/edits.ts";
-import { mergeSettings, type SettingsChange } from "../../apps/deploy/settings/schema.ts";
-import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { HazardError } from "../../apps/model/api/context.ts";
+import { readRecord } from "../../apps/model/record/store.ts";
+import type { AppDefinition } from "../../apps/model/settings/definition.ts";
+import { mergeSettings, type SettingsChange } from "../../apps/model/settings/schema.ts";
+import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
 import { movedToTemplate } from "../../apps/templates/newer_version.ts";
 import { composePath, type Template } from "../../apps/templates/protocol.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
@@ -16,11 +16,11 @@ import { toNamespaceText } from "../apps/find_app.ts";
 import type { Cli } from "../cli.ts";
 import { withAllowFlagHints } from "../compose/hazards.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
-import { domainChangeNotes, replacedDomain } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
-import { acceptsHazards, ask } from "../hazard_prompt.ts";
 import { showNotices, warningOf } from "../output/events.ts";
-import { printableLines } from "../printable_lines.ts";
+import { printableLines } from "../output/printable_lines.ts";
+import { domainChangeNotes, replacedDomain } from "../settings/domain_flags.ts";
+import { acceptsHazards, ask } from "../settings/hazard_prompt.ts";
 import { showLogin } from "../templates/login.ts";
 import { readTemplate } from "../templates/template_api.ts";
 import { withNamedHost } from "./domain_change.ts";

@@ -1,10 +1,10 @@
 /** Hands a release's trial to the server, and follows it until the app serves or has failed. */
 
 import type { App, FollowTrial } from "../../apps/deploy/deploy_app.ts";
-import { withRetries } from "../../apps/deploy/retries.ts";
-import { type ApplyEvent, deployPath, operationIdParameter } from "../../apps/deploy/route/protocol.ts";
-import type { Conclusion } from "../../apps/deploy/trial/conclusion.ts";
-import { defaultTrialTimeoutMs, runTrial } from "../../apps/deploy/trial/run.ts";
+import { type ApplyEvent, deployPath, operationIdParameter } from "../../apps/deploy/protocol/protocol.ts";
+import { defaultTrialTimeoutMs, runTrial } from "../../apps/judge/rollback/follow_trial.ts";
+import type { Conclusion } from "../../apps/judge/trial/conclusion.ts";
+import { withRetries } from "../../apps/model/api/retries.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { nameSuffix } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -12,7 +12,7 @@ import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { composeContext } from "../compose/deployment.ts";
 import { showNotices } from "../output/events.ts";
-import { printableLines } from "../printable_lines.ts";
+import { printableLines } from "../output/printable_lines.ts";
 import type { DeployRequest } from "./settings.ts";
 
 export function trialOnServer(

@@ -1,4 +1,4 @@
-import { lastAppliedAnnotation } from "../../apps/deploy/patch/last_applied.ts";
+import { lastAppliedAnnotation } from "../../apps/model/patch/last_applied.ts";
 import type { AnyMeta } from "../../client/rest/object.ts";
 
 /** Formats a time as kubectl does, in RFC 1123 with a numeric zone: "Mon, 23 Nov 2026 22:05:00 +0000". */

@@ -1,7 +1,7 @@
 /** Collects the findings that need an app's saved files or settings. */
-import { parseRecord } from "../../apps/deploy/record/store.ts";
-import { readSettings } from "../../apps/deploy/settings/saved.ts";
-import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { parseRecord } from "../../apps/model/record/store.ts";
+import { readSettings } from "../../apps/model/settings/saved.ts";
+import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import type { Cli } from "../cli.ts";

@@ -1,5 +1,5 @@
 /** Finds the apps whose image Wherry generated before it turned debugging off. */
-import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
+import type { DeploymentRecord } from "../../apps/model/record/record.ts";
 import { namespaceToName, wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 

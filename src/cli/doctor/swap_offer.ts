@@ -11,8 +11,8 @@ import { formatCapacity } from "../../lib/byte_size.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
 import type { Cli } from "../cli.ts";
 import { formatError } from "../errors.ts";
+import { serverOnlyError } from "../help/server_only.ts";
 import { textWidth, wrapText } from "../output/word_wrap.ts";
-import { serverOnlyError } from "../server_only.ts";
 import { readMembers } from "../status/members.ts";
 import type { Ask } from "./auto_fix.ts";
 

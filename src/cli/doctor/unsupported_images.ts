@@ -1,7 +1,7 @@
 /** Finds the apps from built-in templates whose image gets no more security fixes. */
-import { templateFileOf, withTemplateName } from "../../apps/compose/template/header.ts";
-import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
-import type { ProjectRef } from "../../apps/deploy/settings/saved.ts";
+import { templateFileOf, withTemplateName } from "../../apps/compose/project/header.ts";
+import type { AppDefinition } from "../../apps/model/settings/definition.ts";
+import type { ProjectRef } from "../../apps/model/settings/saved.ts";
 import { builtInTemplates } from "../../apps/templates/catalog.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";

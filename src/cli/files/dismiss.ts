@@ -1,6 +1,6 @@
 /** `wherry files --dismiss` and `--undismiss`. */
 import { posix } from "node:path";
-import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { visibleText } from "../../apps/check/outside_data/advice.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { type FilesTarget, filesRequest, isWithin } from "../../wherry_api/storage/app_files_api.ts";
 import type { Cli } from "../cli.ts";

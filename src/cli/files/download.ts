@@ -1,6 +1,6 @@
 /** `wherry files --to`. A container chooses the names, so only new files in a new directory are written. */
 import { createHash } from "node:crypto";
-import { gapText, visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { gapText, visibleText } from "../../apps/check/outside_data/advice.ts";
 import { deserializeError } from "../../cluster/rpc/wire.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";

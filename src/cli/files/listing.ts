@@ -1,5 +1,5 @@
 /** Formats the list of `wherry files`. */
-import { gapText, visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { gapText, visibleText } from "../../apps/check/outside_data/advice.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { type FileSet, isDataFile, type WrittenFile } from "../../wherry_api/storage/app_files.ts";

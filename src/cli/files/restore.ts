@@ -1,6 +1,6 @@
 /** `wherry files --restore`: shows the server's plan, asks what it leaves open, and runs it. */
 import { posix } from "node:path";
-import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { visibleText } from "../../apps/check/outside_data/advice.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
@@ -16,7 +16,7 @@ import {
 } from "../../wherry_api/storage/restore_files_api.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError, UsageError } from "../errors.ts";
-import { ask } from "../hazard_prompt.ts";
+import { ask } from "../settings/hazard_prompt.ts";
 import { earlierHint, rethrowPlainly } from "./select.ts";
 
 export interface RestoreFlags {

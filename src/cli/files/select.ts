@@ -1,5 +1,5 @@
 /** Finds the app that `wherry files` is about, and asks for its files. */
-import { projectNamespace } from "../../apps/compose/namespace.ts";
+import { projectNamespace } from "../../apps/compose/project/namespace.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { FileListing, type FilesTarget, filesRequest } from "../../wherry_api/storage/app_files_api.ts";
 import { findApp, lookUpApp } from "../apps/find_app.ts";

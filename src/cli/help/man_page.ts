@@ -1,4 +1,4 @@
-import type { CommandEntry } from "../command_table/entry.ts";
+import type { CommandEntry } from "../command_entry.ts";
 import { commandSections, globalFlagSection } from "./pages.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { commandTable } from "../command_table.ts";
+import { commandTable } from "../command_table/all.ts";
 import { unsupportedKubectlFlags } from "../kubectl_exceptions.ts";
 import { commandSections, commandsOutsideTable } from "./pages.ts";
 

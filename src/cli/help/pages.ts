@@ -1,7 +1,7 @@
 /** Builds the help pages of `wherry` and of the commands in the command table. */
 import type { Argument, CommandUnknownOpts, Option } from "@commander-js/extra-typings";
-import type { CommandEntry } from "../command_table/entry.ts";
-import { commandTable } from "../command_table.ts";
+import type { CommandEntry } from "../command_entry.ts";
+import { commandTable } from "../command_table/all.ts";
 import { globalOptions } from "../global_flags.ts";
 import { type HelpItem, type HelpPage, type HelpSection, withDefault } from "./render.ts";
 

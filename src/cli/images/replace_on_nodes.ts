@@ -1,5 +1,5 @@
-import { inspectThroughApi } from "../../apps/deploy/execute/pinned_images.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+import { inspectThroughApi } from "../../apps/apply/workloads/pinned_images.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
 import { readList } from "../../client/rest/object.ts";
 import { replaceImageOperation } from "../../data/volumes/groups/images.ts";
 import { describeError } from "../../env/log.ts";
@@ -8,7 +8,7 @@ import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
+import { deployContext } from "../client/deploy_context.ts";
 import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 import { isSameImage } from "./references.ts";
 

@@ -6,9 +6,9 @@ import { isRecord } from "../../lib/record.ts";
 import { decodeWithBom } from "../../lib/windows/text.ts";
 import type { OwnerLogin } from "../../wherry_api/access/owner_login.ts";
 import type { Cli } from "../cli.ts";
+import { caDataKey, type Kubeconfig, parseKubeconfig } from "../client/kubeconfig.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, splitPathList } from "../path.ts";
-import { caDataKey, type Kubeconfig, parseKubeconfig } from "./parse.ts";
 
 /**
  * The name of the kubeconfig context extension that stores the SSH login for the cluster's servers. Clients such as

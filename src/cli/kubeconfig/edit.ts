@@ -1,7 +1,7 @@
 import { goYaml } from "../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../cli.ts";
-import { readKubeconfig } from "../session.ts";
-import { type Kubeconfig, parseKubeconfig } from "./parse.ts";
+import { type Kubeconfig, parseKubeconfig } from "../client/kubeconfig.ts";
+import { readKubeconfig } from "../client/session.ts";
 
 export interface LoadedKubeconfig {
   readonly path: string;

@@ -11,10 +11,10 @@ import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { OwnerLogin, OwnerLoginRequest } from "../../wherry_api/access/owner_login.ts";
 import { ownerLoginPath } from "../../wherry_api/access/routes.ts";
 import type { Cli } from "../cli.ts";
+import { caDataKey, type Kubeconfig, parseKubeconfig } from "../client/kubeconfig.ts";
+import { openSession, readKubeconfig } from "../client/session.ts";
 import { UsageError } from "../errors.ts";
-import { openSession, readKubeconfig } from "../session.ts";
 import { readOutput, runOverSsh, shellQuote } from "../ssh.ts";
-import { caDataKey, type Kubeconfig, parseKubeconfig } from "./parse.ts";
 
 const LoginQuestion = OwnerLoginRequest.extend({
   /** Set if the context exists. If it belongs to another cluster, the server creates nothing. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { resolvePath } from "../../apps/compose/project.ts";
-import { toLongSyntax } from "../../apps/compose/short_syntax.ts";
-import { parseVolumeText } from "../../apps/deploy/settings/volume_text.ts";
+import { resolvePath } from "../../apps/compose/project/project.ts";
+import { toLongSyntax } from "../../apps/compose/syntax/short_syntax.ts";
+import { parseVolumeText } from "../../apps/model/settings/volume_text.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { realLocalFiles, sortedNames } from "../../env/real/fs/local_files.ts";
 import { toWindowsPath } from "../../lib/windows/path.ts";

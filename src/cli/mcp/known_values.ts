@@ -1,11 +1,11 @@
 /** Remembers the values of the apps' variables, to keep them out of results. */
-import { readStoredValues } from "../../apps/deploy/generated_values.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+import { readStoredValues } from "../../apps/load/generated_values.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
 import { lookUpSelection } from "../apps/selection.ts";
-import { listVariables } from "../apps/variables.ts";
 import type { Cli } from "../cli.ts";
 import { withLastKnownState } from "../client/last_known_state.ts";
+import { listVariables } from "../deploy/variables.ts";
 
 /** A log shows a value line by line, in JSON or in a URL, or only the password of a URL. */
 const formsOf = (value: string) => [

@@ -1,7 +1,7 @@
 /** Turns a command's output into a tool's result: masked, marked and limited in size. */
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { SecretMasker } from "../../lib/secret_masker.ts";
-import { CommandEvent, type ResultEvent } from "../output/event_schema.ts";
+import { CommandEvent, type ResultEvent } from "../event_schema.ts";
 import { printable } from "../output/table.ts";
 import type { OutputLine } from "./captured_command.ts";
 import type { Call, Tool } from "./tools.ts";

@@ -1,4 +1,4 @@
-import { threeWayPatch } from "../../apps/deploy/patch/three_way_patch.ts";
+import { threeWayPatch } from "../../apps/model/patch/three_way_patch.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import type { Container } from "../../kinds/core/pod/container.ts";
 import type { AnyKind } from "../../kinds/kind.ts";

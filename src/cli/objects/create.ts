@@ -1,4 +1,4 @@
-import { withLastApplied } from "../../apps/deploy/patch/last_applied.ts";
+import { withLastApplied } from "../../apps/model/patch/last_applied.ts";
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import type { AnyKind } from "../../kinds/kind.ts";

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { type Cascade, deleteObject as requestDeletion } from "../../apps/deploy/objects.ts";
+import { type Cascade, deleteObject as requestDeletion } from "../../apps/model/api/objects.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { kindSlashName, quotedName } from "../../client/rest/object.ts";
 import type { Cli } from "../cli.ts";

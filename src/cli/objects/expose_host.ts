@@ -1,9 +1,9 @@
 import {
   ingressOrServiceOutcome,
   ingressOrServiceTimeoutMs,
-} from "../../apps/deploy/execute/ingress_service_outcome.ts";
-import { awaitOutcome } from "../../apps/deploy/execute/outcome.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/deploy/record/store.ts";
+} from "../../apps/apply/workloads/ingress_service_outcome.ts";
+import { awaitOutcome } from "../../apps/apply/workloads/outcome.ts";
+import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readList, readObject } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";

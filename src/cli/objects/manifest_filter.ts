@@ -1,6 +1,6 @@
 /** The -l flag of the commands that read manifests. */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import type { Manifest } from "../../apps/deploy/manifest.ts";
+import type { Manifest } from "../../apps/model/objects/manifest.ts";
 import { describeError } from "../../env/log.ts";
 import { matchesLabels, parseLabelSelector } from "../../kinds/meta/label_selector.ts";
 import { isRecord } from "../../lib/record.ts";

@@ -1,6 +1,6 @@
-import { k3sKindAdvice } from "../../apps/deploy/k3s_kinds.ts";
-import type { Manifest } from "../../apps/deploy/manifest.ts";
-import { looksLikeComposeFile } from "../../apps/deploy/read/text.ts";
+import { looksLikeComposeFile } from "../../apps/model/api/text.ts";
+import { k3sKindAdvice } from "../../apps/model/objects/k3s_kinds.ts";
+import type { Manifest } from "../../apps/model/objects/manifest.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { DiskError } from "../../env/disk.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
@@ -192,7 +192,7 @@ const isUrl = (source: string) => /^https?:\/\//.test(source);
 
 async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncGenerator<[string, string]> {
   if (cli.flags.isKustomization) {
-    const { buildKustomization } = await import("../../apps/deploy/read/kustomize.ts");
+    const { buildKustomization } = await import("../../apps/load/read/kustomize.ts");
     // Kustomize also accepts a Git repository, in several notations.
     const isRemote = /^([\w+]+:\/\/|[\w.-]+@[\w.-]+:|github\.com\/)/.test(source);
     const target = isRemote && !source.startsWith("-") ? source : absolutePath(cli.env.workingDirectory, source);

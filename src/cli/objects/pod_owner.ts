@@ -1,4 +1,4 @@
-import { podSpecOf } from "../../apps/deploy/manifest.ts";
+import { podSpecOf } from "../../apps/model/objects/manifest.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, readList, readObject } from "../../client/rest/object.ts";
 import type { Pod } from "../../kinds/core/pod.ts";

@@ -1,9 +1,9 @@
 /** Finds the objects that `apply --prune` deletes, by the rules of kubectl's allowlist-based pruning. */
 import { Option } from "@commander-js/extra-typings";
-import { lastAppliedAnnotation } from "../../apps/deploy/patch/last_applied.ts";
-import { recordLabel } from "../../apps/deploy/record/keys.ts";
-import { appliersOf, isGitManager } from "../../apps/deploy/record/managers.ts";
-import { appliedByAnnotation } from "../../apps/deploy/record/membership.ts";
+import { lastAppliedAnnotation } from "../../apps/model/patch/last_applied.ts";
+import { recordLabel } from "../../apps/model/record/keys.ts";
+import { appliersOf, isGitManager } from "../../apps/model/record/managers.ts";
+import { appliedByAnnotation } from "../../apps/model/record/membership.ts";
 import { type AnyObject, kindSlashName, readAnyList } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../kinds/kind.ts";

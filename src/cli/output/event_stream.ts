@@ -1,12 +1,12 @@
 /** Prints a command's events for `-o json`, and makes sure that exactly one result ends them. */
 import { Command, CommanderError, type CommandUnknownOpts, Option } from "@commander-js/extra-typings";
-import { failureCodeOf } from "../../apps/deploy/failure_text.ts";
+import { failureCodeOf } from "../../apps/model/api/failure_text.ts";
 import { ConnectionFailed, RequestTimedOut } from "../../client/rest/errors.ts";
 import { BrokenPipe } from "../../env/terminal.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { CliEnv, EventSink } from "../cli.ts";
 import { ExitError, failureFactsOf, formatError, UsageError } from "../errors.ts";
-import type { CommandEvent, ErrorCode, Failure, ResultEvent } from "./event_schema.ts";
+import type { CommandEvent, ErrorCode, Failure, ResultEvent } from "../event_schema.ts";
 import type { EventsOption } from "./events.ts";
 
 const maxLogLines = 100;

@@ -2,7 +2,7 @@
 import { Option } from "@commander-js/extra-typings";
 import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
-import type { CommandEvent, ResultEvent } from "./event_schema.ts";
+import type { CommandEvent, ResultEvent } from "../event_schema.ts";
 import { printable } from "./table.ts";
 
 export interface EventsOption {

@@ -3,11 +3,11 @@
  * because any user with write access to the namespace can modify a stored release.
  */
 
-import { descriptionOf, summarizeChanges } from "../../apps/deploy/releases/change_summary.ts";
-import type { Release } from "../../apps/deploy/releases/release.ts";
-import { ownerTextOf } from "../../apps/deploy/releases/release.ts";
-import type { ReleaseLog } from "../../apps/deploy/route/protocol.ts";
-import { shortCommit } from "../../apps/sources/source_text.ts";
+import type { ReleaseLog } from "../../apps/deploy/protocol/protocol.ts";
+import { descriptionOf, summarizeChanges } from "../../apps/model/releases/change_summary.ts";
+import type { Release } from "../../apps/model/releases/release.ts";
+import { ownerTextOf } from "../../apps/model/releases/release.ts";
+import { shortCommit } from "../../apps/sources/definition/source_text.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";

@@ -1,15 +1,15 @@
 /** Connects `wherry rollback --with-data` to the restore, and to the person who loses writes. */
 
-import type { DeployContext } from "../../apps/deploy/context.ts";
-import { planDataRollback, runDataRollback } from "../../apps/deploy/releases/data_rollback.ts";
-import type { ManualRollbackRequest, RunOptions } from "../../apps/deploy/releases/manual_rollback.ts";
-import { planReleaseData } from "../../data/volumes/release_data.ts";
+import { planDataRollback, runDataRollback } from "../../apps/judge/rollback/data_rollback.ts";
+import type { ManualRollbackRequest, RunOptions } from "../../apps/judge/rollback/manual_rollback.ts";
+import type { DeployContext } from "../../apps/model/api/context.ts";
+import { planReleaseData } from "../../data/volumes/releases/release_data.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { createRestoreContext } from "../backup/restore_context.ts";
 import type { Cli } from "../cli.ts";
 import { needsYes, withFailure } from "../errors.ts";
-import { acceptsHazards, canAskAboutHazards } from "../hazard_prompt.ts";
-import { printableLines } from "../printable_lines.ts";
+import { printableLines } from "../output/printable_lines.ts";
+import { acceptsHazards, canAskAboutHazards } from "../settings/hazard_prompt.ts";
 
 export async function planRollbackWithData(cli: Cli, context: DeployContext, request: ManualRollbackRequest) {
   const plan = await planDataRollback(context, request);

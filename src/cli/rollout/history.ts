@@ -1,4 +1,4 @@
-import { lastAppliedAnnotation } from "../../apps/deploy/patch/last_applied.ts";
+import { lastAppliedAnnotation } from "../../apps/model/patch/last_applied.ts";
 import { readList } from "../../client/rest/object.ts";
 import { controllerRevisionKind } from "../../kinds/apps/controller_revision.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";

@@ -1,9 +1,10 @@
 /** Applies --auto-update and --allow-egress to the app of a Git source. They outlive the source. */
-import type { PolicyChange } from "../../apps/deploy/route/protocol.ts";
-import { changePolicy } from "../../apps/deploy/updates/policy.ts";
+
+import { changePolicy } from "../../apps/deploy/policy/policy.ts";
+import type { PolicyChange } from "../../apps/deploy/protocol/protocol.ts";
 import type { Cli } from "../cli.ts";
-import { deployContext } from "../deploy_context.ts";
-import { hasPolicyFlags } from "../setting_flags.ts";
+import { deployContext } from "../client/deploy_context.ts";
+import { hasPolicyFlags } from "../settings/setting_flags.ts";
 import { callSourceApi } from "./source_api.ts";
 
 export async function changePolicyOfSource(cli: Cli, name: string, policy: PolicyChange): Promise<void> {

@@ -1,9 +1,9 @@
-import { BuildLogPage, sourcesPath } from "../../apps/sources/source.ts";
+import { BuildLogPage, sourcesPath } from "../../apps/sources/definition/source.ts";
 import { query } from "../../client/rest/api_connection.ts";
 import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
-import { printableLines } from "../printable_lines.ts";
+import { printableLines } from "../output/printable_lines.ts";
 
 /** Whether a leader failover could explain the error. If so, a retry may succeed once a new leader is elected. */
 export const mayBeCausedByFailover = (error: unknown): boolean =>

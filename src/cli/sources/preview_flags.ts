@@ -1,11 +1,11 @@
 /** The flags of `wherry source set` for previews, and their output. */
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { PreviewChange, type PreviewSummary } from "../../apps/sources/previews/previews.ts";
+import { PreviewChange, type PreviewSummary } from "../../apps/sources/definition/previews.ts";
 import type { Cli } from "../cli.ts";
-import { domainChangeOf } from "../domain_flags.ts";
 import { UsageError } from "../errors.ts";
 import { collect, parseDurationMs } from "../flags.ts";
-import { readVariableFlags } from "../variable_flags.ts";
+import { domainChangeOf } from "../settings/domain_flags.ts";
+import { readVariableFlags } from "../settings/variable_flags.ts";
 
 /** Declared by hand, as `SettingFlags` is. */
 interface PreviewFlags {

@@ -4,24 +4,24 @@
  */
 
 import { Option } from "@commander-js/extra-typings";
-import { hostsOf } from "../../apps/deploy/settings/domains.ts";
-import { withoutBuild } from "../../apps/sources/builds/build_log.ts";
-import type { PreviewChange } from "../../apps/sources/previews/previews.ts";
-import { Source, SourceList, sourcesPath } from "../../apps/sources/source.ts";
-import type { FailureReason } from "../../apps/sources/source_error.ts";
-import { shortCommit } from "../../apps/sources/source_text.ts";
+import { hostsOf } from "../../apps/model/settings/domains.ts";
+import { withoutBuild } from "../../apps/sources/definition/build_log.ts";
+import type { PreviewChange } from "../../apps/sources/definition/previews.ts";
+import { Source, SourceList, sourcesPath } from "../../apps/sources/definition/source.ts";
+import { shortCommit } from "../../apps/sources/definition/source_text.ts";
+import type { FailureReason } from "../../apps/sources/git/source_error.ts";
 import { sleep } from "../../env/clock.ts";
 import { isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { allowFlags } from "../compose/hazards.ts";
-import { reportPendingCertificates } from "../deploy/pending_certificates.ts";
 import { ExitError, withFailure } from "../errors.ts";
+import type { ErrorCode } from "../event_schema.ts";
 import { parseDurationMs } from "../flags.ts";
-import { acceptsHazards } from "../hazard_prompt.ts";
-import type { ErrorCode } from "../output/event_schema.ts";
 import { showNotices, showOutput, warningOf } from "../output/events.ts";
-import { printableLines } from "../printable_lines.ts";
+import { reportPendingCertificates } from "../output/pending_certificates.ts";
+import { printableLines } from "../output/printable_lines.ts";
+import { acceptsHazards } from "../settings/hazard_prompt.ts";
 import { BuildLogReader, mayBeCausedByFailover } from "./build_log_reader.ts";
 import { previewLines, previewLoginLines } from "./preview_flags.ts";
 import { formatRemovedObjects, overrideLines, rolloutLines } from "./source_details.ts";

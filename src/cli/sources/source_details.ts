@@ -3,12 +3,12 @@
  * polls and deploys from.
  */
 
-import { domainTexts } from "../../apps/compose/domain_text.ts";
-import { settingNames, sourcePolicyNames } from "../../apps/deploy/settings/schema.ts";
-import { flagWords, policyTable, settingTable, settingTexts } from "../../apps/deploy/settings/table.ts";
+import { domainTexts } from "../../apps/compose/syntax/domain_text.ts";
+import { settingNames, sourcePolicyNames } from "../../apps/model/settings/schema.ts";
+import { flagWords, policyTable, settingTable, settingTexts } from "../../apps/model/settings/table.ts";
+import type { Source } from "../../apps/sources/definition/source.ts";
+import { issueText, objectText, shortCommit, stateText } from "../../apps/sources/definition/source_text.ts";
 import type { Commit } from "../../apps/sources/git/git.ts";
-import type { Source } from "../../apps/sources/source.ts";
-import { issueText, objectText, shortCommit, stateText } from "../../apps/sources/source_text.ts";
 import { formatGoDuration } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";

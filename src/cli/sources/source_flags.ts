@@ -1,8 +1,8 @@
 /** The flags that `wherry source add` and `wherry source set` share. */
 
 import { Command, Option } from "@commander-js/extra-typings";
-import { sourcePolicyOf } from "../../apps/deploy/settings/schema.ts";
-import type { Credentials, SourceChange } from "../../apps/sources/source.ts";
+import { sourcePolicyOf } from "../../apps/model/settings/schema.ts";
+import type { Credentials, SourceChange } from "../../apps/sources/definition/source.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isRecord } from "../../lib/record.ts";
@@ -11,7 +11,7 @@ import { UsageError } from "../errors.ts";
 import { collect, parseDurationMs } from "../flags.ts";
 import { absolutePath } from "../path.ts";
 import { readUserFile } from "../read_file.ts";
-import { policyChangeOf, settingsChangeOf, withSettingFlags } from "../setting_flags.ts";
+import { policyChangeOf, settingsChangeOf, withSettingFlags } from "../settings/setting_flags.ts";
 import { jsonOption, timeoutOption } from "./source_api.ts";
 
 export function commandWithSettingFlags() {

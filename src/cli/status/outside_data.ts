@@ -1,5 +1,5 @@
 /** The lines of `wherry status` on data outside volumes. They never change its verdict. */
-import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
+import { visibleText } from "../../apps/check/outside_data/advice.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { FilesSummary, type FilesTarget, filesRequest } from "../../wherry_api/storage/app_files_api.ts";
 import type { Cli } from "../cli.ts";

@@ -1,8 +1,8 @@
 /** The part of `wherry status` that a user without rights on the nodes can see. */
 
-import { recordLabel } from "../../apps/deploy/record/keys.ts";
-import { releaseFindings } from "../../apps/deploy/trial/findings.ts";
-import { updateReports } from "../../apps/deploy/updates/report.ts";
+import { releaseFindings } from "../../apps/judge/trial/findings.ts";
+import { recordLabel } from "../../apps/model/record/keys.ts";
+import { updateReports } from "../../apps/updates/report.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
 import { walFindings } from "../../health/diagnosis/storage/wal_findings.ts";
@@ -14,8 +14,8 @@ import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
 import { walStatusesOf } from "../../wherry_api/storage/continuous_backup.ts";
 import { invitedApps } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
-import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
+import { readClosedRoutes } from "../why/closed_routes.ts";
 import { appToJson, findingLines, formatApps, readApps } from "./apps.ts";
 import { memorySection, readUsage, type UsageOf } from "./memory.ts";
 import { recoveryLines } from "./recovery.ts";

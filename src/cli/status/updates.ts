@@ -1,4 +1,4 @@
-import type { UpdateReport } from "../../apps/deploy/updates/report.ts";
+import type { UpdateReport } from "../../apps/updates/report.ts";
 
 export const updateLines = (reports: readonly UpdateReport[]): string[] =>
   reports.map(

@@ -1,6 +1,6 @@
-import { parseDomainText } from "../../apps/compose/domain_text.ts";
-import { templateFileOf } from "../../apps/compose/template/header.ts";
-import type { AppDefinition } from "../../apps/deploy/settings/definition.ts";
+import { templateFileOf } from "../../apps/compose/project/header.ts";
+import { parseDomainText } from "../../apps/compose/syntax/domain_text.ts";
+import type { AppDefinition } from "../../apps/model/settings/definition.ts";
 import { domainLoginOf, loginOf, loginUrlOf } from "../../apps/templates/login.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";

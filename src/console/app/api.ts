@@ -1,5 +1,5 @@
 /** Sends the web console's requests to the API server, authenticated as the signed-in user. */
-import { fieldManagerForUser } from "../../apps/deploy/change_author.ts";
+import { fieldManagerForUser } from "../../apps/model/objects/change_author.ts";
 import { takeEarlyResponse } from "./early_responses.ts";
 import type { ChangeRequest } from "./model/actions.ts";
 import { withQuery } from "./model/paths.ts";

@@ -1,9 +1,9 @@
 import { useMemo } from "preact/hooks";
-import { recordKey, recordLabel, releasesKey } from "../../apps/deploy/record/keys.ts";
-import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
-import { appliedReleases, parseReleases } from "../../apps/deploy/releases/release.ts";
-import type { Source } from "../../apps/sources/source.ts";
-import { sourcesPath } from "../../apps/sources/sources_path.ts";
+import { recordKey, recordLabel, releasesKey } from "../../apps/model/record/keys.ts";
+import type { DeploymentRecord } from "../../apps/model/record/record.ts";
+import { appliedReleases, parseReleases } from "../../apps/model/releases/release.ts";
+import type { Source } from "../../apps/sources/definition/source.ts";
+import { sourcesPath } from "../../apps/sources/definition/sources_path.ts";
 import type { Cluster } from "./cluster.ts";
 import { useLiveObjects, usePolled } from "./hooks.ts";
 import type { LiveObject } from "./live_objects.ts";

@@ -1,6 +1,6 @@
 /**
  * Closes a Compose service's published port when a password or an allow-list is added to its domain outside a deploy,
- * as with `annotate`, a route of the owner's or a Traefik Middleware. See "Local ports" in apps/deploy/plan/DESIGN.md.
+ * as with `annotate`, a route of the owner's or a Traefik Middleware. See "Local ports" in apps/plan/DESIGN.md.
  */
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";

@@ -5,7 +5,7 @@ import { PassThrough, Readable } from "node:stream";
 import { testServer } from "../../api/http/http.test_support.ts";
 import { admin, silentLog, TestCluster } from "../../api/registry/cluster.test_support.ts";
 import type { CliEnv } from "../../cli/cli.ts";
-import { runCommandLine } from "../../cli/run.ts";
+import { runCommandLine } from "../../cli/program/run.ts";
 import { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { realClock } from "../../env/real/clock.ts";

@@ -1,11 +1,11 @@
 /** The two halves of an import: the load, which changes nothing of the app's, and the swap. */
 
-import type { DeployContext } from "../../apps/deploy/context.ts";
-import { withPause } from "../../apps/deploy/databases/pause.ts";
-import { withLock } from "../../apps/deploy/execute/lock.ts";
-import { readRecord } from "../../apps/deploy/record/store.ts";
-import { observeBeforeRestart } from "../../apps/deploy/trial/restart.ts";
-import { defaultTrialTimeoutMs } from "../../apps/deploy/trial/run.ts";
+import { withPause } from "../../apps/apply/databases/pause.ts";
+import { withLock } from "../../apps/apply/workloads/lock.ts";
+import { defaultTrialTimeoutMs } from "../../apps/judge/rollback/follow_trial.ts";
+import { observeBeforeRestart } from "../../apps/judge/trial/restart.ts";
+import type { DeployContext } from "../../apps/model/api/context.ts";
+import { readRecord } from "../../apps/model/record/store.ts";
 import { type Clock, rfc3339, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { appCommand, namespaceToName, wherryCommand } from "../../health/diagnosis/command_text.ts";

@@ -1,10 +1,10 @@
 /** Creates a fork: checks, the marked Namespace, a backup, the volumes, the objects, and last the routes. */
 
-import { usesAddressVariables } from "../../apps/deploy/fork/addresses.ts";
-import { deleteFork } from "../../apps/deploy/fork/client.ts";
-import { ingressInFork } from "../../apps/deploy/fork/routes.ts";
-import { forkClaim } from "../../apps/deploy/fork/storage.ts";
-import { withAutoHost } from "../../apps/deploy/settings/auto_host.ts";
+import { usesAddressVariables } from "../../apps/load/fork/addresses.ts";
+import { deleteFork } from "../../apps/load/fork/client.ts";
+import { ingressInFork } from "../../apps/load/fork/routes.ts";
+import { forkClaim } from "../../apps/load/fork/storage.ts";
+import { withAutoHost } from "../../apps/model/settings/auto_host.ts";
 import { anyObject } from "../../client/rest/object.ts";
 import { markFormatInUse } from "../../client/stored_formats.ts";
 import type { Item } from "../../cluster/inventory/item.ts";
@@ -27,7 +27,7 @@ import { BackupError } from "../backup/backup_error.ts";
 import type { BackedUpObject } from "../backup/objects.ts";
 import type { RestorableObject } from "../backup/restored_objects.ts";
 import type { BackupSchedule } from "../backup/schedule.ts";
-import { isConsistent } from "../volumes/backup/tags.ts";
+import { isConsistent } from "../volumes/repository/tags.ts";
 import { readyNodes } from "../volumes/restore/group_node.ts";
 import { withNodeNames } from "../volumes/restore/node_names.ts";
 import { findReleasesInLog } from "../volumes/restore/other_releases.ts";

@@ -1,15 +1,15 @@
 /** Turns the original's objects into the fork's. Pure. */
 
-import { rewriteForFork } from "../../apps/deploy/fork/rewrite.ts";
+import { rewriteForFork } from "../../apps/load/fork/rewrite.ts";
+import { referencesObject } from "../../apps/model/objects/usage.ts";
 import {
   lastApplied,
   lastAppliedAnnotation,
   withLastApplied,
   withoutLastApplied,
-} from "../../apps/deploy/patch/last_applied.ts";
-import { referencesObject } from "../../apps/deploy/plan/usage.ts";
-import { recordKey } from "../../apps/deploy/record/keys.ts";
-import { parseRecord } from "../../apps/deploy/record/store.ts";
+} from "../../apps/model/patch/last_applied.ts";
+import { recordKey } from "../../apps/model/record/keys.ts";
+import { parseRecord } from "../../apps/model/record/store.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
 import { isAccessObject } from "../../wherry_api/access/names.ts";

@@ -1,18 +1,18 @@
 /** Finds what is to be forked, and reads its objects. */
 
-import { objectName } from "../../apps/compose/names.ts";
-import { isForkedKind } from "../../apps/deploy/fork/rewrite.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import { isForkedKind } from "../../apps/load/fork/rewrite.ts";
 import {
   backendNames,
   belongsToAny,
   isOwnedBy,
   podTemplateOf,
   referencesObject,
-} from "../../apps/deploy/plan/usage.ts";
-import { appliedByAnnotation } from "../../apps/deploy/record/membership.ts";
-import { generatedValuesLabel } from "../../apps/deploy/record/secret_names.ts";
-import { listRecords, parseRecord } from "../../apps/deploy/record/store.ts";
-import { releaseLabel } from "../../apps/deploy/releases/content.ts";
+} from "../../apps/model/objects/usage.ts";
+import { appliedByAnnotation } from "../../apps/model/record/membership.ts";
+import { generatedValuesLabel } from "../../apps/model/record/secret_names.ts";
+import { listRecords, parseRecord } from "../../apps/model/record/store.ts";
+import { releaseLabel } from "../../apps/model/releases/content.ts";
 import type { Client } from "../../client/client.ts";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";

@@ -9,7 +9,7 @@ import { imageVolumeKey, imageVolumeOf } from "../../wherry_api/storage/image_vo
 import { localPathClass, localPathVolume } from "../../wherry_api/storage/local_path.ts";
 import { BackupError } from "../backup/backup_error.ts";
 import type { AnyRecord } from "../backup/restored_objects.ts";
-import type { Repository } from "../volumes/backup/repository.ts";
+import type { Repository } from "../volumes/repository/repository.ts";
 import { isHostPath } from "../volumes/restore/members.ts";
 import {
   commitData,

@@ -1,11 +1,11 @@
 /** Decides what each `--host` of a fork serves. */
 import { createHash } from "node:crypto";
-import { parseDomainText } from "../../apps/compose/domain_text.ts";
-import { passwordSecretName } from "../../apps/deploy/fork/routes.ts";
-import { selects } from "../../apps/deploy/plan/usage.ts";
-import { externalPortsOf } from "../../apps/deploy/record/exposure.ts";
-import { readTakenRoutes } from "../../apps/deploy/record/taken_routes.ts";
-import { parseSettingsSecret } from "../../apps/deploy/settings/saved.ts";
+import { readTakenRoutes } from "../../apps/check/observe/taken_routes.ts";
+import { parseDomainText } from "../../apps/compose/syntax/domain_text.ts";
+import { passwordSecretName } from "../../apps/load/fork/routes.ts";
+import { externalPortsOf } from "../../apps/model/objects/exposure.ts";
+import { selects } from "../../apps/model/objects/usage.ts";
+import { parseSettingsSecret } from "../../apps/model/settings/saved.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";

@@ -1,8 +1,8 @@
 /** Lets a checkout be deployed into the fork of an app that a Git source deploys. */
 
-import { parseRecord } from "../../apps/deploy/record/store.ts";
-import { readSettings, settingsSecret } from "../../apps/deploy/settings/saved.ts";
-import { readDefinition } from "../../apps/deploy/settings/stored_definition.ts";
+import { parseRecord } from "../../apps/model/record/store.ts";
+import { readSettings, settingsSecret } from "../../apps/model/settings/saved.ts";
+import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
 import { anyObject } from "../../client/rest/object.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import type { BackedUpObject } from "../backup/objects.ts";

@@ -1,6 +1,6 @@
 /** Starts a fork's services in the order of `depends_on`, so that none crashes for lack of its database. */
 
-import { dependenciesOf } from "../../apps/deploy/plan/usage.ts";
+import { dependenciesOf } from "../../apps/model/objects/usage.ts";
 import { anyObject } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";

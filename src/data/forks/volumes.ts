@@ -1,7 +1,7 @@
 /** Decides what each of the original's volumes and host paths becomes in the fork. Pure. */
 
-import { claimNameFor, defaultClaimSize } from "../../apps/deploy/fork/storage.ts";
-import { parseRecord } from "../../apps/deploy/record/store.ts";
+import { claimNameFor, defaultClaimSize } from "../../apps/load/fork/storage.ts";
+import { parseRecord } from "../../apps/model/record/store.ts";
 import { anyObject } from "../../client/rest/object.ts";
 import { groupsOf, takeInventory } from "../../cluster/inventory/inventory.ts";
 import type { Item } from "../../cluster/inventory/item.ts";
@@ -11,7 +11,7 @@ import { isBelow, isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { BackupError } from "../backup/backup_error.ts";
 import type { BackedUpObject } from "../backup/objects.ts";
 import type { ManifestItem } from "../volumes/backup/manifest.ts";
-import { snapshotsOfBackup } from "../volumes/backup/tags.ts";
+import { snapshotsOfBackup } from "../volumes/repository/tags.ts";
 import { BackupContents, type ChosenSnapshot } from "../volumes/restore/contents.ts";
 import { isHostPath, isRestorableItem } from "../volumes/restore/members.ts";
 import { withMappedPodSpecs } from "../volumes/restore/pod_specs.ts";

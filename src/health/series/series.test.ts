@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { appDates } from "../../apps/deploy/record/app_dates.ts";
+import { appDates } from "../../apps/model/releases/app_dates.ts";
 import type { Client } from "../../client/client.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";

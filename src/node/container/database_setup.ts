@@ -1,6 +1,6 @@
 /**
  * Watches a database that starts on an empty data directory, until it listens on TCP. If it exits before that, its next
- * run skips the setup and looks healthy. See "A database's setup" in apps/deploy/trial/DESIGN.md.
+ * run skips the setup and looks healthy. See "A database's setup" in apps/judge/trial/DESIGN.md.
  */
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";

@@ -1,9 +1,9 @@
 /** Finds an invitation's app, and what else a role in its namespace would reach. */
 
-import { objectName } from "../../apps/compose/names.ts";
-import { findFork } from "../../apps/deploy/fork/find.ts";
-import type { LiveObject } from "../../apps/deploy/manifest.ts";
-import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import type { LiveObject } from "../../apps/model/objects/manifest.ts";
+import { findFork } from "../../apps/model/record/find_fork.ts";
+import type { DeploymentRecord } from "../../apps/model/record/record.ts";
 import type { Client } from "../../client/client.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";

@@ -1,9 +1,10 @@
 /** Finds what an app's limits would close if they applied now. See "An invitation" in cluster/access/DESIGN.md. */
-import { isFinished } from "../../apps/deploy/execute/stopped.ts";
-import type { LiveObject } from "../../apps/deploy/manifest.ts";
-import { podTemplateOf } from "../../apps/deploy/plan/usage.ts";
-import { variablesOf } from "../../apps/deploy/record/variables.ts";
-import { containersOf } from "../../apps/deploy/record/workloads.ts";
+
+import type { LiveObject } from "../../apps/model/objects/manifest.ts";
+import { isFinished } from "../../apps/model/objects/stopped.ts";
+import { podTemplateOf } from "../../apps/model/objects/usage.ts";
+import { containersOf } from "../../apps/model/objects/workloads.ts";
+import { variablesOf } from "../../apps/model/record/variables.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { listAt } from "../../lib/record.ts";
 import type { Limits } from "../../wherry_api/access/limits.ts";

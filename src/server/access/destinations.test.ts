@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { LiveObject } from "../../apps/deploy/manifest.ts";
+import type { LiveObject } from "../../apps/model/objects/manifest.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { dnsAliasesAnnotation, networksAnnotation } from "../../kinds/core/service/annotations.ts";
 import type { Service } from "../../kinds/core/service.ts";

@@ -1,6 +1,6 @@
 /** Invites a person or a job. See cluster/access/DESIGN.md for the order of the writes. */
-import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
-import { listRecords } from "../../apps/deploy/record/store.ts";
+import type { DeploymentRecord } from "../../apps/model/record/record.ts";
+import { listRecords } from "../../apps/model/record/store.ts";
 import { markFormatInUse } from "../../client/stored_formats.ts";
 import { type Account, type Grant, keyOfName, sha256Of, summaryOf } from "../../cluster/access/account.ts";
 import { type ApiLocation, linkOfCode, newCode, tokenOfCode } from "../../cluster/access/codes.ts";

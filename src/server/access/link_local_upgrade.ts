@@ -1,5 +1,5 @@
 /** After an upgrade, lists the apps that keep link-local addresses, and then closes those for all other apps. */
-import { projectRecordName, recordLabel } from "../../apps/deploy/record/keys.ts";
+import { projectRecordName, recordLabel } from "../../apps/model/record/keys.ts";
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";

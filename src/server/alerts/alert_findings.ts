@@ -5,7 +5,7 @@
 
 import { z } from "zod";
 import type { CheckService } from "../../api/check_service.ts";
-import { marksKey, recordLabel, releasesKey } from "../../apps/deploy/record/keys.ts";
+import { marksKey, recordLabel, releasesKey } from "../../apps/model/record/keys.ts";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { backupProblem } from "../../data/backup/backup_problem.ts";
@@ -169,7 +169,7 @@ async function gitSourceFindings(client: Client): Promise<Finding[]> {
     isPreview,
     listStoredSources,
     toApiSource: publicSource,
-  } = await import("../../apps/sources/stored_source.ts");
+  } = await import("../../apps/sources/definition/stored_source.ts");
   return sourceFindings(
     (await listStoredSources(client)).flatMap((source) => (isPreview(source) ? [] : publicSource(source))),
   );
@@ -177,7 +177,7 @@ async function gitSourceFindings(client: Client): Promise<Finding[]> {
 
 async function updateFindings(client: Client, namespaces: readonly UpdatedNamespace[], nowMs: number) {
   if (!namespaces.some(({ metadata }) => metadata?.annotations?.[updatesAnnotation])) return [];
-  const { updateReports } = await import("../../apps/deploy/updates/report.ts");
+  const { updateReports } = await import("../../apps/updates/report.ts");
   const { items } = await client.list(configMapKind, { labelSelector: recordLabel });
   return updateReports(namespaces, items, nowMs).flatMap(({ problems }) => problems);
 }
@@ -190,7 +190,7 @@ async function readReleaseFindings(client: Client, namespaces: Namespaces, nowMs
       /"(isAutomatic|notRolledBack)"/.test(data?.[releasesKey] ?? "") || data?.[marksKey]?.includes('"dataRollback"'),
   );
   if (records.length === 0) return [];
-  const { releaseFindings } = await import("../../apps/deploy/trial/findings.ts");
+  const { releaseFindings } = await import("../../apps/judge/trial/findings.ts");
   return releaseFindings(records, namespaces, nowMs);
 }
 

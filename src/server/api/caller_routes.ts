@@ -3,8 +3,8 @@
 import type { Identity } from "../../api/core.ts";
 import type { AuthenticatedRoute } from "../../api/http/options.ts";
 import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
-import type { Reader } from "../../apps/deploy/read/input.ts";
-import { deployPath } from "../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../apps/deploy/protocol/protocol.ts";
+import type { Reader } from "../../apps/model/deploy_input.ts";
 import { query, type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import type { Env } from "../../env/env.ts";
@@ -87,10 +87,10 @@ export function createCallerRoutes(
       },
     },
     publicFact(appsDomainPath, async (api) =>
-      (await import("../../apps/deploy/settings/auto_host.ts")).findAppsDomain(api),
+      (await import("../../apps/model/settings/auto_host.ts")).findAppsDomain(api),
     ),
     publicFact(limitBoundsPath, async (api) =>
-      (await import("../../apps/deploy/settings/limit_bounds.ts")).findLimitBounds(api),
+      (await import("../../apps/check/observe/limit_bounds.ts")).findLimitBounds(api),
     ),
     {
       path: ceilingsPath,

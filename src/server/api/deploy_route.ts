@@ -8,8 +8,7 @@ import type { Identity } from "../../api/core.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
 import { withKeptRights } from "../../api/rbac/kept_rights.ts";
-import type { DeploymentId } from "../../apps/deploy/record/record.ts";
-import { maxRequestBytes, operationIdParameter } from "../../apps/deploy/route/protocol.ts";
+import { maxRequestBytes, operationIdParameter } from "../../apps/deploy/protocol/protocol.ts";
 import {
   parseAppRequest,
   parseProjectRequest,
@@ -19,9 +18,10 @@ import {
   parseRollbackRequest,
   parseStartRequest,
   parseTrialRequest,
-} from "../../apps/deploy/route/request.ts";
+} from "../../apps/deploy/protocol/request.ts";
 import { type Run, RunRegistry } from "../../apps/deploy/route/runs.ts";
 import { DeployService, type DeployServiceOptions } from "../../apps/deploy/route/service.ts";
+import type { DeploymentId } from "../../apps/model/record/record.ts";
 import { findOwningSource } from "../../apps/sources/owning_source.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";

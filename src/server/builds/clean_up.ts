@@ -1,6 +1,6 @@
 /** Connects the removal of built images to the releases and the trash, which decide what is still needed. */
 import { type RetentionOptions, removeUnneeded } from "../../apps/builds/cluster/retention.ts";
-import { neededImagesOf } from "../../apps/deploy/releases/built_images.ts";
+import { neededImagesOf } from "../../apps/model/releases/built_images.ts";
 import { listDeletionRecords, readDeletionRecord } from "../../data/volumes/trash/deletion_records.ts";
 import { describeError, type Log } from "../../env/log.ts";
 

@@ -1,7 +1,7 @@
 /** Asks the nodes to check domains and ports. A node that cannot answer, such as an older one, gives no checks. */
 
 import type { CheckService } from "../../api/check_service.ts";
-import { appDates } from "../../apps/deploy/record/app_dates.ts";
+import { appDates } from "../../apps/model/releases/app_dates.ts";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Clock } from "../../env/clock.ts";

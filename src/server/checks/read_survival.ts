@@ -1,14 +1,14 @@
 /** Collects what `judgeSurvival` needs: the objects, the servers' images, the DNS records and the scheduler's view. */
-import { recordLabel } from "../../apps/deploy/record/keys.ts";
-import { parseRecord } from "../../apps/deploy/record/store.ts";
+import { recordLabel } from "../../apps/model/record/keys.ts";
+import { parseRecord } from "../../apps/model/record/store.ts";
 import { anyObject } from "../../client/rest/object.ts";
 import { takeInventory } from "../../cluster/inventory/inventory.ts";
 import { callAll } from "../../cluster/rpc/call_all.ts";
 import { imagesUsedBy } from "../../data/volumes/backup/images_in_use.ts";
 import { withPlacementChecker } from "../../data/volumes/groups/placement.ts";
 import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts";
+import { isMovableComposePod } from "../../data/volumes/groups/volume_pods.ts";
 import { obstacleOn } from "../../data/volumes/replication/obstacles.ts";
-import { isMovableComposePod } from "../../data/volumes/replication/volume_pods.ts";
 import { withinTime } from "../../env/clock.ts";
 import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
 import { outsideForks } from "../../health/diagnosis/outside_forks.ts";

@@ -2,8 +2,8 @@
 
 import { z } from "zod";
 import type { StatsService } from "../../api/stats_service.ts";
-import { objectName } from "../../apps/compose/names.ts";
-import { appDates } from "../../apps/deploy/record/app_dates.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import { appDates } from "../../apps/model/releases/app_dates.ts";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { abortAfter } from "../../env/clock.ts";

@@ -1,6 +1,6 @@
 /** Finds a database's container, and runs commands in it with the checks of the caller's own exec. */
 import { authorize } from "../../api/authorization.ts";
-import { objectName } from "../../apps/compose/names.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
 import type { Client } from "../../client/client.ts";
 import { readList } from "../../client/rest/object.ts";
 import { takeInventory } from "../../cluster/inventory/inventory.ts";

@@ -3,7 +3,7 @@
 import { z } from "zod";
 import type { Authorizer } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
-import { unattendedTimeoutMs } from "../../apps/deploy/trial/driver.ts";
+import { unattendedTimeoutMs } from "../../apps/judge/trial/driver.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { anyObject, readObject } from "../../client/rest/object.ts";
 import { workloadOfPod } from "../../cluster/inventory/workloads.ts";

@@ -1,6 +1,6 @@
 /** Decides whose files a caller may ask the nodes for. */
 import { authorize } from "../../api/authorization.ts";
-import { objectName } from "../../apps/compose/names.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
 import type { Client } from "../../client/client.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";

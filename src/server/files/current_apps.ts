@@ -1,8 +1,8 @@
 /** Lists the apps that exist now, each with the containers that are its own. */
-import { objectName } from "../../apps/compose/names.ts";
-import { recordLabel } from "../../apps/deploy/record/keys.ts";
-import type { DeploymentRecord } from "../../apps/deploy/record/record.ts";
-import { parseRecord } from "../../apps/deploy/record/store.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import { recordLabel } from "../../apps/model/record/keys.ts";
+import type { DeploymentRecord } from "../../apps/model/record/record.ts";
+import { parseRecord } from "../../apps/model/record/store.ts";
 import type { Client } from "../../client/client.ts";
 import type { AppScope } from "../../data/files/operations.ts";
 import { type ConfigMap, configMapKind } from "../../kinds/core/config_map.ts";

@@ -1,6 +1,6 @@
 /** Raises an alert for saved data that will expire, and for data that could not be saved. */
-import { visibleText } from "../../apps/deploy/outside_data/advice.ts";
-import { dismissedPathsOf } from "../../apps/deploy/outside_data/dismissed.ts";
+import { visibleText } from "../../apps/check/outside_data/advice.ts";
+import { dismissedPathsOf } from "../../apps/check/outside_data/dismissed.ts";
 import type { Client } from "../../client/client.ts";
 import type { UnclaimedSet } from "../../data/files/operations.ts";
 import { rfc3339 } from "../../env/clock.ts";

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
-import { dismissedPathsOf, setDismissed } from "../../apps/deploy/outside_data/dismissed.ts";
+import { dismissedPathsOf, setDismissed } from "../../apps/check/outside_data/dismissed.ts";
 import { downloadFrames } from "../../cluster/rpc/handlers.ts";
 import { prepareFillOperation, readFilesDownload } from "../../data/files/operations.ts";
 import { childAbortController } from "../../lib/abort.ts";

@@ -1,9 +1,10 @@
 /** Tells `status`, the console and a deploy which data lies outside the apps' volumes. */
-import { objectName } from "../../apps/compose/names.ts";
-import { adviseOn, copyAdvice, gapText, isInVolume, movesOf } from "../../apps/deploy/outside_data/advice.ts";
-import { dismissedPathsOf } from "../../apps/deploy/outside_data/dismissed.ts";
-import { savedSettingsSecretName } from "../../apps/deploy/record/secret_names.ts";
-import { parseSettingsSecret, settingsLabel } from "../../apps/deploy/settings/saved.ts";
+
+import { adviseOn, copyAdvice, gapText, isInVolume, movesOf } from "../../apps/check/outside_data/advice.ts";
+import { dismissedPathsOf } from "../../apps/check/outside_data/dismissed.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import { savedSettingsSecretName } from "../../apps/model/record/secret_names.ts";
+import { parseSettingsSecret, settingsLabel } from "../../apps/model/settings/saved.ts";
 import type { Client } from "../../client/client.ts";
 import type { ListRequest } from "../../data/files/operations.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";

@@ -6,7 +6,7 @@
 import { equalJson } from "../../api/registry/object.ts";
 import type { ChangeListener } from "../../api/registry/registry.ts";
 import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
-import { releasesKey } from "../../apps/deploy/record/keys.ts";
+import { releasesKey } from "../../apps/model/record/keys.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { HistoryEvent } from "../../health/history/history_event.ts";

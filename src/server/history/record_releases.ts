@@ -1,10 +1,10 @@
 /** Records each release as it changes, because an app's own list has only the last ten. */
 
 import type { StoredObject } from "../../api/registry/object.ts";
-import { releasesKey } from "../../apps/deploy/record/keys.ts";
-import { parseRecord } from "../../apps/deploy/record/store.ts";
-import { releaseIncidents } from "../../apps/deploy/releases/incidents.ts";
-import { parseReleases } from "../../apps/deploy/releases/release.ts";
+import { releasesKey } from "../../apps/model/record/keys.ts";
+import { parseRecord } from "../../apps/model/record/store.ts";
+import { releaseIncidents } from "../../apps/model/releases/incidents.ts";
+import { parseReleases } from "../../apps/model/releases/release.ts";
 import { incidentEntry } from "../../health/history/incident_entries.ts";
 import type { IncidentStore } from "../../health/incidents/incident_store.ts";
 import { fieldOf } from "../../lib/record.ts";

@@ -1,5 +1,5 @@
 import type { HistoryService } from "../../api/history_service.ts";
-import { appDates } from "../../apps/deploy/record/app_dates.ts";
+import { appDates } from "../../apps/model/releases/app_dates.ts";
 import { History } from "../../health/history/history.ts";
 import { readNamespaces, readRecentEvents } from "../../health/history/recent_events.ts";
 import { IncidentService } from "../../health/incidents/incident_service.ts";

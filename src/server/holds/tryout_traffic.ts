@@ -1,4 +1,4 @@
-import type { TryoutTraffic } from "../../apps/deploy/gate/tryout.ts";
+import type { TryoutTraffic } from "../../apps/judge/gate/tryout.ts";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Clock } from "../../env/clock.ts";

@@ -1,10 +1,10 @@
 /** Makes the images that services run their exact images, without a restart. See deploy/images/DESIGN.md. */
-import { recordedImagesIfUnchanged } from "../../apps/deploy/execute/pinned_images.ts";
-import type { LiveObject } from "../../apps/deploy/manifest.ts";
-import { scheduledFor } from "../../apps/deploy/plan/usage.ts";
-import { containersOf, isKind, projectOf } from "../../apps/deploy/record/workloads.ts";
-import { imageIdOf, listWorkloads, podsOf } from "../../apps/deploy/releases/pods.ts";
-import { isPodReady } from "../../apps/deploy/workload_status.ts";
+import { recordedImagesIfUnchanged } from "../../apps/apply/workloads/pinned_images.ts";
+import type { LiveObject } from "../../apps/model/objects/manifest.ts";
+import { scheduledFor } from "../../apps/model/objects/usage.ts";
+import { isPodReady } from "../../apps/model/objects/workload_status.ts";
+import { containersOf, isKind, projectOf } from "../../apps/model/objects/workloads.ts";
+import { imageIdOf, listWorkloads, podsOf } from "../../apps/model/releases/pods.ts";
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { fieldOf } from "../../lib/record.ts";

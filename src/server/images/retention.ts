@@ -1,7 +1,7 @@
-/** Decides which pulled images go with their last release. See "Removing" in apps/deploy/images/DESIGN.md. */
+/** Decides which pulled images go with their last release. See "Removing" in apps/apply/images/DESIGN.md. */
 import type { z } from "zod";
-import { recordLabel, releasesKey } from "../../apps/deploy/record/keys.ts";
-import { keptImages, parseReleases } from "../../apps/deploy/releases/release.ts";
+import { recordLabel, releasesKey } from "../../apps/model/record/keys.ts";
+import { keptImages, parseReleases } from "../../apps/model/releases/release.ts";
 import type { Client } from "../../client/client.ts";
 import type { Informer } from "../../client/informer.ts";
 import { callAll } from "../../cluster/rpc/call_all.ts";

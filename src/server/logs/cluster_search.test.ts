@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { recordKey } from "../../apps/deploy/record/keys.ts";
-import { recordName } from "../../apps/deploy/record/store.ts";
+import { recordKey } from "../../apps/model/record/keys.ts";
+import { recordName } from "../../apps/model/record/store.ts";
 import { FakeNodes } from "../../cluster/rpc/nodes.test_support.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { TestNode } from "../../health/logs/real/files.test_support.ts";

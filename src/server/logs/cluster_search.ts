@@ -1,8 +1,8 @@
 /** Asks every node for a page of its logs, and merges the pages by time. */
 import { z } from "zod";
-import { objectName } from "../../apps/compose/names.ts";
-import { recordLabel } from "../../apps/deploy/record/keys.ts";
-import { parseRecord } from "../../apps/deploy/record/store.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
+import { recordLabel } from "../../apps/model/record/keys.ts";
+import { parseRecord } from "../../apps/model/record/store.ts";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Clock } from "../../env/clock.ts";

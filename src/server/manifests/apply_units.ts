@@ -1,10 +1,10 @@
-import { prerequisiteKinds } from "../../apps/deploy/bundle.ts";
-import { waitUntilEstablished } from "../../apps/deploy/definitions.ts";
-import { failureTexts } from "../../apps/deploy/failure_text.ts";
-import { resolveBundle } from "../../apps/deploy/load/resolve_bundle.ts";
-import type { Manifest } from "../../apps/deploy/manifest.ts";
-import { serverSideApply } from "../../apps/deploy/patch/apply_on_server.ts";
-import type { ParsedObject } from "../../apps/deploy/read/input.ts";
+import { resolveBundle } from "../../apps/load/resolve_bundle.ts";
+import { serverSideApply } from "../../apps/model/api/apply_on_server.ts";
+import { waitUntilEstablished } from "../../apps/model/api/definitions.ts";
+import { failureTexts } from "../../apps/model/api/failure_text.ts";
+import { prerequisiteKinds } from "../../apps/model/bundle.ts";
+import type { ParsedObject } from "../../apps/model/deploy_input.ts";
+import type { Manifest } from "../../apps/model/objects/manifest.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Clock } from "../../env/clock.ts";

@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { limits } from "../../apps/deploy/input_limits.ts";
+import { limits } from "../../apps/model/objects/input_limits.ts";
 import { type Disk, DiskError } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";
 import { type DirectoryFile, isKustomizationFile, isManifestFile } from "./units.ts";

@@ -1,10 +1,10 @@
 /** Applies the units that have changed, and retries those that have failed. See DESIGN.md. */
 import { createHmac } from "node:crypto";
 import { posix } from "node:path";
-import { readInThisProcess } from "../../apps/deploy/load/resolve_bundle.ts";
-import type { ParsedObject, Reader } from "../../apps/deploy/read/input.ts";
-import { buildKustomization } from "../../apps/deploy/read/kustomize.ts";
-import { looksLikeComposeFile } from "../../apps/deploy/read/text.ts";
+import { buildKustomization } from "../../apps/load/read/kustomize.ts";
+import { readInThisProcess } from "../../apps/load/resolve_bundle.ts";
+import { looksLikeComposeFile } from "../../apps/model/api/text.ts";
+import type { ParsedObject, Reader } from "../../apps/model/deploy_input.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { CommandRunner } from "../../env/command_runner.ts";
 import type { Env } from "../../env/env.ts";

@@ -8,7 +8,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parse as parseYaml } from "yaml";
-import { isolatedReader } from "../../apps/deploy/read/real/isolated_reader.ts";
+import { isolatedReader } from "../../apps/load/read/real/isolated_reader.ts";
 import { protectExistingEntries, UnusableDirectory } from "../../cluster/installation/data_directory.ts";
 import { defaultDockerHost } from "../../cluster/installation/local_node.ts";
 import { nodeService } from "../../cluster/installation/service.ts";

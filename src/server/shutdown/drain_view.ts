@@ -1,8 +1,8 @@
 import type { Client } from "../../client/client.ts";
 import { needsFencing } from "../../data/volumes/fencing/lease.ts";
+import { claimKeyOfVolume, claimKeysOfPod, isMovableComposePod } from "../../data/volumes/groups/volume_pods.ts";
 import { displayNameOf, type GroupMember, toGroupMember } from "../../data/volumes/replication/groups.ts";
 import { whyCannotSwitch } from "../../data/volumes/replication/plan.ts";
-import { claimKeyOfVolume, claimKeysOfPod, isMovableComposePod } from "../../data/volumes/replication/volume_pods.ts";
 import { isReady } from "../../health/diagnosis/pod_view.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";

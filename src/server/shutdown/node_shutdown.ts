@@ -2,8 +2,8 @@
 import type { Client } from "../../client/client.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
+import { isMovableComposePod } from "../../data/volumes/groups/volume_pods.ts";
 import type { VolumeShutdown } from "../../data/volumes/replication/shutdown.ts";
-import { isMovableComposePod } from "../../data/volumes/replication/volume_pods.ts";
 import { abortAfter, type Clock, sleep, withinTime } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

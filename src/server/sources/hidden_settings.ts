@@ -1,7 +1,7 @@
 /** Hides from a viewer the settings of a Git source that can hold a value, as `hidden_values.ts` does in objects. */
 
-import { parseScheduledCommand } from "../../apps/compose/command_line.ts";
-import type { SourceSpec } from "../../apps/sources/source.ts";
+import { parseScheduledCommand } from "../../apps/compose/syntax/command_line.ts";
+import type { SourceSpec } from "../../apps/sources/definition/source.ts";
 import { hidden } from "../../wherry_api/access/names.ts";
 
 const mapValues = (values: Readonly<Record<string, string>> | undefined, change: (text: string) => string) =>

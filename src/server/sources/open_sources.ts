@@ -5,9 +5,9 @@
 
 import { withKeptRights } from "../../api/rbac/kept_rights.ts";
 import type { StatusReporters } from "../../apps/sources/commit_status/reporters.ts";
-import type { SourceContext } from "../../apps/sources/context.ts";
+import type { SourceContext } from "../../apps/sources/definition/context.ts";
+import { sourceSecretListOptions } from "../../apps/sources/definition/source_secrets.ts";
 import type { Poller } from "../../apps/sources/poller.ts";
-import { sourceSecretListOptions } from "../../apps/sources/source_secrets.ts";
 import type { WebhookReceiver } from "../../apps/sources/webhooks/receiver.ts";
 import { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
@@ -48,15 +48,15 @@ export function openSources(
   // Runs when a source is removed. Marks the source's apps as manually managed. If the source deployed plain Kubernetes
   // manifests, also deletes their release history.
   const detachApps = async (sourceName: string) => {
-    const store = await import("../../apps/deploy/record/store.ts");
-    const { deleteSourceReleases } = await import("../../apps/deploy/releases/content.ts");
+    const store = await import("../../apps/model/record/store.ts");
+    const { deleteSourceReleases } = await import("../../apps/model/releases/content.ts");
     if (clientFactory === undefined) return;
     await deleteSourceReleases(clientFactory(identity), sourceName);
     await store.detachRecordsFromSource(clientFactory(identity), sourceName);
   };
   let sharedContext: Promise<Omit<SourceContext, "clientAs">> | undefined;
   const loadContext = () => {
-    sharedContext ??= import("../../apps/sources/stored_source.ts").then(async ({ deriveSigningKey }) => ({
+    sharedContext ??= import("../../apps/sources/definition/stored_source.ts").then(async ({ deriveSigningKey }) => ({
       git: await loadGit(),
       clock,
       random,

@@ -5,17 +5,17 @@
 
 import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
-import { readAppsDomain, requireDomain } from "../../apps/deploy/settings/auto_host.ts";
-import { CommitStatusRequest } from "../../apps/sources/commit_status/commit_status.ts";
+import { readAppsDomain, requireDomain } from "../../apps/model/settings/auto_host.ts";
 import { disableCommitStatus, enableCommitStatus } from "../../apps/sources/commit_status/status_settings.ts";
-import type { SourceContext } from "../../apps/sources/context.ts";
+import { CommitStatusRequest } from "../../apps/sources/definition/commit_status.ts";
+import type { SourceContext } from "../../apps/sources/definition/context.ts";
+import { PreviewChange } from "../../apps/sources/definition/previews.ts";
+import { type StoredSource, toApiSource } from "../../apps/sources/definition/stored_source.ts";
+import { WebhookChange } from "../../apps/sources/definition/webhook.ts";
+import { SourceError } from "../../apps/sources/git/source_error.ts";
 import { withPreviewLogin } from "../../apps/sources/previews/preview_login.ts";
 import { changePreviews } from "../../apps/sources/previews/preview_settings.ts";
-import { PreviewChange } from "../../apps/sources/previews/previews.ts";
-import { SourceError } from "../../apps/sources/source_error.ts";
 import { SourceService } from "../../apps/sources/source_service.ts";
-import { type StoredSource, toApiSource } from "../../apps/sources/stored_source.ts";
-import { WebhookChange } from "../../apps/sources/webhooks/webhook.ts";
 import { disableWebhook, enableWebhook } from "../../apps/sources/webhooks/webhook_settings.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

@@ -9,18 +9,24 @@ import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/res
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import { withHiddenQuotes } from "../../api/rbac/hidden_messages.ts";
 import { hidesValuesFrom } from "../../api/rbac/hidden_values.ts";
-import { hazardText } from "../../apps/deploy/plan/hazard.ts";
-import { logPage } from "../../apps/sources/builds/build_log.ts";
-import { NeedsApproval } from "../../apps/sources/commit_check.ts";
-import type { SourceContext } from "../../apps/sources/context.ts";
+import { hazardText } from "../../apps/model/objects/hazard.ts";
+import { NeedsApproval } from "../../apps/sources/commit/commit_check.ts";
+import { logPage } from "../../apps/sources/definition/build_log.ts";
+import type { SourceContext } from "../../apps/sources/definition/context.ts";
+import {
+  Approval,
+  NewSource,
+  SourcePatch,
+  SyncRequest,
+  sourceInspectionPath,
+} from "../../apps/sources/definition/source.ts";
+import { type StoredSource, toApiSource } from "../../apps/sources/definition/stored_source.ts";
+import { SourceError } from "../../apps/sources/git/source_error.ts";
 import { withHistory } from "../../apps/sources/history.ts";
 import type { Poller } from "../../apps/sources/poller.ts";
 import { withPreviewLogin } from "../../apps/sources/previews/preview_login.ts";
 import { withPreviewStates } from "../../apps/sources/previews/preview_settings.ts";
-import { Approval, NewSource, SourcePatch, SyncRequest, sourceInspectionPath } from "../../apps/sources/source.ts";
-import { SourceError } from "../../apps/sources/source_error.ts";
 import { SourceService } from "../../apps/sources/source_service.ts";
-import { type StoredSource, toApiSource } from "../../apps/sources/stored_source.ts";
 import type { Env } from "../../env/env.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";

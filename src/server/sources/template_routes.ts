@@ -2,8 +2,8 @@
 
 import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
-import type { SourceContext } from "../../apps/sources/context.ts";
-import { SourceError } from "../../apps/sources/source_error.ts";
+import type { SourceContext } from "../../apps/sources/definition/context.ts";
+import { SourceError } from "../../apps/sources/git/source_error.ts";
 import { templatesPath } from "../../apps/templates/protocol.ts";
 import {
   addRepository,

@@ -1,4 +1,4 @@
-import { webhooksPrefix } from "../../apps/sources/sources_path.ts";
+import { webhooksPrefix } from "../../apps/sources/definition/sources_path.ts";
 import { pathOf } from "../../console/requests.ts";
 import type { HttpHandler } from "../../env/http.ts";
 

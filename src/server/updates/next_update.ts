@@ -1,9 +1,9 @@
 /** Chooses the app whose update is due, and gives that update the rights of an editor of the app. */
 
 import type { Authorizer } from "../../api/authorization.ts";
-import type { DeployEvent } from "../../apps/deploy/context.ts";
 import { withEventLoopYield } from "../../apps/deploy/route/event_loop.ts";
-import { updateApp } from "../../apps/deploy/updates/update_app.ts";
+import type { DeployEvent } from "../../apps/model/api/context.ts";
+import { updateApp } from "../../apps/updates/update_app.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { nextScheduledTime } from "../../control/workloads/cron_job/schedule_times.ts";
 import { type Clock, sleep } from "../../env/clock.ts";

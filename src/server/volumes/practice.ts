@@ -1,7 +1,7 @@
 /** Quarantines a cluster that was restored for practice. See "Quarantine" in data/volumes/restore/DESIGN.md. */
 import type { Client } from "../../client/client.ts";
 import type { ClusterPlan } from "../../data/volumes/restore/cluster/cluster_plan.ts";
-import { endQuarantine, quarantineCluster } from "../../data/volumes/restore/cluster/quarantine.ts";
+import { endQuarantine, quarantineCluster } from "../../data/volumes/restore/quarantine.ts";
 
 /** Applies the owner's answer to the restore's question. Safe to repeat. */
 export async function applyPracticeChoice(client: Client, plan: ClusterPlan, serverIp: string): Promise<void> {

@@ -8,7 +8,7 @@ import { Informer } from "../../client/informer.ts";
 import { Fence, type FenceOptions } from "../../data/volumes/fencing/fence.ts";
 import { FencedPods } from "../../data/volumes/fencing/fenced_pods.ts";
 import { fencedRuntime } from "../../data/volumes/fencing/fenced_runtime.ts";
-import { claimKeyOfVolume, claimKeysOfPod } from "../../data/volumes/replication/volume_pods.ts";
+import { claimKeyOfVolume, claimKeysOfPod } from "../../data/volumes/groups/volume_pods.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";

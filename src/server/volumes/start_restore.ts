@@ -14,12 +14,12 @@ import {
   readClusterPlan,
 } from "../../data/volumes/restore/cluster/cluster_plan.ts";
 import { completeClusterRestore } from "../../data/volumes/restore/cluster/cluster_restore.ts";
+import { takeOverBackups } from "../../data/volumes/restore/cluster/restored_backup.ts";
+import { applyTakeover, planTakeover, withRenames } from "../../data/volumes/restore/cluster/takeover.ts";
 import type { Target } from "../../data/volumes/restore/operations.ts";
 import { serveHostPathRestore } from "../../data/volumes/restore/paths/host_path_restorer.ts";
 import { findPathUse } from "../../data/volumes/restore/paths/path_use.ts";
-import { takeOverBackups } from "../../data/volumes/restore/restored_backup.ts";
 import { serveRestore } from "../../data/volumes/restore/serve.ts";
-import { applyTakeover, planTakeover, withRenames } from "../../data/volumes/restore/takeover.ts";
 import type { Trash } from "../../data/volumes/trash/trash.ts";
 import { sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";

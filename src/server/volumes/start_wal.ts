@@ -1,8 +1,8 @@
 /** Connects continuous backups on a node. Their code is loaded on the first request. */
 
-import type { Repository } from "../../data/volumes/backup/repository.ts";
-import { Mutex } from "../../data/volumes/backup/restic_queue.ts";
 import { roomOf, type VolumeLocation, volumeRoomOperation } from "../../data/volumes/listing/volume_room.ts";
+import type { Repository } from "../../data/volumes/repository/repository.ts";
+import { Mutex } from "../../data/volumes/repository/restic_queue.ts";
 import type { NodeShipping } from "../../data/volumes/wal/node_shipping.ts";
 import {
   walFlushOperation,

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { commitInMemory } from "../../apps/sources/git/commit_in_memory.ts";
 import type { Commit, FetchedCommit, Git, Remote, RemoteBranch, RemoteRef } from "../../apps/sources/git/git.ts";
-import { SourceError } from "../../apps/sources/source_error.ts";
+import { SourceError } from "../../apps/sources/git/source_error.ts";
 import { type Clock, rfc3339, sleep } from "../../env/clock.ts";
 
 type Files = Readonly<Record<string, string>>;

@@ -1,5 +1,5 @@
 import { describe } from "bun:test";
-import { resticContract } from "../../data/volumes/backup/restic_contract.ts";
+import { resticContract } from "../../data/volumes/repository/restic_contract.ts";
 import type { Clock } from "../../env/clock.ts";
 import { SeededRandom } from "../random.ts";
 import { SimulatedDisk } from "./disk.ts";

@@ -4,7 +4,7 @@
  * as the real restic.
  */
 
-import { type Repository, repositoryLocation } from "../../data/volumes/backup/repository.ts";
+import { type Repository, repositoryLocation } from "../../data/volumes/repository/repository.ts";
 import {
   type BackupOptions,
   type BackupSummary,
@@ -15,7 +15,7 @@ import {
   type RestoreOptions,
   type Snapshot,
   type SnapshotEntry,
-} from "../../data/volumes/backup/restic.ts";
+} from "../../data/volumes/repository/restic.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { type Disk, DiskError } from "../../env/disk.ts";
 import type { Random } from "../../env/random.ts";

@@ -1,7 +1,7 @@
 /** Tests the command line, the deploy route and Git sources on a simulated server. */
 
 import { expect } from "bun:test";
-import { deployPath } from "../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../apps/deploy/protocol/protocol.ts";
 import { imageVolumeKey } from "../../wherry_api/storage/image_volumes.ts";
 import { imageName } from "../workloads/deploys/project.ts";
 import {

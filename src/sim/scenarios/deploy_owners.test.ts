@@ -1,6 +1,6 @@
 /** Tests deploys that conflict with existing workloads over data, objects, hostnames or ports. */
 import { expect } from "bun:test";
-import { deployPath } from "../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../apps/deploy/protocol/protocol.ts";
 import { composeFile, configMap, image, projectDir, scenario, service } from "./shop.test_support.ts";
 
 scenario(

@@ -1,6 +1,6 @@
 /** Tests `compose stop`, `start` and `restart` when they are repeated, when a service fails, and during a deploy. */
 import { expect } from "bun:test";
-import { deployPath } from "../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../apps/deploy/protocol/protocol.ts";
 import { composeFile, image, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const project = { namespace: "shop", project: "shop" };

@@ -2,7 +2,7 @@
  * Tests Git sources (repositories that Wherry polls and deploys from) and Compose projects after their first deploy.
  */
 import { expect } from "bun:test";
-import { deployPath } from "../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../apps/deploy/protocol/protocol.ts";
 import { composeFile, configMap, image, projectDir, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const manifests = (...objects: string[]) => ({ "app.yaml": objects.join("\n---\n") });

@@ -3,10 +3,10 @@
  * console's deploy API or a Git source.
  */
 import { expect, test } from "bun:test";
-import { DeploymentRecord } from "../../apps/deploy/record/record.ts";
-import { parseReleases } from "../../apps/deploy/releases/release.ts";
-import { type DeployRequest, deployPath } from "../../apps/deploy/route/protocol.ts";
-import { Source } from "../../apps/sources/source.ts";
+import { type DeployRequest, deployPath } from "../../apps/deploy/protocol/protocol.ts";
+import { DeploymentRecord } from "../../apps/model/record/record.ts";
+import { parseReleases } from "../../apps/model/releases/release.ts";
+import { Source } from "../../apps/sources/definition/source.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { simulate } from "../simulation.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import * as fc from "fast-check";
-import { threeWayPatch } from "../../apps/deploy/patch/three_way_patch.ts";
+import { threeWayPatch } from "../../apps/model/patch/three_way_patch.ts";
 import { Pod } from "../../kinds/core/pod.ts";
 import { strategicMerge } from "../../kinds/machinery/patch/strategic_merge.ts";
 

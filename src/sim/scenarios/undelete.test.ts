@@ -7,7 +7,7 @@ import { httpConnection } from "../../cli/client/http_connection.ts";
 import { createNodeRpcClient } from "../../cluster/rpc/client.ts";
 import { listDeletions, purgeDeletion } from "../../data/volumes/trash/deletions.ts";
 import { NodeTrash } from "../../data/volumes/trash/node_trash.ts";
-import { type UndeleteRequest, undelete } from "../../data/volumes/trash/undelete.ts";
+import { type UndeleteRequest, undelete } from "../../data/volumes/undelete/undelete.ts";
 import { describeError } from "../../env/log.ts";
 import { type StatefulSet, statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";

@@ -1,7 +1,7 @@
 /** Tests that `status`, `why` and alerts agree with what a visitor gets, for apps made of plain Kubernetes objects. */
 
 import { expect } from "bun:test";
-import { deployPath } from "../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../apps/deploy/protocol/protocol.ts";
 import type { Diagnosis } from "../../health/diagnosis/diagnosis.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import { domainChecksPath } from "../../wherry_api/networking/checks.ts";

@@ -1,4 +1,4 @@
-/** A user with the rights that they had when a deploy promised a rollback. See apps/deploy/trial/DESIGN.md. */
+/** A user with the rights that they had when a deploy promised a rollback. See apps/judge/trial/DESIGN.md. */
 import * as z from "zod/mini";
 
 const Names = z.readonly(z.array(z.string()));

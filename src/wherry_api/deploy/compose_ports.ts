@@ -1,6 +1,6 @@
 /**
  * Lists a Compose service's published ports, with the reasons to keep each one private. The planner, the leader and the
- * findings share it, so it accepts manifests and live objects. See "Local ports" in apps/deploy/plan/DESIGN.md. Pure.
+ * findings share it, so it accepts manifests and live objects. See "Local ports" in apps/plan/DESIGN.md. Pure.
  */
 import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
 import { accessRestrictionTypes } from "../networking/access_restrictions.ts";

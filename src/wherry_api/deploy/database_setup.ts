@@ -1,4 +1,4 @@
-/** How a node reports the first start of a database. See "A database's setup" in apps/deploy/trial/DESIGN.md. */
+/** How a node reports the first start of a database. See "A database's setup" in apps/judge/trial/DESIGN.md. */
 import { fieldOf, listAt } from "../../lib/record.ts";
 
 /** A pod condition. Its reason is the `state` of a `DatabaseSetup`, and its message the `path`. */

@@ -1,4 +1,4 @@
-/** How a Compose project's objects show its databases. See apps/deploy/databases/DESIGN.md. */
+/** How a Compose project's objects show its databases. See apps/apply/databases/DESIGN.md. */
 import * as z from "zod/mini";
 import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";

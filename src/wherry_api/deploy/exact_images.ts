@@ -1,4 +1,4 @@
-/** The images that a Compose service's tags stand for. See apps/deploy/images/DESIGN.md. */
+/** The images that a Compose service's tags stand for. See apps/apply/images/DESIGN.md. */
 import * as z from "zod/mini";
 import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";

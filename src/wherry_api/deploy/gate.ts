@@ -1,4 +1,4 @@
-/** The readiness gate that keeps visitors from a Compose service's new pod. See apps/deploy/gate/DESIGN.md. */
+/** The readiness gate that keeps visitors from a Compose service's new pod. See apps/judge/gate/DESIGN.md. */
 import { fieldOf, listAt } from "../../lib/record.ts";
 
 export const gateCondition = "compose.wherry.io/Passed";

@@ -1,6 +1,6 @@
 /**
  * An app that runs an image is a Dockerfile app with a Dockerfile of one FROM line, which is not built. The console
- * imports this file. See apps/deploy/load/DESIGN.md.
+ * imports this file. See apps/load/DESIGN.md.
  */
 
 /** Without this line, a Dockerfile is built even if it has only a FROM line, as it always was. */

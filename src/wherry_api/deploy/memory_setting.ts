@@ -1,4 +1,4 @@
-/** An app's setting `--memory`, as its pods show it. See "Memory and CPU" in apps/deploy/settings/DESIGN.md. */
+/** An app's setting `--memory`, as its pods show it. See "Memory and CPU" in apps/model/settings/DESIGN.md. */
 
 /**
  * On a pod: the containers, separated by commas, whose `resources.limits.memory` comes from `--memory`. They may swap:

@@ -1,6 +1,6 @@
 /**
  * What only administrators may decide about an app's updates, and the state of the automatic ones
- * (`apps/deploy/updates/DESIGN.md`). It is an annotation of the Namespace, which the app's editors cannot write.
+ * (`apps/updates/DESIGN.md`). It is an annotation of the Namespace, which the app's editors cannot write.
  */
 import * as z from "zod/mini";
 

@@ -1,4 +1,4 @@
-/** The marks that say who may reach a published port. See "Local ports" in apps/deploy/plan/DESIGN.md. */
+/** The marks that say who may reach a published port. See "Local ports" in apps/plan/DESIGN.md. */
 import { ipv4OnlyPortsAnnotation } from "../../kinds/core/service/annotations.ts";
 import { fieldOf } from "../../lib/record.ts";
 

@@ -1,5 +1,5 @@
 /** Writes a generated site as Traefik's own configuration, and in one of the three forms that Wherry reads. */
-import { readInThisProcess } from "../../../src/apps/deploy/load/resolve_bundle.ts";
+import { readInThisProcess } from "../../../src/apps/load/resolve_bundle.ts";
 import { isRecord } from "../../../src/lib/record.ts";
 import type { Site, TestMiddleware, TestRouter } from "./generators.ts";
 

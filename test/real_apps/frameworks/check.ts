@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { cp, mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { runScenario } from "../../../scripts/test_runner/progress.ts";
-import { settingsLabel } from "../../../src/apps/deploy/settings/saved.ts";
+import { settingsLabel } from "../../../src/apps/model/settings/saved.ts";
 import { describeError } from "../../../src/env/log.ts";
 import { must } from "../../e2e/support/command.ts";
 import type { DockerInNamespace } from "../../e2e/support/docker_in_namespace.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { treeBuildFiles } from "../../deploy/builds/build_files.ts";
+import { treeBuildFiles } from "../../load/builds/files/build_files.ts";
 import { withoutIgnored } from "./without_ignored.ts";
 
 const project = { ".gitignore": "lib/\n", "lib/a.js": "", "lib/b.js": "", ".env": "", ".env.local": "" };

@@ -1,8 +1,8 @@
 /** Applies the middlewares that a service's labels name outside its routers, as Coolify does. */
 import { fieldOf } from "../../../lib/record.ts";
-import type { ConversionContext } from "../context.ts";
-import { objectName } from "../names.ts";
-import type { ServiceSpec } from "../service_spec.ts";
+import { objectName } from "../project/names.ts";
+import type { ServiceSpec } from "../project/service_spec.ts";
+import type { ConversionContext } from "../service/context.ts";
 import { type Route, refusedRoute, wordsOf } from "./route.ts";
 import { labelMiddlewares, mayRestrictAccess, qualifiedName, shortName } from "./traefik_middlewares.ts";
 import { labelsOf, redirectsToHttps, sharePath } from "./traefik_routes.ts";

@@ -8,10 +8,10 @@ import {
   type Routers,
   routersAnnotation,
 } from "../../../wherry_api/networking/routers.ts";
-import type { ConversionContext } from "../context.ts";
-import { objectName } from "../names.ts";
-import { mainServiceOf } from "../pod_groups.ts";
-import type { ServiceSpec } from "../service_spec.ts";
+import { objectName } from "../project/names.ts";
+import type { ServiceSpec } from "../project/service_spec.ts";
+import type { ConversionContext } from "../service/context.ts";
+import { mainServiceOf } from "../service/pod_groups.ts";
 import { isHostname, type Route, refusedRoute, wordsOf } from "./route.ts";
 import {
   type LabelMiddleware,

@@ -1,7 +1,7 @@
-/** The variables that a framework reads: its databases and its key. See ../../deploy/generate/DESIGN.md. */
+/** The variables that a framework reads: its databases and its key. See ../../dockerfiles/DESIGN.md. */
 
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
-import { databasesOf } from "../databases.ts";
+import { databasesOf } from "./databases.ts";
 import { type Framework, frameworkOf, recipesOf } from "./generated_dockerfile.ts";
 import { droppingVariables } from "./java_tables.ts";
 
@@ -19,7 +19,7 @@ export interface FrameworkApp {
  */
 export const djangoKey = { name: "WHERRY_SECRET_KEY", generated: "SERVICE_HEX_64_DJANGOKEY", prefix: "" };
 
-/** The generated variables (see ../coolify.ts). Their names identify stored values. */
+/** The generated variables (see ../project/coolify.ts). Their names identify stored values. */
 const keys: Partial<Record<Framework, { name: string; generated: string; prefix: string }>> = {
   laravel: { name: "APP_KEY", generated: "SERVICE_REALBASE64_APPKEY", prefix: "base64:" },
   symfony: { name: "APP_SECRET", generated: "SERVICE_HEX_APPSECRET", prefix: "" },

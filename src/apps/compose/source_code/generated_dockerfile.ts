@@ -1,4 +1,4 @@
-/** What the readers of a generated Dockerfile know about it. See ../../deploy/generate/DESIGN.md. */
+/** What the readers of a generated Dockerfile know about it. See ../../dockerfiles/DESIGN.md. */
 
 /** The name under which a release stores it. */
 export const generatedDockerfileName = "Dockerfile.wherry";

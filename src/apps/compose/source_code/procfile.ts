@@ -1,5 +1,5 @@
 /** Parses a Procfile. */
-import { ComposeError } from "../compose_error.ts";
+import { ComposeError } from "../syntax/compose_error.ts";
 
 /** Returns the commands by service name. Throws ComposeError, because a skipped line would be a missing service. */
 export function parseProcfile(text: string): Map<string, string> {

@@ -1,6 +1,6 @@
 /** The variables that make the runtime of a generated Dockerfile follow `--memory` and `--cpus`. */
 import { cpusOf, mebibytesOf } from "../../../wherry_api/deploy/limit_values.ts";
-import { objectName } from "../names.ts";
+import { objectName } from "../project/names.ts";
 import { recipesOf } from "./generated_dockerfile.ts";
 
 type Values = Readonly<Record<string, string>>;
@@ -20,7 +20,7 @@ export const isRuntimeVariable = (name: string): boolean => runtimeVariableNames
 
 /**
  * Returns entries for the service's `environment`. The owner's variables, and the ENV lines of an edited Dockerfile,
- * win. ../../deploy/generate/DESIGN.md says what each runtime does by itself.
+ * win. ../../dockerfiles/DESIGN.md says what each runtime does by itself.
  */
 export function runtimeVariables({ dockerfile, variables = {}, memory, cpus }: LimitedApp, service: string): Values {
   const valueIn = (values: Values = {}) =>

@@ -1,13 +1,13 @@
 /** Converts a Compose bind mount to a hostPath volume, a copy of the files in a Secret, or a PVC. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import type { ConversionContext, LocalFile, MountSource } from "../context.ts";
-import { warnIfUsesDockerDns } from "../docker_dns.ts";
-import { slowDigest } from "../environment.ts";
-import { digestOfFiles, filesToSecret } from "../files_as_objects.ts";
-import { isSystemPath } from "../mounts.ts";
-import { objectName } from "../names.ts";
-import type { VolumeSpec } from "../service_spec.ts";
+import { objectName } from "../project/names.ts";
+import type { VolumeSpec } from "../project/service_spec.ts";
+import type { ConversionContext, LocalFile, MountSource } from "../service/context.ts";
+import { warnIfUsesDockerDns } from "../service/docker_dns.ts";
+import { slowDigest } from "../service/environment.ts";
+import { digestOfFiles, filesToSecret } from "../service/files_as_objects.ts";
+import { isSystemPath } from "../service/mounts.ts";
 import type { Fields, MountCollector } from "./collected.ts";
 import { addClaim } from "./docker_volumes.ts";
 import { anonymousVolumeIdentity, cleanPath, pathIdentity, type ServiceNames, uniqueObjectName } from "./identity.ts";

@@ -1,8 +1,9 @@
 /** Accumulates a pod's volumes and a container's mounts while a Compose service is converted. */
-import { slowDigest } from "../environment.ts";
-import type { FileVolume } from "../files_as_objects.ts";
-import type { Backing, DataIdentity, Mount } from "../mounts.ts";
-import type { VolumeSpec } from "../service_spec.ts";
+
+import type { VolumeSpec } from "../project/service_spec.ts";
+import { slowDigest } from "../service/environment.ts";
+import type { FileVolume } from "../service/files_as_objects.ts";
+import type { Backing, DataIdentity, Mount } from "../service/mounts.ts";
 import { cleanPath } from "./identity.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;

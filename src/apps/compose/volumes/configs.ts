@@ -1,10 +1,11 @@
 /** Converts a Compose service's `configs` and `secrets` to mounts. */
-import { ComposeError } from "../compose_error.ts";
-import type { ConversionContext } from "../context.ts";
-import { warnIfUsesDockerDns } from "../docker_dns.ts";
-import { filesToSecret } from "../files_as_objects.ts";
-import type { ConfigOrSecretRef } from "../service_spec.ts";
-import type { YamlMapping } from "../short_syntax.ts";
+
+import type { ConfigOrSecretRef } from "../project/service_spec.ts";
+import type { ConversionContext } from "../service/context.ts";
+import { warnIfUsesDockerDns } from "../service/docker_dns.ts";
+import { filesToSecret } from "../service/files_as_objects.ts";
+import { ComposeError } from "../syntax/compose_error.ts";
+import type { YamlMapping } from "../syntax/short_syntax.ts";
 import { mountBind, placeOf } from "./binds.ts";
 import type { MountCollector } from "./collected.ts";
 import { explicitNameOrKey, isExternal, pathIdentity, uniqueObjectName } from "./identity.ts";

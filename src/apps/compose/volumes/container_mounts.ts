@@ -2,11 +2,11 @@
 
 import { isRecord } from "../../../lib/record.ts";
 import type { ContainerSettings } from "../../../wherry_api/deploy/compose_settings.ts";
-import { ComposeError } from "../compose_error.ts";
-import type { ConversionContext } from "../context.ts";
-import type { Mount } from "../mounts.ts";
-import type { ServiceSpec, VolumeSpec } from "../service_spec.ts";
-import { byteCount } from "../units.ts";
+import type { ServiceSpec, VolumeSpec } from "../project/service_spec.ts";
+import type { ConversionContext } from "../service/context.ts";
+import type { Mount } from "../service/mounts.ts";
+import { ComposeError } from "../syntax/compose_error.ts";
+import { byteCount } from "../syntax/units.ts";
 import { mountBind, propagationOf } from "./binds.ts";
 import { type Fields, MountCollector, type PodVolumes } from "./collected.ts";
 import { mountConfigOrSecret } from "./configs.ts";

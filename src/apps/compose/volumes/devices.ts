@@ -1,7 +1,8 @@
 /** Converts a Compose service's `devices` to hostPath mounts. */
-import type { ConversionContext } from "../context.ts";
-import { isCdiDevice } from "../host_access.ts";
-import type { ServiceSpec } from "../service_spec.ts";
+
+import type { ServiceSpec } from "../project/service_spec.ts";
+import type { ConversionContext } from "../service/context.ts";
+import { isCdiDevice } from "../service/host_access.ts";
 import type { MountCollector } from "./collected.ts";
 
 export async function mountDevices(

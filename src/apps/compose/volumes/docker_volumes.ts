@@ -3,13 +3,13 @@
  * hostPath volume instead.
  */
 import { isRecord } from "../../../lib/record.ts";
-import { ComposeError } from "../compose_error.ts";
-import type { ConversionContext } from "../context.ts";
-import type { Backing } from "../mounts.ts";
-import type { VolumeSpec } from "../service_spec.ts";
-import type { YamlMapping } from "../short_syntax.ts";
-import { storageClassOf } from "../storage_class.ts";
-import { sizeQuantity } from "../units.ts";
+import type { VolumeSpec } from "../project/service_spec.ts";
+import type { ConversionContext } from "../service/context.ts";
+import type { Backing } from "../service/mounts.ts";
+import { ComposeError } from "../syntax/compose_error.ts";
+import type { YamlMapping } from "../syntax/short_syntax.ts";
+import { storageClassOf } from "../syntax/storage_class.ts";
+import { sizeQuantity } from "../syntax/units.ts";
 import type { Fields, MountCollector } from "./collected.ts";
 import {
   anonymousVolumeIdentity,

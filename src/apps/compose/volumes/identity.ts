@@ -1,10 +1,10 @@
 /** Identifies the data behind a Compose mount as Docker would, and names the Kubernetes objects that hold that data. */
 import { isRecord } from "../../../lib/record.ts";
-import type { ConversionContext } from "../context.ts";
-import type { DataIdentity } from "../mounts.ts";
-import { objectName } from "../names.ts";
-import { resolvePath } from "../project.ts";
-import type { YamlMapping } from "../short_syntax.ts";
+import { objectName } from "../project/names.ts";
+import { resolvePath } from "../project/project.ts";
+import type { ConversionContext } from "../service/context.ts";
+import type { DataIdentity } from "../service/mounts.ts";
+import type { YamlMapping } from "../syntax/short_syntax.ts";
 
 export const cleanPath = (path: string) => resolvePath("/", path, "~");
 

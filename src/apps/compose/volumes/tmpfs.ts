@@ -1,7 +1,7 @@
 /** Converts a tmpfs mount to a memory-backed emptyDir volume. */
 import { tmpfsOptionPattern } from "../../../wherry_api/deploy/compose_settings.ts";
-import type { ConversionContext } from "../context.ts";
-import { sizeQuantity } from "../units.ts";
+import type { ConversionContext } from "../service/context.ts";
+import { sizeQuantity } from "../syntax/units.ts";
 import type { Fields, MountCollector } from "./collected.ts";
 
 export function mountTmpfs(

@@ -8,11 +8,11 @@ import {
   type DrillEvent,
   dataCheckPath,
 } from "../../../wherry_api/storage/drills.ts";
-import type { DeployContext } from "../context.ts";
-import type { Manifest } from "../manifest.ts";
-import { findByKindAndName, isKind } from "../record/workloads.ts";
-import { logMaskOf } from "../releases/pod_logs.ts";
-import { containerStatuses, currentPodsOf, listWorkloads } from "../releases/pods.ts";
+import { logMaskOf } from "../../apply/workloads/pod_logs.ts";
+import type { DeployContext } from "../../model/api/context.ts";
+import type { Manifest } from "../../model/objects/manifest.ts";
+import { findByKindAndName, isKind } from "../../model/objects/workloads.ts";
+import { containerStatuses, currentPodsOf, listWorkloads } from "../../model/releases/pods.ts";
 
 export interface DataCheck {
   readonly fork: string;

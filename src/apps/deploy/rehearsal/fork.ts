@@ -7,10 +7,10 @@ import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { forkAnnotation, forkOf } from "../../../wherry_api/storage/fork.ts";
 import type { CreatedFork, ForkEvent, ForkRequest } from "../../../wherry_api/storage/fork_api.ts";
-import { objectName } from "../../compose/names.ts";
-import type { DeployContext } from "../context.ts";
-import { deleteFork, requestFork } from "../fork/client.ts";
-import type { DeploymentId } from "../record/record.ts";
+import { objectName } from "../../compose/project/names.ts";
+import { deleteFork, requestFork } from "../../load/fork/client.ts";
+import type { DeployContext } from "../../model/api/context.ts";
+import type { DeploymentId } from "../../model/record/record.ts";
 import type { StandIn } from "./plan.ts";
 
 export const forkNameFor = ({ name }: DeploymentId, nowMs: number): string =>

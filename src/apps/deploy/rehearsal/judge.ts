@@ -1,14 +1,15 @@
 /** What a rehearsal compares the new version with. */
-import type { DeployContext } from "../context.ts";
-import type { CheckedPlan } from "../dry_run.ts";
-import type { ObjectRef } from "../manifest.ts";
-import { type Answer, withHosts } from "../readiness/baseline.ts";
-import { startupGraceMs } from "../readiness/judge.ts";
-import type { DeploymentId } from "../record/record.ts";
-import { readAppliedReleases } from "../releases/ledger.ts";
-import type { Baseline } from "../releases/release.ts";
-import { type CopyTrial, judgeCopy } from "../trial/copy.ts";
-import { observeBaseline } from "../trial/open.ts";
+
+import type { CheckedPlan } from "../../check/dry_run.ts";
+import { type CopyTrial, judgeCopy } from "../../judge/trial/copy.ts";
+import { observeBaseline } from "../../judge/trial/open.ts";
+import type { DeployContext } from "../../model/api/context.ts";
+import type { ObjectRef } from "../../model/objects/manifest.ts";
+import { type Answer, withHosts } from "../../model/readiness/baseline.ts";
+import { startupGraceMs } from "../../model/readiness/judge.ts";
+import type { DeploymentId } from "../../model/record/record.ts";
+import { readAppliedReleases } from "../../model/releases/ledger.ts";
+import type { Baseline } from "../../model/releases/release.ts";
 import type { StandIn } from "./plan.ts";
 
 /** Returns production's baseline for the stand-ins. Unlike in a trial, a domain that is new or down must answer too. */

@@ -3,12 +3,12 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
-import type { Bundle } from "../bundle.ts";
-import type { Manifest } from "../manifest.ts";
-import { writablePathsOf } from "../plan/app_data.ts";
-import type { ClusterSnapshot } from "../plan/plan.ts";
-import { backendNames, dependenciesOf } from "../plan/usage.ts";
-import { isKind, isTopLevelWorkload, targetKey } from "../record/workloads.ts";
+import type { Bundle } from "../../model/bundle.ts";
+import type { Manifest } from "../../model/objects/manifest.ts";
+import { backendNames, dependenciesOf } from "../../model/objects/usage.ts";
+import { isKind, isTopLevelWorkload, targetKey } from "../../model/objects/workloads.ts";
+import { writablePathsOf } from "../../plan/facts/app_data.ts";
+import type { ClusterSnapshot } from "../../plan/facts/plan.ts";
 
 /** Returns why a fork would say nothing about production, as a clause that follows "because". */
 export function whyNotRehearsable({ record, objects }: ClusterSnapshot, bundle: Bundle): string | undefined {

@@ -1,13 +1,13 @@
 /** Decides whether `wherry rollback --with-data` could undo a rehearsed deploy. */
 import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
-import type { Bundle } from "../bundle.ts";
-import { type DeployContext, DeployError, HazardError } from "../context.ts";
-import { hazardText } from "../plan/hazard.ts";
-import type { DeploymentId } from "../record/record.ts";
-import { codeMountsOf, hostPathsOf } from "../releases/mounted_code.ts";
-import type { Release } from "../releases/release.ts";
-import { prepareRollback } from "../releases/rollback.ts";
+import { codeMountsOf, hostPathsOf } from "../../judge/rollback/mounted_code.ts";
+import { prepareRollback } from "../../judge/rollback/rollback.ts";
+import { type DeployContext, DeployError, HazardError } from "../../model/api/context.ts";
+import type { Bundle } from "../../model/bundle.ts";
+import { hazardText } from "../../model/objects/hazard.ts";
+import type { DeploymentId } from "../../model/record/record.ts";
+import type { Release } from "../../model/releases/release.ts";
 
 export const noUndoHazardId = "data:no-undo";
 

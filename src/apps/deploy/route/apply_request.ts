@@ -1,11 +1,11 @@
 /** Builds and applies a deploy request. */
 
-import type { DeployContext } from "../context.ts";
+import { defaultTrialTimeoutMs } from "../../judge/rollback/follow_trial.ts";
+import { continuationText, failureDetails } from "../../judge/trial/conclusion.ts";
+import type { DeployContext } from "../../model/api/context.ts";
 import { deployApp, type FollowTrial } from "../deploy_app.ts";
-import { continuationText, failureDetails } from "../trial/conclusion.ts";
-import { defaultTrialTimeoutMs } from "../trial/run.ts";
+import type { ApplyEvent, PolicyChange } from "../protocol/protocol.ts";
 import type { LoadedRequest } from "./load_request.ts";
-import type { ApplyEvent, PolicyChange } from "./protocol.ts";
 import { type BuildPlan, runBuilds } from "./uploaded_builds.ts";
 
 export interface RequestToApply extends LoadedRequest {

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import "yaml";
 import "../../../server/api/deploy_route.ts";
-import "../read/read.ts";
+import "../../load/read/read.ts";
 import { bodyChunks } from "../../../env/http.ts";
 import { SimulatedNode } from "../../../sim/node.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
-import type { ApplyEvent, DeployRequest, PreviewResponse } from "./protocol.ts";
+import type { ApplyEvent, DeployRequest, PreviewResponse } from "../protocol/protocol.ts";
 
 const secretsPath = "/api/v1/namespaces/shop/secrets";
 const deploymentsPath = (namespace: string) => `/apis/apps/v1/namespaces/${namespace}/deployments`;

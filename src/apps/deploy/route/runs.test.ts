@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { simulate } from "../../../sim/simulation.ts";
-import type { ApplyEvent } from "./protocol.ts";
+import type { ApplyEvent } from "../protocol/protocol.ts";
 import { Run, RunRegistry } from "./runs.ts";
 
 test("a deploy run starts only once, and replays its events only to the user who started it", async () => {

@@ -3,7 +3,7 @@
  * continues if the client disconnects. A client that gave its run an ID can reconnect and replay the events.
  */
 import type { Clock, Timer } from "../../../env/clock.ts";
-import type { ApplyEvent } from "./protocol.ts";
+import type { ApplyEvent } from "../protocol/protocol.ts";
 
 /**
  * How often an idle stream sends an empty line, so that proxies do not close the connection. A run can be silent for

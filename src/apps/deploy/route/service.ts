@@ -4,38 +4,28 @@ import { findObject } from "../../../client/rest/object.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
-import { fieldManagerForUser } from "../change_author.ts";
-import { type DeployContext, DeployError, HazardError } from "../context.ts";
-import type { FollowTrial } from "../deploy_app.ts";
-import { errorEventOf } from "../failure_text.ts";
-import { readWithPlaceholders } from "../generated_values.ts";
-import { previewWithImages } from "../images/resolve.ts";
-import { readInThisProcess } from "../load/resolve_bundle.ts";
-import { type Preview, withEdits } from "../preview.ts";
-import type { Reader, ReadResult } from "../read/input.ts";
-import { readMarks } from "../record/marks.ts";
-import { readRecord, recordPath } from "../record/store.ts";
-import { readLogs } from "../releases/content.ts";
+import { previewWithImages } from "../../apply/images/resolve.ts";
+import { type Preview, withEdits } from "../../check/preview.ts";
 import {
   type FindOwningSource,
   planManualRollback,
   previewManualRollback,
   runManualRollback,
-} from "../releases/manual_rollback.ts";
-import { applyRemoval, previewRemoval } from "../remove.ts";
-import { startProject, stopProject } from "../stop_start.ts";
-import type { TrialRequest } from "../trial/conclusion.ts";
-import { resolvePolicy } from "../updates/policy.ts";
-import { applyRequest } from "./apply_request.ts";
-import { withEventLoopYield } from "./event_loop.ts";
-import {
-  definitionOfRequest,
-  findSavedApp,
-  type LoadOptions,
-  loadRequest,
-  savedRequestOf,
-  toDeployInput,
-} from "./load_request.ts";
+} from "../../judge/rollback/manual_rollback.ts";
+import type { TrialRequest } from "../../judge/trial/conclusion.ts";
+import { readWithPlaceholders } from "../../load/generated_values.ts";
+import { readInThisProcess } from "../../load/resolve_bundle.ts";
+import { type DeployContext, DeployError, HazardError } from "../../model/api/context.ts";
+import { errorEventOf } from "../../model/api/failure_text.ts";
+import type { Reader, ReadResult } from "../../model/deploy_input.ts";
+import { fieldManagerForUser } from "../../model/objects/change_author.ts";
+import { readMarks } from "../../model/record/marks.ts";
+import { readRecord, recordPath } from "../../model/record/store.ts";
+import { readLogs } from "../../model/releases/content.ts";
+import type { FollowTrial } from "../deploy_app.ts";
+import { applyRemoval, previewRemoval } from "../lifecycle/remove.ts";
+import { startProject, stopProject } from "../lifecycle/stop_start.ts";
+import { resolvePolicy } from "../policy/policy.ts";
 import type {
   ApplyEvent,
   AppRequest,
@@ -50,7 +40,17 @@ import type {
   RollbackPreview,
   SavedApp,
   StartRequest,
-} from "./protocol.ts";
+} from "../protocol/protocol.ts";
+import { applyRequest } from "./apply_request.ts";
+import { withEventLoopYield } from "./event_loop.ts";
+import {
+  definitionOfRequest,
+  findSavedApp,
+  type LoadOptions,
+  loadRequest,
+  savedRequestOf,
+  toDeployInput,
+} from "./load_request.ts";
 import { Run } from "./runs.ts";
 import { joinDigest, splitDigest } from "./seed.ts";
 import { type Caller, Trials, type TrialsOptions } from "./trials.ts";

@@ -3,14 +3,14 @@ import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { nameSuffix, type Random } from "../../../env/random.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
-import { everyDomain } from "../../compose/domain_text.ts";
-import { domainPasswordVariable, domainUser, headerOf, templateFileOf } from "../../compose/template/header.ts";
-import { readStoredValues } from "../generated_values.ts";
-import type { ReadResult } from "../read/input.ts";
-import type { AppDefinition } from "../settings/definition.ts";
-import { generatedLogin } from "../settings/password_hash.ts";
-import type { ProjectRef } from "../settings/saved.ts";
-import type { Settings } from "../settings/schema.ts";
+import { domainPasswordVariable, domainUser, headerOf, templateFileOf } from "../../compose/project/header.ts";
+import { everyDomain } from "../../compose/syntax/domain_text.ts";
+import { readStoredValues } from "../../load/generated_values.ts";
+import type { ReadResult } from "../../model/deploy_input.ts";
+import type { AppDefinition } from "../../model/settings/definition.ts";
+import { generatedLogin } from "../../model/settings/password_hash.ts";
+import type { ProjectRef } from "../../model/settings/saved.ts";
+import type { Settings } from "../../model/settings/schema.ts";
 
 export interface DomainPassword {
   /** The entry to add to the app's setting. */

@@ -5,14 +5,14 @@
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { builtImagesIn } from "../../builds/image_name.ts";
-import type { BuiltImages } from "../../compose/context.ts";
-import { type BuildServicesOptions, buildServices, ServiceBuildFailed } from "../builds/build_services.ts";
-import type { PreparedBuild } from "../builds/prepare.ts";
-import { type DeployContext, DeployError } from "../context.ts";
-import { placeholderImage } from "../read/project_relative_paths.ts";
-import { containersOf, isTopLevelWorkload } from "../record/workloads.ts";
-import { listWorkloads } from "../releases/pods.ts";
-import type { ApplyEvent, SavedBuild } from "./protocol.ts";
+import type { BuiltImages } from "../../compose/service/context.ts";
+import { type BuildServicesOptions, buildServices, ServiceBuildFailed } from "../../load/builds/build_services.ts";
+import type { PreparedBuild } from "../../load/builds/files/prepare.ts";
+import { placeholderImage } from "../../load/read/project_relative_paths.ts";
+import { type DeployContext, DeployError } from "../../model/api/context.ts";
+import { containersOf, isTopLevelWorkload } from "../../model/objects/workloads.ts";
+import { listWorkloads } from "../../model/releases/pods.ts";
+import type { ApplyEvent, SavedBuild } from "../protocol/protocol.ts";
 
 export type UploadedProject = Pick<BuildServicesOptions, "bundle" | "builds" | "files" | "selection" | "pull">;
 

@@ -3,11 +3,11 @@ import { createHmac } from "node:crypto";
 import type { Clock } from "../../../env/clock.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { packContext } from "../../builds/context/pack.ts";
+import { ContextFiles } from "../commit/context_files.ts";
+import { appendToLog, finishLog, logPage } from "../definition/build_log.ts";
 import { commitInMemory } from "../git/commit_in_memory.ts";
 import { CommitTree } from "../git/commit_tree.ts";
 import { withGitConcurrencyLimit } from "../git/limited_git.ts";
-import { appendToLog, finishLog, logPage } from "./build_log.ts";
-import { ContextFiles } from "./context_files.ts";
 import { findLegacyImage } from "./legacy_images.ts";
 
 const commit = { id: "", subject: "", author: "", time: "" };

@@ -4,14 +4,14 @@
  */
 import { readImageList } from "../../builds/cluster/image_list.ts";
 import type { BuildEvent } from "../../builds/protocol.ts";
-import { buildServices } from "../../deploy/builds/build_services.ts";
-import type { PreparedService } from "../../deploy/builds/order.ts";
-import type { Bundle } from "../../deploy/bundle.ts";
-import type { SourceContext } from "../context.ts";
-import type { AttemptContext, OpenCommit } from "../load_commit.ts";
-import { ContextFiles } from "./context_files.ts";
+import { buildServices } from "../../load/builds/build_services.ts";
+import type { PreparedService } from "../../load/builds/order.ts";
+import type { Bundle } from "../../model/bundle.ts";
+import { ContextFiles } from "../commit/context_files.ts";
+import type { AttemptContext, OpenCommit } from "../commit/load_commit.ts";
+import type { SourceContext } from "../definition/context.ts";
+import type { Images, StoredBuilds } from "../definition/stored_builds.ts";
 import { findLegacyImage, legacyInputsDigest } from "./legacy_images.ts";
-import type { Images, StoredBuilds } from "./stored_builds.ts";
 
 export interface ImageRequest {
   readonly openCommit: OpenCommit;

@@ -2,9 +2,9 @@
 import { createHash, createHmac } from "node:crypto";
 import { canonicalJson } from "../../../lib/json/fields.ts";
 import { type ContextEntry, includedEntries } from "../../builds/context/pack.ts";
-import type { PreparedService } from "../../deploy/builds/order.ts";
-import type { SourceStatus } from "../source.ts";
-import type { StoredBuilds } from "./stored_builds.ts";
+import type { PreparedService } from "../../load/builds/order.ts";
+import type { SourceStatus } from "../definition/source.ts";
+import type { StoredBuilds } from "../definition/stored_builds.ts";
 
 /** An entry is signed together with its inputs, so one that was edited never matches. */
 export const findLegacyImage = ({ images }: StoredBuilds, hmacKey: Uint8Array, inputsDigest: string) =>

@@ -1,8 +1,8 @@
 /** Decides whether and when a Git source repeats a failed build. */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { BuildFailed, type FailureReason } from "../../builds/protocol.ts";
-import { DeployError } from "../../deploy/context.ts";
-import { SourceError } from "../source_error.ts";
+import { DeployError } from "../../model/api/context.ts";
+import { SourceError } from "../git/source_error.ts";
 
 /**
  * The limit also applies to builds that failed because their node was lost, since the build itself may be crashing the

@@ -9,12 +9,12 @@ import { type Secret, secretKind } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { backoffDelayMs } from "../../../lib/backoff.ts";
-import type { SourceContext } from "../context.ts";
-import { SourceError } from "../source_error.ts";
-import { secretOfSource } from "../source_secrets.ts";
-import { encodeValue, parseStoredSource, type StoredSource } from "../stored_source.ts";
+import type { StatusReports, StatusTarget } from "../definition/commit_status.ts";
+import type { SourceContext } from "../definition/context.ts";
+import { secretOfSource } from "../definition/source_secrets.ts";
+import { encodeValue, parseStoredSource, type StoredSource } from "../definition/stored_source.ts";
+import { SourceError } from "../git/source_error.ts";
 import { PollTrigger } from "../webhooks/poll_trigger.ts";
-import type { StatusReports, StatusTarget } from "./commit_status.ts";
 import { sendStatus } from "./send_status.ts";
 import { currentStatuses, planStatuses } from "./status_plan.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ClientInit } from "../../../env/http.ts";
+import type { CommitStatusRequest } from "../definition/commit_status.ts";
 import { isForbiddenAddress } from "../git/repository_url.ts";
-import type { CommitStatusRequest } from "./commit_status.ts";
 import { sendStatus } from "./send_status.ts";
 import { locateApi } from "./status_target.ts";
 

@@ -2,9 +2,9 @@
 import { z } from "zod";
 import type { HttpClient } from "../../../env/http.ts";
 import { OutboundError } from "../../../env/outbound.ts";
+import type { CommitStatus, StatusTarget } from "../definition/commit_status.ts";
 import { isForbiddenAddress } from "../git/repository_url.ts";
-import { SourceError } from "../source_error.ts";
-import type { CommitStatus, StatusTarget } from "./commit_status.ts";
+import { SourceError } from "../git/source_error.ts";
 
 const stateNames = {
   github: { pending: "pending", success: "success", failure: "failure", superseded: "error" },

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { SourceStatus } from "../source.ts";
-import type { StatusReports } from "./commit_status.ts";
+import type { StatusReports } from "../definition/commit_status.ts";
+import { SourceStatus } from "../definition/source.ts";
 import { planStatuses } from "./status_plan.ts";
 
 const commit = (id: string) => ({ id, subject: "", author: "", time: "" });

@@ -2,10 +2,10 @@
  * Derives commit statuses from a Git source's state. Does no I/O. The descriptions contain no error details, because
  * they are visible to everyone with access to the repository.
  */
-import { matchesAppliedCommit } from "../commit_match.ts";
-import type { Failure } from "../source.ts";
-import type { StoredSource } from "../stored_source.ts";
-import type { CommitStatus, StatusReports } from "./commit_status.ts";
+import { matchesAppliedCommit } from "../definition/commit_match.ts";
+import type { CommitStatus, StatusReports } from "../definition/commit_status.ts";
+import type { Failure } from "../definition/source.ts";
+import type { StoredSource } from "../definition/stored_source.ts";
 
 type SourceState = Pick<StoredSource, "status" | "pausedBy" | "revision">;
 type Statuses = StatusReports["statuses"];

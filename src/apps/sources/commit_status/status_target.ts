@@ -1,8 +1,9 @@
 /** Derives the Git provider's API URL and the repository's name from a clone URL. Does no I/O. */
+
+import type { CommitStatusRequest, StatusTarget } from "../definition/commit_status.ts";
+import type { Provider } from "../definition/webhook.ts";
 import { parseRepositoryUrl, type RepositoryUrl } from "../git/repository_url.ts";
-import { SourceError } from "../source_error.ts";
-import type { Provider } from "../webhooks/webhook.ts";
-import type { CommitStatusRequest, StatusTarget } from "./commit_status.ts";
+import { SourceError } from "../git/source_error.ts";
 
 const publicHosts = new Map<string, readonly [Provider, apiUrl: string]>([
   ["github.com", ["github", "https://api.github.com"]],

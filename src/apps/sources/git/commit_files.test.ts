@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { failedRead, type Reader } from "../../deploy/read/input.ts";
-import { readInput } from "../../deploy/read/read.ts";
+import { readInput } from "../../load/read/read.ts";
+import { failedRead, type Reader } from "../../model/deploy_input.ts";
 import { CommitFiles } from "./commit_files.ts";
 import { commitInMemory } from "./commit_in_memory.ts";
 import { CommitTree } from "./commit_tree.ts";

@@ -4,10 +4,9 @@
  * reader runs again.
  */
 
-import { isReadByGenerator, languageByMarker, markerAtEndOf } from "../../deploy/generate/source_tree.ts";
-import type { DeployInput, Reader, ReadResult, TreeFile } from "../../deploy/read/input.ts";
-import { type StoredFile, toStoredFiles } from "../../deploy/settings/definition.ts";
-import { SourceError } from "../source_error.ts";
+import { isReadByGenerator, languageByMarker, markerAtEndOf } from "../../dockerfiles/recipe/source_tree.ts";
+import type { DeployInput, Reader, ReadResult, TreeFile } from "../../model/deploy_input.ts";
+import { type StoredFile, toStoredFiles } from "../../model/settings/definition.ts";
 import {
   type CommitTree,
   type FileLimits,
@@ -17,6 +16,7 @@ import {
   type Selection,
 } from "./commit_tree.ts";
 import type { FetchedCommit } from "./git.ts";
+import { SourceError } from "./source_error.ts";
 
 /** The reader stops at the first missing file, so it may run once for each file that a Compose project refers to. */
 const maxReads = 100;

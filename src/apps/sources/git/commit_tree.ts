@@ -1,6 +1,7 @@
 /** The directory tree of a fetched commit. Symlinks are resolved within the commit, never on the host. */
-import { SourceError } from "../source_error.ts";
+
 import type { FetchedCommit, TreeEntry } from "./git.ts";
+import { SourceError } from "./source_error.ts";
 
 export interface Selection {
   readonly files: ReadonlyMap<string, TreeEntry>;

@@ -1,7 +1,8 @@
 /** Parses what git prints. A remote server controls much of it, so all of it is untrusted. */
-import { SourceError } from "../source_error.ts";
+
 import type { Commit, RemoteBranch, RemoteRef, TreeEntry } from "./git.ts";
 import type { RepositoryUrl } from "./repository_url.ts";
+import { SourceError } from "./source_error.ts";
 
 /** The patterns to pass to `git ls-remote`. A branch takes precedence over a tag of the same name. */
 export function refPatterns(ref: string | undefined): string[] {

@@ -1,6 +1,6 @@
 /** Decides which repositories a server may connect to. */
 import { parseCidr, parseIp } from "../../../lib/ip.ts";
-import { SourceError } from "../source_error.ts";
+import { SourceError } from "./source_error.ts";
 
 const defaultPorts = { https: 443, http: 80, ssh: 22, git: 9418 } as const;
 

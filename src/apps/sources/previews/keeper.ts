@@ -10,14 +10,14 @@ import { roleBindingKind } from "../../../kinds/rbac/role_binding.ts";
 import { childAbortController } from "../../../lib/abort.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { forkAnnotation, forkNamespace, forkOf } from "../../../wherry_api/storage/fork.ts";
-import type { SourceContext } from "../context.ts";
-import { secretOfSource, sourceSecretType } from "../source_secrets.ts";
-import { authorizeSource } from "../source_user.ts";
-import { encodeValue, listStoredSources, type StoredSource, signedData } from "../stored_source.ts";
+import type { SourceContext } from "../definition/context.ts";
+import type { PreviewBranch, PreviewSettings, PreviewState } from "../definition/previews.ts";
+import { secretOfSource, sourceSecretType } from "../definition/source_secrets.ts";
+import { authorizeSource } from "../definition/source_user.ts";
+import { encodeValue, listStoredSources, type StoredSource, signedData } from "../definition/stored_source.ts";
 import { PollTrigger } from "../webhooks/poll_trigger.ts";
 import { definitionOf, forkRecordOf, type Preview, rightsOf, statusTargetOf } from "./preview_objects.ts";
 import { planPreviews } from "./preview_plan.ts";
-import type { PreviewBranch, PreviewSettings, PreviewState } from "./previews.ts";
 
 export interface KeeperContext extends SourceContext {
   triggerPoll(source: StoredSource): void;

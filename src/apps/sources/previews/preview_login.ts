@@ -1,10 +1,10 @@
 /** Chooses the password of a source's previews. Pure. */
 import { createHmac } from "node:crypto";
-import { everyDomain, parseDomainText } from "../../compose/domain_text.ts";
-import { generatedLogin } from "../../deploy/settings/password_hash.ts";
-import type { Source } from "../source.ts";
-import type { StoredSource } from "../stored_source.ts";
-import type { PreviewSettings } from "./previews.ts";
+import { everyDomain, parseDomainText } from "../../compose/syntax/domain_text.ts";
+import { generatedLogin } from "../../model/settings/password_hash.ts";
+import type { PreviewSettings } from "../definition/previews.ts";
+import type { Source } from "../definition/source.ts";
+import type { StoredSource } from "../definition/stored_source.ts";
 
 type Parent = Pick<StoredSource, "uid" | "definition">;
 

@@ -4,14 +4,14 @@ import { rfc3339 } from "../../../env/clock.ts";
 import type { Role } from "../../../kinds/rbac/role.ts";
 import type { RoleBinding } from "../../../kinds/rbac/role_binding.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
-import { backendText, entryText, everyDomain, parseDomainText } from "../../compose/domain_text.ts";
-import { settingNames } from "../../deploy/settings/schema.ts";
-import { settingTable } from "../../deploy/settings/table.ts";
-import type { StatusTarget } from "../commit_status/commit_status.ts";
-import type { Definition, StoredSource } from "../stored_source.ts";
+import { backendText, entryText, everyDomain, parseDomainText } from "../../compose/syntax/domain_text.ts";
+import { settingNames } from "../../model/settings/schema.ts";
+import { settingTable } from "../../model/settings/table.ts";
+import type { StatusTarget } from "../definition/commit_status.ts";
+import { type PreviewBranch, type PreviewSettings, previewHost, previewUrl } from "../definition/previews.ts";
+import type { Definition, StoredSource } from "../definition/stored_source.ts";
 import { ofMainDomain, passwordLinesOf } from "./preview_login.ts";
 import { refOfBranch } from "./preview_plan.ts";
-import { type PreviewBranch, type PreviewSettings, previewHost, previewUrl } from "./previews.ts";
 
 export interface Preview extends PreviewBranch {
   readonly parent: Pick<StoredSource, "name" | "uid" | "definition" | "statusTarget">;

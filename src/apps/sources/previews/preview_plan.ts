@@ -1,8 +1,8 @@
 /** Decides which branches have a preview. Pure. */
 import { createHash } from "node:crypto";
+import { matchesBranch, type PreviewBranch, type PreviewSettings } from "../definition/previews.ts";
+import { SourceSpec } from "../definition/source.ts";
 import type { RemoteBranch } from "../git/git.ts";
-import { SourceSpec } from "../source.ts";
-import { matchesBranch, type PreviewBranch, type PreviewSettings } from "./previews.ts";
 
 /** Bounds the state in the source's Secret. */
 const maxBranches = 500;

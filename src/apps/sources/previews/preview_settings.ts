@@ -3,14 +3,20 @@ import { markFormatInUse } from "../../../client/stored_formats.ts";
 import { describeError } from "../../../env/log.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { egressProblem } from "../../../wherry_api/storage/fork_egress.ts";
-import { checkSettings } from "../../deploy/settings/schema.ts";
-import type { SourceContext } from "../context.ts";
-import type { Source } from "../source.ts";
-import { SourceError } from "../source_error.ts";
-import { stateText } from "../source_text.ts";
-import { encodeValue, listStoredSources, type StoredSource, sourceTypeOf, toApiSource } from "../stored_source.ts";
-import { updateSource } from "../update_source.ts";
-import { defaultPreviewSettings, type PreviewChange, PreviewSettings } from "./previews.ts";
+import { checkSettings } from "../../model/settings/schema.ts";
+import type { SourceContext } from "../definition/context.ts";
+import { defaultPreviewSettings, type PreviewChange, PreviewSettings } from "../definition/previews.ts";
+import type { Source } from "../definition/source.ts";
+import { stateText } from "../definition/source_text.ts";
+import {
+  encodeValue,
+  listStoredSources,
+  type StoredSource,
+  sourceTypeOf,
+  toApiSource,
+} from "../definition/stored_source.ts";
+import { updateSource } from "../definition/update_source.ts";
+import { SourceError } from "../git/source_error.ts";
 
 const invalid = (message: string) => new SourceError("Invalid", message);
 

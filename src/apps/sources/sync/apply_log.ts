@@ -3,12 +3,12 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
-import type { DeployEvent } from "../../deploy/context.ts";
-import type { BundlePlan } from "../../deploy/preview.ts";
-import { finishLog, withoutBuild } from "../builds/build_log.ts";
+import type { BundlePlan } from "../../check/preview.ts";
+import type { DeployEvent } from "../../model/api/context.ts";
+import { finishLog, withoutBuild } from "../definition/build_log.ts";
+import { shortCommit } from "../definition/source_text.ts";
+import type { StoredSource } from "../definition/stored_source.ts";
 import type { Commit } from "../git/git.ts";
-import { shortCommit } from "../source_text.ts";
-import type { StoredSource } from "../stored_source.ts";
 import type { SyncState } from "./sync_state.ts";
 
 export interface ApplyLog {

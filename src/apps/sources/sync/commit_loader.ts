@@ -9,21 +9,21 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { untilAborted } from "../../../lib/abort.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { recordFailedBuild } from "../../deploy/releases/recorder.ts";
-import { type BuildLog, finishLog, logPage } from "../builds/build_log.ts";
+import { recordFailedBuild } from "../../apply/releases/recorder.ts";
 import { isTransient, retryDelayMs } from "../builds/retry.ts";
-import { projectSwitchHazards } from "../commit_check.ts";
-import type { RemoteRef } from "../git/git.ts";
+import { projectSwitchHazards } from "../commit/commit_check.ts";
 import {
   type AttemptContext,
   failureOf,
   type LoadedCommit,
   type RejectedCommit,
   resolveNewestCommit,
-} from "../load_commit.ts";
-import type { Failure, SourceBuild } from "../source.ts";
-import { shortCommit } from "../source_text.ts";
-import type { Definition, StoredSource } from "../stored_source.ts";
+} from "../commit/load_commit.ts";
+import { type BuildLog, finishLog, logPage } from "../definition/build_log.ts";
+import type { Failure, SourceBuild } from "../definition/source.ts";
+import { shortCommit } from "../definition/source_text.ts";
+import type { Definition, StoredSource } from "../definition/stored_source.ts";
+import type { RemoteRef } from "../git/git.ts";
 import { releaseOrigin } from "./apply_commit.ts";
 import { type BuildProgress, LoadJob, requireBuildable } from "./load_job.ts";
 import type { SyncState } from "./sync_state.ts";

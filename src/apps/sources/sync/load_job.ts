@@ -5,13 +5,11 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
-import type { Bundle } from "../../deploy/bundle.ts";
-import { preview } from "../../deploy/preview.ts";
-import { appendToLog, type BuildLog } from "../builds/build_log.ts";
+import { preview } from "../../check/preview.ts";
+import type { Bundle } from "../../model/bundle.ts";
 import { ensureCommitImages } from "../builds/commit_images.ts";
 import { mayImageBeMissing } from "../builds/legacy_images.ts";
-import { projectSwitchHazards, requireNoProblems } from "../commit_check.ts";
-import type { Commit, RemoteRef } from "../git/git.ts";
+import { projectSwitchHazards, requireNoProblems } from "../commit/commit_check.ts";
 import {
   type AttemptContext,
   createAttemptContext,
@@ -19,9 +17,11 @@ import {
   type OpenCommit,
   type RejectedCommit,
   withCommit,
-} from "../load_commit.ts";
-import { requireBuildPermission } from "../source_user.ts";
-import { type StoredSource, sourceTypeOf } from "../stored_source.ts";
+} from "../commit/load_commit.ts";
+import { appendToLog, type BuildLog } from "../definition/build_log.ts";
+import { requireBuildPermission } from "../definition/source_user.ts";
+import { type StoredSource, sourceTypeOf } from "../definition/stored_source.ts";
+import type { Commit, RemoteRef } from "../git/git.ts";
 import type { SyncState } from "./sync_state.ts";
 
 export interface BuildProgress {

@@ -3,19 +3,19 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
-import { coolifyGeneratorOf } from "../../compose/coolify.ts";
-import type { PreviewOptions } from "../../deploy/preview.ts";
-import { withGenerated } from "../../deploy/read/generated.ts";
-import { CrashCount } from "../../deploy/readiness/crashes.ts";
-import type { EarlyReport } from "../../deploy/trial/early_report.ts";
-import { finishLog } from "../builds/build_log.ts";
-import type { StoredBuilds } from "../builds/stored_builds.ts";
-import type { SourceContext } from "../context.ts";
-import { toRecordedObjects } from "../inventory.ts";
-import type { DraftDefinition, LoadedCommit, RejectedCommit } from "../load_commit.ts";
-import type { Failure, SourceStatus } from "../source.ts";
-import { secretOfSource } from "../source_secrets.ts";
-import { encodeValue, type StoredSource } from "../stored_source.ts";
+import type { PreviewOptions } from "../../check/preview.ts";
+import { coolifyGeneratorOf } from "../../compose/project/coolify.ts";
+import type { EarlyReport } from "../../judge/trial/early_report.ts";
+import { withGenerated } from "../../load/read/generated.ts";
+import { CrashCount } from "../../model/readiness/crashes.ts";
+import type { DraftDefinition, LoadedCommit, RejectedCommit } from "../commit/load_commit.ts";
+import { finishLog } from "../definition/build_log.ts";
+import type { SourceContext } from "../definition/context.ts";
+import { toRecordedObjects } from "../definition/inventory.ts";
+import type { Failure, SourceStatus } from "../definition/source.ts";
+import { secretOfSource } from "../definition/source_secrets.ts";
+import type { StoredBuilds } from "../definition/stored_builds.ts";
+import { encodeValue, type StoredSource } from "../definition/stored_source.ts";
 
 export interface SyncContext extends SourceContext {
   /** The statuses of all other sources. */

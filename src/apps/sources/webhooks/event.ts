@@ -2,8 +2,8 @@
 import { z } from "zod";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
-import { matchesBranch } from "../previews/previews.ts";
-import type { Provider } from "./webhook.ts";
+import { matchesBranch } from "../definition/previews.ts";
+import type { Provider } from "../definition/webhook.ts";
 
 export interface WebhookEvent {
   readonly provider: Provider;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import type { Provider } from "../definition/webhook.ts";
 import { createVerifier } from "./signature.ts";
-import type { Provider } from "./webhook.ts";
 
 /** Returns a fingerprint that identifies the webhook delivery, or undefined if the delivery is not authentic. */
 function verify(provider: Provider, headers: Record<string, string>, secret: string, body: string) {

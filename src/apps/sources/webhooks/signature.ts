@@ -1,6 +1,6 @@
 /** Authenticates a webhook delivery while its body arrives, so that the body does not have to be held in memory. */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
-import type { Provider } from "./webhook.ts";
+import type { Provider } from "../definition/webhook.ts";
 
 export interface Verifier {
   update(chunk: Uint8Array): void;

@@ -3,7 +3,7 @@
  * guessed.
  */
 import { createHmac } from "node:crypto";
-import { webhooksPrefix } from "../sources_path.ts";
+import { webhooksPrefix } from "../definition/sources_path.ts";
 import { equalSecrets } from "./signature.ts";
 
 export function webhookPath(signingKey: Uint8Array, name: string): string {

@@ -2,10 +2,10 @@
  * Enables and disables a Git source's push webhook. Both functions take a `readAuthorizedSource` callback, which must
  * check the user's permissions and return the source.
  */
-import type { SourceContext } from "../context.ts";
-import { encodeValue, type StoredSource } from "../stored_source.ts";
-import { updateSource } from "../update_source.ts";
-import type { WebhookChange, WebhookSetup } from "./webhook.ts";
+import type { SourceContext } from "../definition/context.ts";
+import { encodeValue, type StoredSource } from "../definition/stored_source.ts";
+import { updateSource } from "../definition/update_source.ts";
+import type { WebhookChange, WebhookSetup } from "../definition/webhook.ts";
 import { webhookPath } from "./webhook_path.ts";
 
 export async function enableWebhook(

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
-import { objectName } from "../../../apps/compose/names.ts";
-import type { DeploymentId } from "../../../apps/deploy/record/record.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
+import type { DeploymentId } from "../../../apps/model/record/record.ts";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readList, readObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";

@@ -7,11 +7,11 @@ import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { loginsPathOf, ownAccountPath } from "../../../wherry_api/access/routes.ts";
 import type { Cli } from "../../cli.ts";
+import type { Kubeconfig } from "../../client/kubeconfig.ts";
+import { openSession } from "../../client/session.ts";
 import { UsageError } from "../../errors.ts";
 import { readUserKubeconfig } from "../../kubeconfig/connect.ts";
 import { saveKubeconfig } from "../../kubeconfig/edit.ts";
-import type { Kubeconfig } from "../../kubeconfig/parse.ts";
-import { openSession } from "../../session.ts";
 
 export function define(cli: Cli) {
   return new Command()

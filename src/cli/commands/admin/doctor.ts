@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { recordLabel } from "../../../apps/deploy/record/keys.ts";
-import { unfinishedRollbackFindings } from "../../../apps/deploy/trial/findings.ts";
+import { unfinishedRollbackFindings } from "../../../apps/judge/trial/findings.ts";
+import { recordLabel } from "../../../apps/model/record/keys.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import { nodeService, readServiceSettings, witnessService } from "../../../cluster/installation/service.ts";
@@ -37,7 +37,6 @@ import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";
 import { readAlertSetupFindings } from "../../doctor/alert_setup.ts";
 import { applyFixes, questionsOnTerminal } from "../../doctor/auto_fix.ts";
-import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
 import { readDefinitionFindings } from "../../doctor/definition_findings.ts";
 import { findingText } from "../../doctor/findings_text.ts";
@@ -53,6 +52,7 @@ import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { inspectAgentIfNoKubeconfig } from "../../status/agents.ts";
 import { readApps, readNodeForecasts } from "../../status/apps.ts";
 import { readManifestsReports } from "../../status/manifests.ts";
+import { readClosedRoutes } from "../../why/closed_routes.ts";
 
 export function define(cli: Cli) {
   return new Command()

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
+import { nodeKubeconfigPaths } from "../../client/session.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath, splitPathList } from "../../path.ts";
-import { nodeKubeconfigPaths } from "../../session.ts";
 
 export function define(cli: Cli) {
   return new Command()

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { recordLabel } from "../../../apps/deploy/record/keys.ts";
-import { releaseFindings } from "../../../apps/deploy/trial/findings.ts";
-import { updateReports } from "../../../apps/deploy/updates/report.ts";
+import { releaseFindings } from "../../../apps/judge/trial/findings.ts";
+import { recordLabel } from "../../../apps/model/record/keys.ts";
+import { updateReports } from "../../../apps/updates/report.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
@@ -34,7 +34,6 @@ import { printAppStatus } from "../../apps/status.ts";
 import { drillStatus } from "../../backup/drill_report.ts";
 import { clientOf, findBackupState, findBuiltInState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
-import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { readLastKnownVolumes, readNodeStorage } from "../../doctor/volume_info.ts";
 import { ExitError } from "../../errors.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../../output/tab_writer.ts";
@@ -56,6 +55,7 @@ import { withSharedReads } from "../../status/shared_reads.ts";
 import { readSurvivalSection } from "../../status/survival.ts";
 import { updateLines } from "../../status/updates.ts";
 import { failoverLines, readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
+import { readClosedRoutes } from "../../why/closed_routes.ts";
 import { readChecks } from "../../why/route_checks.ts";
 
 export function define(cli: Cli) {

@@ -3,8 +3,8 @@ import { describeUnrecognizedEntries } from "../../../cluster/installation/data_
 import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
+import { serverOnlyError } from "../../help/server_only.ts";
 import { absolutePath } from "../../path.ts";
-import { serverOnlyError } from "../../server_only.ts";
 import { askForConfirmation } from "../../volumes/replica_prompts.ts";
 
 export function define(cli: Cli) {

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { projectNamespace } from "../../../apps/compose/namespace.ts";
+import { projectNamespace } from "../../../apps/compose/project/namespace.ts";
 import { listApps } from "../../apps/find_app.ts";
 import { type AppState, currentRelease, readAppStates, stateToJson } from "../../apps/state.ts";
 import type { Cli } from "../../cli.ts";

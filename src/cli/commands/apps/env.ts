@@ -1,18 +1,18 @@
 import { Command } from "@commander-js/extra-typings";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { composeServicesOf, select, selectForChange, selectionHelp } from "../../apps/selection.ts";
-import { changeVariables, listVariables, overriddenNotes } from "../../apps/variables.ts";
 import { rememberEnvFiles } from "../../builds/remember_env_files.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
+import { changeVariables, listVariables, overriddenNotes } from "../../deploy/variables.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, parseDurationMs } from "../../flags.ts";
 import { eventsOption, showNotices } from "../../output/events.ts";
 import { alignTabs, kubectlTableTabStops } from "../../output/tab_writer.ts";
 import { printable } from "../../output/table.ts";
 import { absolutePath } from "../../path.ts";
+import { readVariableFlags } from "../../settings/variable_flags.ts";
 import { printJson } from "../../sources/source_api.ts";
-import { readVariableFlags } from "../../variable_flags.ts";
 
 /** Each variable keeps one row, so a value with a line break or another control character is a JSON string. */
 function valueText(value = "<unknown>"): string {

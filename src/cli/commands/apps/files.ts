@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { visibleText } from "../../../apps/deploy/outside_data/advice.ts";
+import { visibleText } from "../../../apps/check/outside_data/advice.ts";
 import { requireRoleDeploy } from "../../access/own_role.ts";
 import { appArgumentHelp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";

@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
-import { removeApp } from "../../apps/remove.ts";
 import { selectForChange, selectionHelp } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
+import { removeApp } from "../../deploy/remove.ts";
 import { eventsOption } from "../../output/events.ts";
 
 export function define(cli: Cli) {

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { endQuarantine, quarantinedCopies } from "../../../data/volumes/restore/cluster/quarantine.ts";
+import { endQuarantine, quarantinedCopies } from "../../../data/volumes/restore/quarantine.ts";
 import { endQuarantineCommand } from "../../../wherry_api/storage/quarantine.ts";
 import { endPractice } from "../../backup/end_practice.ts";
 import { clientOf } from "../../backup/schedule.ts";

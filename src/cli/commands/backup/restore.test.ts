@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { releaseLabel } from "../../../apps/deploy/releases/content.ts";
+import { releaseLabel } from "../../../apps/model/releases/content.ts";
 import { changedSecretText } from "../../../data/volumes/restore/restore_namespace.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { parsePointInTime } from "../../backup/restore_source.ts";

@@ -5,12 +5,12 @@ import { describeError } from "../../../env/log.ts";
 import { isValidSan } from "../../../wherry_api/cluster/tls_san.ts";
 import type { Cli } from "../../cli.ts";
 import { httpConnection } from "../../client/http_connection.ts";
+import { type Kubeconfig, resolveClusterAccess } from "../../client/kubeconfig.ts";
 import { UsageError } from "../../errors.ts";
 import { addCertificateSan } from "../../kubeconfig/certificate_name.ts";
 import { ownerAccountIds, readUserKubeconfig, type UserKubeconfig, withConnection } from "../../kubeconfig/connect.ts";
 import { saveKubeconfig } from "../../kubeconfig/edit.ts";
 import { askForLogin, fingerprintOfCluster } from "../../kubeconfig/owner_login.ts";
-import { type Kubeconfig, resolveClusterAccess } from "../../kubeconfig/parse.ts";
 import { directoryOf } from "../../path.ts";
 
 export function define(cli: Cli) {

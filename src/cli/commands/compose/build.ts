@@ -1,6 +1,6 @@
-import { withDependencies } from "../../../apps/compose/selection.ts";
-import { readService } from "../../../apps/compose/service_spec.ts";
-import { findEndedFork } from "../../../apps/deploy/fork/ended.ts";
+import { withDependencies } from "../../../apps/compose/project/selection.ts";
+import { readService } from "../../../apps/compose/project/service_spec.ts";
+import { findEndedFork } from "../../../apps/load/fork/ended.ts";
 import { type NoteTag, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { parseBuildArgs } from "../../builds/build_flags.ts";
 import type { Cli } from "../../cli.ts";

@@ -1,9 +1,9 @@
 import { Option } from "@commander-js/extra-typings";
-import { imageOf } from "../../../apps/compose/container.ts";
-import type { LocalDirectories } from "../../../apps/compose/context.ts";
 import { projectToObjects } from "../../../apps/compose/objects.ts";
-import { withDependencies } from "../../../apps/compose/selection.ts";
-import { withServiceSettings } from "../../../apps/deploy/read/convert.ts";
+import { imageOf } from "../../../apps/compose/pods/container.ts";
+import { withDependencies } from "../../../apps/compose/project/selection.ts";
+import type { LocalDirectories } from "../../../apps/compose/service/context.ts";
+import { withServiceSettings } from "../../../apps/load/read/convert.ts";
 import type { Cli } from "../../cli.ts";
 import { canonicalForm, serviceSpec } from "../../compose/canonical_form.ts";
 import { profilesOf } from "../../compose/definition.ts";

@@ -1,4 +1,4 @@
-import { objectName } from "../../../apps/compose/names.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
 import type { Cli } from "../../cli.ts";
 import { type Container, listOneOffContainers, runningContainers } from "../../compose/containers.ts";
 import { unpackDownload } from "../../compose/download.ts";

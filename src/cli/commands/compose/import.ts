@@ -3,10 +3,9 @@ import { describeError } from "../../../env/log.ts";
 import type { Cli } from "../../cli.ts";
 import { localNodeName } from "../../client/local_node_name.ts";
 import { checkedProjectName, findDefinition, requireDefinition } from "../../compose/definition.ts";
+import { type DockerContainer, listProjectsHint, projectContainers } from "../../compose/docker_project.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { type DockerContainer, listProjectsHint, projectContainers } from "../../compose/import/docker_project.ts";
 import { describePlan, planImport, selectServicesToImport } from "../../compose/import/plan.ts";
-import { type ImportRecord, ImportRecordStore } from "../../compose/import/record.ts";
 import {
   containersStartedSinceCopy,
   type ImportOptions,
@@ -15,6 +14,7 @@ import {
   startServices,
 } from "../../compose/import/steps.ts";
 import { importedClaims } from "../../compose/import/volume_copy.ts";
+import { type ImportRecord, ImportRecordStore } from "../../compose/import_record.ts";
 import { composeCommand, type ProjectFlags, parseCount } from "../../compose/project_flags.ts";
 import {
   findTarget,

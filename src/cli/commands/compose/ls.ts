@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { projectNameIn } from "../../../apps/deploy/compose/project_namespace.ts";
+import { projectNameIn } from "../../../apps/load/project/project_namespace.ts";
 import { type AnyObject, readAnyList, readList } from "../../../client/rest/object.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { composeProjectLabel } from "../../../wherry_api/storage/image_volumes.ts";

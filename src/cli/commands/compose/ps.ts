@@ -1,5 +1,5 @@
 import { Option } from "@commander-js/extra-typings";
-import { objectName } from "../../../apps/compose/names.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";

@@ -1,5 +1,5 @@
 import { Option } from "@commander-js/extra-typings";
-import { withDependencies } from "../../../apps/compose/selection.ts";
+import { withDependencies } from "../../../apps/compose/project/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { recordBuilds } from "../../compose/builds/history.ts";
 import { buildsOf } from "../../compose/builds/selection.ts";

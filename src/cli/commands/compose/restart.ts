@@ -1,7 +1,7 @@
 import { Option } from "@commander-js/extra-typings";
-import type { Project } from "../../../apps/compose/project.ts";
-import { isStopped } from "../../../apps/deploy/execute/stopped.ts";
-import { startOfStoppedText } from "../../../apps/deploy/plan/hazards/protection_changes.ts";
+import type { Project } from "../../../apps/compose/project/project.ts";
+import { isStopped } from "../../../apps/model/objects/stopped.ts";
+import { startOfStoppedText } from "../../../apps/plan/hazards/protection_changes.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";

@@ -1,9 +1,9 @@
 import { Option } from "@commander-js/extra-typings";
-import { parseEnvFile } from "../../../apps/compose/env_file.ts";
-import { objectName } from "../../../apps/compose/names.ts";
-import { resolvePath } from "../../../apps/compose/project.ts";
-import { readService } from "../../../apps/compose/service_spec.ts";
-import { toLongSyntax } from "../../../apps/compose/short_syntax.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
+import { resolvePath } from "../../../apps/compose/project/project.ts";
+import { readService } from "../../../apps/compose/project/service_spec.ts";
+import { parseEnvFile } from "../../../apps/compose/syntax/env_file.ts";
+import { toLongSyntax } from "../../../apps/compose/syntax/short_syntax.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { BrokenPipe } from "../../../env/terminal.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
@@ -12,7 +12,6 @@ import { builderOption } from "../../compose/builds/builder.ts";
 import { serviceSpec } from "../../compose/canonical_form.ts";
 import { projectFiles } from "../../compose/files.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { findRunTarget, type RunTarget } from "../../compose/invited.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { oneOffPod, oneOffPolicy } from "../../compose/run/pod.ts";
 import { prepareRun } from "../../compose/run/prepare.ts";
@@ -25,6 +24,7 @@ import {
   waitUntilStarted,
 } from "../../compose/run/session.ts";
 import { pullOption } from "../../compose/up_images.ts";
+import { findRunTarget, type RunTarget } from "../../deploy/invited_project.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { printable } from "../../output/table.ts";

@@ -1,4 +1,4 @@
-import { dependenciesOf } from "../../../apps/deploy/plan/usage.ts";
+import { dependenciesOf } from "../../../apps/model/objects/usage.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
 import { allowOption } from "../../compose/hazards.ts";

@@ -1,12 +1,13 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
-import { objectName } from "../../../apps/compose/names.ts";
-import { withDependencies } from "../../../apps/compose/selection.ts";
-import type { ApplyResult } from "../../../apps/deploy/apply.ts";
-import type { Manifest } from "../../../apps/deploy/manifest.ts";
-import { ignoreForbiddenOrNotFound } from "../../../apps/deploy/record/store.ts";
-import { advanceCurrentTrial } from "../../../apps/deploy/trial/driver.ts";
+import type { ApplyResult } from "../../../apps/apply/apply.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
+import { withDependencies } from "../../../apps/compose/project/selection.ts";
+import { advanceCurrentTrial } from "../../../apps/judge/trial/driver.ts";
+import type { Manifest } from "../../../apps/model/objects/manifest.ts";
+import { ignoreForbiddenOrNotFound } from "../../../apps/model/record/store.ts";
 import type { Cli } from "../../cli.ts";
+import { deployContext } from "../../client/deploy_context.ts";
 import { planAnonymousVolumeRenewal } from "../../compose/anonymous_volumes.ts";
 import { type AttachOptions, runAttached } from "../../compose/attached.ts";
 import { builderOption } from "../../compose/builds/builder.ts";
@@ -19,9 +20,8 @@ import {
   deployServices,
   loadServices,
 } from "../../compose/deployment.ts";
+import { warnOfDockerProject } from "../../compose/docker_project.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { warnOfDockerProject } from "../../compose/import/docker_project.ts";
-import { noteReplacedConfiguration } from "../../compose/invited.ts";
 import { dockerHostsIfAllReachable } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads } from "../../compose/readiness.ts";
@@ -30,7 +30,7 @@ import { checkRemoval, isClaim, performRemoval } from "../../compose/take_down.t
 import { findTargetFromFiles, listObjects, projectExists, workloadKinds } from "../../compose/target.ts";
 import { planImages, prepareImages, pullOption } from "../../compose/up_images.ts";
 import { serviceNamesIn } from "../../compose/workload_fields.ts";
-import { deployContext } from "../../deploy_context.ts";
+import { noteReplacedConfiguration } from "../../deploy/invited_project.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 

@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
+import type { Kubeconfig } from "../../client/kubeconfig.ts";
 import { UsageError } from "../../errors.ts";
 import { type LoadedKubeconfig, normalizeKubeconfig, openKubeconfig } from "../../kubeconfig/edit.ts";
-import type { Kubeconfig } from "../../kubeconfig/parse.ts";
 import { outputFormat } from "../../output/formats.ts";
 
 export function define(cli: Cli) {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { lastAppliedAnnotation } from "../../../apps/deploy/patch/last_applied.ts";
+import { lastAppliedAnnotation } from "../../../apps/model/patch/last_applied.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 
 const respond: Responder = ({ method, body }) =>

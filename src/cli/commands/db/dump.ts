@@ -8,8 +8,8 @@ import type { Cli } from "../../cli.ts";
 import { databaseOption, rethrowPlainly, selectDatabase } from "../../databases/select.ts";
 import { UsageError } from "../../errors.ts";
 import { withProgress } from "../../images/progress.ts";
+import { printableLines } from "../../output/printable_lines.ts";
 import { absolutePath } from "../../path.ts";
-import { printableLines } from "../../printable_lines.ts";
 import { checkDestination, writeWhole } from "../../write_file.ts";
 
 export function define(cli: Cli) {

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { readSettings } from "../../../apps/deploy/settings/saved.ts";
+import { readSettings } from "../../../apps/model/settings/saved.ts";
 import { readLines } from "../../../client/rest/watch.ts";
 import { appCommand, namespaceToName, wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import { DatabaseFacts, databaseRequest } from "../../../wherry_api/deploy/database_api.ts";
@@ -15,12 +15,12 @@ import { selectionHelp } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { databaseOption, rethrowPlainly, selectDatabase } from "../../databases/select.ts";
 import { ExitError, needsYes, UsageError, withFailure } from "../../errors.ts";
-import { ask } from "../../hazard_prompt.ts";
 import { decompress } from "../../images/decompress.ts";
 import { showProgress, withProgress } from "../../images/progress.ts";
 import { eventsOption, showNotices } from "../../output/events.ts";
+import { printableLines } from "../../output/printable_lines.ts";
 import { absolutePath, directoryOf } from "../../path.ts";
-import { printableLines } from "../../printable_lines.ts";
+import { ask } from "../../settings/hazard_prompt.ts";
 
 export function define(cli: Cli) {
   return new Command()

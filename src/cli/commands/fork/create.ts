@@ -1,10 +1,10 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { deleteFork, ForkFailed, requestFork } from "../../../apps/deploy/fork/client.ts";
-import { findFork } from "../../../apps/deploy/fork/find.ts";
-import { noBaseline } from "../../../apps/deploy/readiness/baseline.ts";
-import { domainsOf } from "../../../apps/deploy/record/exposure.ts";
-import { judgeCopy, readCopy } from "../../../apps/deploy/trial/copy.ts";
-import { failureText } from "../../../apps/deploy/trial/rules.ts";
+import { judgeCopy, readCopy } from "../../../apps/judge/trial/copy.ts";
+import { failureText } from "../../../apps/judge/trial/rules.ts";
+import { deleteFork, ForkFailed, requestFork } from "../../../apps/load/fork/client.ts";
+import { domainsOf } from "../../../apps/model/objects/exposure.ts";
+import { noBaseline } from "../../../apps/model/readiness/baseline.ts";
+import { findFork } from "../../../apps/model/record/find_fork.ts";
 import { readDomainChecks } from "../../../client/rest/checks.ts";
 import { readAnyList } from "../../../client/rest/object.ts";
 import { findOriginal } from "../../../data/forks/original.ts";

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { deleteFork } from "../../../apps/deploy/fork/client.ts";
+import { deleteFork } from "../../../apps/load/fork/client.ts";
 import type { Cli } from "../../cli.ts";
 
 export function define(cli: Cli) {

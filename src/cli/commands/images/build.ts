@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { buildImage } from "../../../apps/builds/client.ts";
 import { maxContextBytes } from "../../../apps/builds/protocol.ts";
-import { withHints } from "../../../apps/deploy/builds/prepare.ts";
+import { withHints } from "../../../apps/load/builds/files/prepare.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { prepareBuildFromFlags } from "../../builds/build_flags.ts";
 import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts";

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { listRecentReleaseImages } from "../../../apps/deploy/releases/ledger.ts";
+import { listRecentReleaseImages } from "../../../apps/model/releases/ledger.ts";
 import { readAnyList, readList } from "../../../client/rest/object.ts";
 import { readLines } from "../../../client/rest/watch.ts";
 import { describeError } from "../../../env/log.ts";

@@ -1,11 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { ApplyFailed, type ApplyObjectResult, applyObject } from "../../../apps/deploy/objects.ts";
-import { serverSideApply } from "../../../apps/deploy/patch/apply_on_server.ts";
+import { serverSideApply } from "../../../apps/model/api/apply_on_server.ts";
+import { ApplyFailed, type ApplyObjectResult, applyObject } from "../../../apps/model/api/objects.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { Cli } from "../../cli.ts";
+import { deployContext } from "../../client/deploy_context.ts";
 import type { ComposeDeployment } from "../../compose/deployment.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { deployContext } from "../../deploy_context.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import {
   collect,

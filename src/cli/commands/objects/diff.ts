@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { Target } from "../../../apps/deploy/manifest.ts";
-import { serverSideApply } from "../../../apps/deploy/patch/apply_on_server.ts";
-import { lastApplied, lastAppliedAnnotation, withoutLastApplied } from "../../../apps/deploy/patch/last_applied.ts";
-import { patchType, threeWayPatch } from "../../../apps/deploy/patch/three_way_patch.ts";
+import { serverSideApply } from "../../../apps/model/api/apply_on_server.ts";
+import type { Target } from "../../../apps/model/objects/manifest.ts";
+import { lastApplied, lastAppliedAnnotation, withoutLastApplied } from "../../../apps/model/patch/last_applied.ts";
+import { patchType, threeWayPatch } from "../../../apps/model/patch/three_way_patch.ts";
 import { type ApiConnection, query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, withoutManagedFields } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";

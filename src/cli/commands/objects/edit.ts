@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { patchType, threeWayPatch } from "../../../apps/deploy/patch/three_way_patch.ts";
+import { patchType, threeWayPatch } from "../../../apps/model/patch/three_way_patch.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, withoutManagedFields } from "../../../client/rest/object.ts";
 import { sameValue } from "../../../kinds/machinery/equality.ts";

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { Manifest } from "../../../apps/deploy/manifest.ts";
+import type { Manifest } from "../../../apps/model/objects/manifest.ts";
 import { type ApiRequest, query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, kindSlashName, readAnyList } from "../../../client/rest/object.ts";
 import { watchEvents } from "../../../client/rest/watch.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { lastAppliedAnnotation } from "../../../apps/deploy/patch/last_applied.ts";
+import { lastAppliedAnnotation } from "../../../apps/model/patch/last_applied.ts";
 import { type Responder, wherry } from "../../cluster.test_support.ts";
 import { fakeApiServer } from "../../compose/fake_api_server.test_support.ts";
 

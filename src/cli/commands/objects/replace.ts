@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { updateLastAppliedIfPresent, withLastApplied } from "../../../apps/deploy/patch/last_applied.ts";
+import { updateLastAppliedIfPresent, withLastApplied } from "../../../apps/model/patch/last_applied.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";

@@ -22,7 +22,7 @@ import { collect, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { eventsOption, showNotices } from "../../output/events.ts";
 import { absolutePath } from "../../path.ts";
-import { envFilesOf, policyChangeOf, settingsChangeOf, withSettingFlags } from "../../setting_flags.ts";
+import { envFilesOf, policyChangeOf, settingsChangeOf, withSettingFlags } from "../../settings/setting_flags.ts";
 
 export function define(cli: Cli) {
   return withSettingFlags(new Command())

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import { readLogs } from "../../../apps/deploy/releases/content.ts";
-import { readReleases } from "../../../apps/deploy/releases/ledger.ts";
-import { recentFailure, savedLogsHint, withShownOutcome } from "../../../apps/deploy/releases/release.ts";
+import { readLogs } from "../../../apps/model/releases/content.ts";
+import { readReleases } from "../../../apps/model/releases/ledger.ts";
+import { recentFailure, savedLogsHint, withShownOutcome } from "../../../apps/model/releases/release.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { appArgumentHelp, findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";

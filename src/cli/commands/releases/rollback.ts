@@ -1,30 +1,30 @@
 import { Command } from "@commander-js/extra-typings";
-import type { DeployContext } from "../../../apps/deploy/context.ts";
-import type { Preview } from "../../../apps/deploy/preview.ts";
-import type { DeploymentId } from "../../../apps/deploy/record/record.ts";
+import type { Preview } from "../../../apps/check/preview.ts";
 import {
   NotServingError,
   planManualRollback,
   previewManualRollback,
   runManualRollback,
-} from "../../../apps/deploy/releases/manual_rollback.ts";
-import { urlsOf } from "../../../apps/deploy/urls.ts";
+} from "../../../apps/judge/rollback/manual_rollback.ts";
+import type { DeployContext } from "../../../apps/model/api/context.ts";
+import type { DeploymentId } from "../../../apps/model/record/record.ts";
+import { urlsOf } from "../../../apps/model/urls.ts";
 import { findOwningSource } from "../../../apps/sources/owning_source.ts";
 import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { requireRoleDeploy } from "../../access/own_role.ts";
 import { appArgumentHelp, findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
+import { deployContext } from "../../client/deploy_context.ts";
 import { composeContext } from "../../compose/deployment.ts";
 import { localDirectories } from "../../compose/files.ts";
 import { allowOption, checkPreview, reportAllowedHazards, withAllowFlagHints } from "../../compose/hazards.ts";
 import { releasePortReservations } from "../../compose/port_reservations.ts";
 import { printChanges } from "../../deploy/report.ts";
-import { deployContext } from "../../deploy_context.ts";
 import { ExitError, UsageError, withFailure } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { eventsOption } from "../../output/events.ts";
-import { printableLines } from "../../printable_lines.ts";
+import { printableLines } from "../../output/printable_lines.ts";
 import { parseReleaseNumber } from "../../releases/release_number.ts";
 import { planRollbackWithData } from "../../releases/with_data.ts";
 

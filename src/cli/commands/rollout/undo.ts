@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { filesAnnotation } from "../../../apps/compose/context.ts";
+import { filesAnnotation } from "../../../apps/compose/service/context.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { anyObject } from "../../../client/rest/object.ts";
 import { goJson } from "../../../lib/json/go_json.ts";

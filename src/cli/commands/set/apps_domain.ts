@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { findAppsDomain, readAppsDomain, requireDomain } from "../../../apps/deploy/settings/auto_host.ts";
+import { findAppsDomain, readAppsDomain, requireDomain } from "../../../apps/model/settings/auto_host.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";

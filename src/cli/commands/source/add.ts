@@ -1,8 +1,8 @@
 import { Option } from "@commander-js/extra-typings";
-import { type NewSource, SourceType } from "../../../apps/sources/source.ts";
+import { type NewSource, SourceType } from "../../../apps/sources/definition/source.ts";
 import type { Cli } from "../../cli.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
-import { hasPolicyFlags, policyChangeOf } from "../../setting_flags.ts";
+import { hasPolicyFlags, policyChangeOf } from "../../settings/setting_flags.ts";
 import { changePolicyOfSource } from "../../sources/app_policy.ts";
 import { callSourceApiAndConfirm, waitAndReportSync } from "../../sources/source_api.ts";
 import { commandWithSettingFlags, settingsFromFlags } from "../../sources/source_flags.ts";

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
-import type { Approval } from "../../../apps/sources/source.ts";
+import type { Approval } from "../../../apps/sources/definition/source.ts";
 import type { Cli } from "../../cli.ts";
-import { printableLines } from "../../printable_lines.ts";
+import { printableLines } from "../../output/printable_lines.ts";
 import { callSourceApi, jsonOption, timeoutOption, waitAndReportSync } from "../../sources/source_api.ts";
 
 export function define(cli: Cli) {

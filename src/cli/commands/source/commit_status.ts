@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { printableLines } from "../../printable_lines.ts";
+import { printableLines } from "../../output/printable_lines.ts";
 import { readSecretFile, rethrowWithUpgradeHint } from "../../sources/provider_settings.ts";
 import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";
 

@@ -1,12 +1,12 @@
-import { settingNames } from "../../../apps/deploy/settings/schema.ts";
+import { settingNames } from "../../../apps/model/settings/schema.ts";
 import { nonDeploymentSettings } from "../../../apps/sources/definition_change.ts";
 import { sourceFieldOf } from "../../../apps/sources/settings_edit.ts";
 import type { Cli } from "../../cli.ts";
 import { unsavedSettingNotes } from "../../deploy/settings.ts";
-import { domainChangeNotes } from "../../domain_flags.ts";
 import { UsageError } from "../../errors.ts";
 import { showNotices } from "../../output/events.ts";
-import { hasPolicyFlags, policyChangeOf } from "../../setting_flags.ts";
+import { domainChangeNotes } from "../../settings/domain_flags.ts";
+import { hasPolicyFlags, policyChangeOf } from "../../settings/setting_flags.ts";
 import { changePolicyOfSource } from "../../sources/app_policy.ts";
 import { previewChangeOf, withPreviewFlags } from "../../sources/preview_flags.ts";
 import {

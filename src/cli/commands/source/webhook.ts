@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { sourcesPath } from "../../../apps/sources/sources_path.ts";
-import { WebhookSetup } from "../../../apps/sources/webhooks/webhook.ts";
+import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
+import { WebhookSetup } from "../../../apps/sources/definition/webhook.ts";
 import type { Cli } from "../../cli.ts";
-import { printableLines } from "../../printable_lines.ts";
+import { printableLines } from "../../output/printable_lines.ts";
 import { readSecretFile, rethrowWithUpgradeHint } from "../../sources/provider_settings.ts";
 import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";
 

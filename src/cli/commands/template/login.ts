@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
-import { readStoredValues } from "../../../apps/deploy/generated_values.ts";
-import { readDefinition } from "../../../apps/deploy/settings/stored_definition.ts";
+import { readStoredValues } from "../../../apps/load/generated_values.ts";
+import { readDefinition } from "../../../apps/model/settings/stored_definition.ts";
 import type { Cli } from "../../cli.ts";
 import { findTarget } from "../../compose/target.ts";
 import { showLogin } from "../../templates/login.ts";

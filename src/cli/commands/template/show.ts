@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { composePath } from "../../../apps/templates/protocol.ts";
 import type { Cli } from "../../cli.ts";
-import { printableLines } from "../../printable_lines.ts";
+import { printableLines } from "../../output/printable_lines.ts";
 import { jsonOption, printJson } from "../../sources/source_api.ts";
 import { readTemplate } from "../../templates/template_api.ts";
 

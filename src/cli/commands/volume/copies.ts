@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { objectName } from "../../../apps/compose/names.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
 import type { VolumeCluster } from "../../../data/volumes/cluster.ts";
 import { type CopyRow, keptByLastFailover, listCopies } from "../../../data/volumes/replication/copy_list.ts";
 import type { GroupMember } from "../../../data/volumes/replication/groups.ts";

@@ -1,5 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import { objectName } from "../../../apps/compose/names.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
 import type { Item } from "../../../cluster/inventory/item.ts";
 import { displayNameOf } from "../../../data/volumes/replication/groups.ts";
 import {

@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { readLines } from "../../../client/rest/watch.ts";
 import { type Deletion, isMissingPrimaryData, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
 import { purgeFromTrash } from "../../../data/volumes/trash/operations.ts";
-import { claimOfApp, selectForPurge } from "../../../data/volumes/trash/purge_selection.ts";
+import { claimOfApp, selectForPurge } from "../../../data/volumes/undelete/purge_selection.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";

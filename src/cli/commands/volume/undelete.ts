@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { hasWorkloads, listDeletions } from "../../../data/volumes/trash/deletions.ts";
-import { undelete } from "../../../data/volumes/trash/undelete.ts";
+import { undelete } from "../../../data/volumes/undelete/undelete.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { parseTrashTarget, printTrashTable, trashJson, warnAboutUnreachableNodes } from "../../volumes/trash_table.ts";

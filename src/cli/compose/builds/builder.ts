@@ -4,10 +4,10 @@
 
 import { Option } from "@commander-js/extra-typings";
 import { BuildFailed } from "../../../apps/builds/protocol.ts";
-import type { ServiceBuild } from "../../../apps/compose/service_builds.ts";
-import type { BuiltServices } from "../../../apps/deploy/builds/build_services.ts";
-import { remoteContextOf } from "../../../apps/deploy/builds/prepare.ts";
-import type { Selection } from "../../../apps/deploy/builds/untracked/selection.ts";
+import type { ServiceBuild } from "../../../apps/compose/pods/service_builds.ts";
+import type { BuiltServices } from "../../../apps/load/builds/build_services.ts";
+import { remoteContextOf } from "../../../apps/load/builds/files/prepare.ts";
+import type { Selection } from "../../../apps/load/builds/untracked/selection.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { type ComposeDeployment, ensureNamespace } from "../deployment.ts";

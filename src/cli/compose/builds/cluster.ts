@@ -1,16 +1,16 @@
 /** Builds a project's services in the cluster, from the user's disk. */
 
-import type { ServiceBuild } from "../../../apps/compose/service_builds.ts";
+import type { ServiceBuild } from "../../../apps/compose/pods/service_builds.ts";
 import {
   type BuildServicesOptions,
   type BuiltServices,
   buildServices,
   ServiceBuildFailed,
-} from "../../../apps/deploy/builds/build_services.ts";
-import type { Selection } from "../../../apps/deploy/builds/untracked/selection.ts";
+} from "../../../apps/load/builds/build_services.ts";
+import type { Selection } from "../../../apps/load/builds/untracked/selection.ts";
 import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts";
 import type { Cli } from "../../cli.ts";
-import { deployContext } from "../../deploy_context.ts";
+import { deployContext } from "../../client/deploy_context.ts";
 import type { ComposeDeployment } from "../deployment.ts";
 import { readBuildHistory } from "./history.ts";
 

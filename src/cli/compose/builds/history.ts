@@ -6,11 +6,11 @@
 import { z } from "zod";
 import { builtImagePrefix } from "../../../apps/builds/image_name.ts";
 import { BuiltImage } from "../../../apps/builds/protocol.ts";
-import type { BuiltImages } from "../../../apps/compose/context.ts";
-import { objectName } from "../../../apps/compose/names.ts";
-import type { ServiceBuild } from "../../../apps/compose/service_builds.ts";
-import { ignoreForbiddenOrNotFound, readRecord } from "../../../apps/deploy/record/store.ts";
-import type { ProjectRef } from "../../../apps/deploy/settings/saved.ts";
+import type { ServiceBuild } from "../../../apps/compose/pods/service_builds.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
+import type { BuiltImages } from "../../../apps/compose/service/context.ts";
+import { ignoreForbiddenOrNotFound, readRecord } from "../../../apps/model/record/store.ts";
+import type { ProjectRef } from "../../../apps/model/settings/saved.ts";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";

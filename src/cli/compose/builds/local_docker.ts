@@ -1,9 +1,9 @@
 /** Builds a project's images with the user's Docker, and copies them to the nodes. */
 
-import type { BuildSecret, ServiceBuild } from "../../../apps/compose/service_builds.ts";
-import { isLocalContext } from "../../../apps/compose/short_syntax.ts";
-import { gitHintFor, restoreDataSeenByDocker, servicePrefix } from "../../../apps/deploy/builds/prepare.ts";
-import type { Selection } from "../../../apps/deploy/builds/untracked/selection.ts";
+import type { BuildSecret, ServiceBuild } from "../../../apps/compose/pods/service_builds.ts";
+import { isLocalContext } from "../../../apps/compose/syntax/short_syntax.ts";
+import { gitHintFor, restoreDataSeenByDocker, servicePrefix } from "../../../apps/load/builds/files/prepare.ts";
+import type { Selection } from "../../../apps/load/builds/untracked/selection.ts";
 import { goArchitecture } from "../../../lib/images/platform.ts";
 import { diskBuildFiles } from "../../builds/disk_files.ts";
 import type { Cli } from "../../cli.ts";

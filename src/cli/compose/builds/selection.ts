@@ -1,7 +1,8 @@
 /** Selects the image builds that a Compose command needs. This module does no I/O. */
-import type { Project } from "../../../apps/compose/project.ts";
-import { type ServiceBuild, serviceBuilds } from "../../../apps/compose/service_builds.ts";
-import { servicePrefix } from "../../../apps/deploy/builds/prepare.ts";
+
+import { type ServiceBuild, serviceBuilds } from "../../../apps/compose/pods/service_builds.ts";
+import type { Project } from "../../../apps/compose/project/project.ts";
+import { servicePrefix } from "../../../apps/load/builds/files/prepare.ts";
 import { serviceSpec } from "../canonical_form.ts";
 
 /** The builds of the project's enabled services. */

@@ -1,10 +1,10 @@
-import type { ServiceBuild } from "../../../apps/compose/service_builds.ts";
-import type { Selection } from "../../../apps/deploy/builds/untracked/selection.ts";
+import type { ServiceBuild } from "../../../apps/compose/pods/service_builds.ts";
+import type { Selection } from "../../../apps/load/builds/untracked/selection.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { selectBuildFiles } from "../../builds/untracked_files.ts";
 import type { Cli } from "../../cli.ts";
-import { privateFilesOf } from "../../deploy/deployed_env.ts";
 import type { ComposeDeployment } from "../deployment.ts";
+import { privateFilesOf } from "./deployed_env.ts";
 
 /**
  * Chooses the untracked files for a project's builds. Throws if the user has yet to answer a question.

@@ -3,12 +3,12 @@
  * adds its results to `Findings`.
  */
 
-import { imageOf } from "../../../apps/compose/container.ts";
-import { objectName } from "../../../apps/compose/names.ts";
-import type { Project } from "../../../apps/compose/project.ts";
-import { sizeQuantity } from "../../../apps/compose/units.ts";
+import { imageOf } from "../../../apps/compose/pods/container.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
+import type { Project } from "../../../apps/compose/project/project.ts";
+import { sizeQuantity } from "../../../apps/compose/syntax/units.ts";
 import { explicitNameOrKey } from "../../../apps/compose/volumes/identity.ts";
-import { listRecords } from "../../../apps/deploy/record/store.ts";
+import { listRecords } from "../../../apps/model/record/store.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../../../client/rest/object.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -22,11 +22,11 @@ import { inspectImage, localDockerHost } from "../../images/docker_hosts.ts";
 import { readOutput } from "../../ssh.ts";
 import { dockerName, environmentOf, serviceSpec } from "../canonical_form.ts";
 import type { ComposeDeployment } from "../deployment.ts";
+import { type DockerContainer, dockerContainers, dockerVolumes, runProgram } from "../docker_project.ts";
 import { projectFiles } from "../files.ts";
+import { DockerConfig, differencesOf } from "../import_settings.ts";
 import type { TargetWithFiles } from "../target.ts";
 import { describeDestination, type VolumeCopy } from "./copies.ts";
-import { type DockerContainer, dockerContainers, dockerVolumes, runProgram } from "./docker_project.ts";
-import { DockerConfig, differencesOf } from "./settings.ts";
 
 export interface LocalNodeInfo {
   readonly nodeName: string;

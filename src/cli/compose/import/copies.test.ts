@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { projectToObjects } from "../../../apps/compose/objects.ts";
-import { readProject } from "../../../apps/compose/project.ts";
-import { isComposeWorkloadKind } from "../../../apps/deploy/record/workloads.ts";
+import { readProject } from "../../../apps/compose/project/project.ts";
+import { isComposeWorkloadKind } from "../../../apps/model/objects/workloads.ts";
 import { planCopies } from "./copies.ts";
 
 const files = { readText: async () => undefined };

@@ -1,10 +1,10 @@
 /** Plans `wherry compose import`: decides which Wherry volume receives the data of each Docker volume. Does no I/O. */
 
-import { objectName } from "../../../apps/compose/names.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { podSpecOf } from "../../objects/pod_owner.ts";
+import type { DockerContainer } from "../docker_project.ts";
 import { containersIn } from "../workload_fields.ts";
-import type { DockerContainer } from "./docker_project.ts";
 
 /**
  * The target of a copy: either a PersistentVolumeClaim or an anonymous volume. Each replica of a workload gets an

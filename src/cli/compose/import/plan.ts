@@ -1,14 +1,16 @@
-import { objectName } from "../../../apps/compose/names.ts";
-import { withDependencies } from "../../../apps/compose/selection.ts";
-import { withReplicas } from "../../../apps/deploy/settings/service_settings.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
+import { withDependencies } from "../../../apps/compose/project/selection.ts";
+import { withReplicas } from "../../../apps/model/settings/service_settings.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import type { Cli } from "../../cli.ts";
-import { acceptsHazards } from "../../hazard_prompt.ts";
+import { acceptsHazards } from "../../settings/hazard_prompt.ts";
 import { serviceSpec } from "../canonical_form.ts";
 import { type ComposeDeployment, checkDeployment, loadServices } from "../deployment.ts";
+import { type DockerContainer, dockerVolumes, listProjectsHint, projectVolumeNames } from "../docker_project.ts";
 import { allowHint, unconfirmedHazards } from "../hazards.ts";
+import type { ImportRecord } from "../import_record.ts";
 import type { TargetWithFiles } from "../target.ts";
 import { serviceNamesIn } from "../workload_fields.ts";
 import {
@@ -25,8 +27,6 @@ import {
   type SizedVolumeCopy,
 } from "./checks.ts";
 import { describeDestination, planCopies } from "./copies.ts";
-import { type DockerContainer, dockerVolumes, listProjectsHint, projectVolumeNames } from "./docker_project.ts";
-import type { ImportRecord } from "./record.ts";
 
 export interface PlanOptions {
   readonly host: LocalNodeInfo;

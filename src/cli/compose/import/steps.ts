@@ -7,14 +7,14 @@ import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices, listOneOffContainers } from "../containers.ts";
 import { type ComposeDeployment, composeContext, deployServices, ensureNamespace } from "../deployment.ts";
+import { dockerContainers, projectContainers, runProgram, startContainer } from "../docker_project.ts";
+import type { ImportRecord, ImportRecordStore } from "../import_record.ts";
 import { reportStep } from "../lifecycle.ts";
 import { LogPrinter } from "../log_lines.ts";
 import { awaitWorkloads, startTimeoutMs } from "../readiness.ts";
 import { performRemoval, removeOneOffContainers } from "../take_down.ts";
 import type { TargetProject } from "../target.ts";
-import { dockerContainers, projectContainers, runProgram, startContainer } from "./docker_project.ts";
 import type { ImportPlan, PlanOptions } from "./plan.ts";
-import type { ImportRecord, ImportRecordStore } from "./record.ts";
 import { createVolumes, discardVolumes, fillVolume } from "./volume_copy.ts";
 
 export interface ImportOptions extends PlanOptions {

@@ -3,8 +3,8 @@
  * them.
  */
 
-import { objectName } from "../../../apps/compose/names.ts";
-import { removeAndWait } from "../../../apps/deploy/objects.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
+import { removeAndWait } from "../../../apps/model/api/objects.ts";
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../../client/rest/object.ts";
 import { clusterLabel, recordImageVolume } from "../../../data/volumes/move/image_volume.ts";
@@ -20,11 +20,11 @@ import { waitForObject } from "../../client/wait_for_object.ts";
 import { deleteObject } from "../../objects/delete.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 import { composeContext } from "../deployment.ts";
+import { dockerVolumes, runProgram } from "../docker_project.ts";
 import { reportStep } from "../lifecycle.ts";
 import { performRemoval } from "../take_down.ts";
 import { listObjects, projectSelector, type TargetProject } from "../target.ts";
 import type { LocalNodeInfo, SizedVolumeCopy } from "./checks.ts";
-import { dockerVolumes, runProgram } from "./docker_project.ts";
 import type { ImportPlan } from "./plan.ts";
 
 const bindTimeoutMs = 60_000;

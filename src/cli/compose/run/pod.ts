@@ -1,9 +1,9 @@
 /** Builds the pod and NetworkPolicy for `compose run` from a service's workload. Does no I/O. */
 
-import { escapeVariableReferences } from "../../../apps/compose/environment.ts";
-import { isLoopback } from "../../../apps/compose/ports.ts";
-import type { PortSpec } from "../../../apps/compose/service_spec.ts";
-import { podTemplateOf } from "../../../apps/deploy/plan/usage.ts";
+import type { PortSpec } from "../../../apps/compose/project/service_spec.ts";
+import { escapeVariableReferences } from "../../../apps/compose/service/environment.ts";
+import { isLoopback } from "../../../apps/compose/service/ports.ts";
+import { podTemplateOf } from "../../../apps/model/objects/usage.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";

@@ -1,7 +1,7 @@
 /** Creates the one-off pod of `compose run`, connects it to the terminal and removes it. */
 
-import type { Target } from "../../../apps/deploy/manifest.ts";
-import { deleteObject, removeAndWait } from "../../../apps/deploy/objects.ts";
+import { deleteObject, removeAndWait } from "../../../apps/model/api/objects.ts";
+import type { Target } from "../../../apps/model/objects/manifest.ts";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, readObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -10,7 +10,7 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { ignoreNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import type { Cli } from "../../cli.ts";
-import { deployContext } from "../../deploy_context.ts";
+import { deployContext } from "../../client/deploy_context.ts";
 import { channelProtocols, type StreamOptions, streamContainer, streamQuery } from "../../streams/container_stream.ts";
 import { type Container, containerOf } from "../containers.ts";
 

@@ -1,7 +1,7 @@
 /** Reads an app's incidents and failed requests, and for the worst periods their paths and new log lines. */
 
-import { objectName } from "../../../apps/compose/names.ts";
-import { releaseIncidents } from "../../../apps/deploy/releases/incidents.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
+import { releaseIncidents } from "../../../apps/model/releases/incidents.ts";
 import { describeError } from "../../../env/log.ts";
 import {
   dayMs,

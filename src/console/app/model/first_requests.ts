@@ -3,7 +3,7 @@
  * downloading.
  */
 
-import { sourcesPath } from "../../../apps/sources/sources_path.ts";
+import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
 import { mountFailureSelector } from "../../../health/diagnosis/findings/cluster_findings.ts";
 import { ownAccountPath } from "../../../wherry_api/access/routes.ts";
 import { alertsPath } from "../../../wherry_api/cluster/alerts.ts";

@@ -3,8 +3,8 @@
  * lists the objects that a deploy applied. The functions here are pure.
  */
 
-import type { DeploymentRecord } from "../../../apps/deploy/record/record.ts";
-import type { Source } from "../../../apps/sources/source.ts";
+import type { DeploymentRecord } from "../../../apps/model/record/record.ts";
+import type { Source } from "../../../apps/sources/definition/source.ts";
 import { fieldOf } from "../../../lib/record.ts";
 
 export interface OriginCandidates {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { Source } from "../../../apps/sources/source.ts";
+import type { Source } from "../../../apps/sources/definition/source.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { App } from "./apps.ts";
 import { headlineOf, nextStepOf, type OverviewInput, overviewFindings } from "./overview.ts";

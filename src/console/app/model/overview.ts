@@ -3,7 +3,7 @@
  * those of the local host and of the data that never expires in the trash. The functions here are pure.
  */
 
-import type { Source } from "../../../apps/sources/source.ts";
+import type { Source } from "../../../apps/sources/definition/source.ts";
 import type { ClusterObjects } from "../../../health/diagnosis/apps.ts";
 import { onceForEachApp } from "../../../health/diagnosis/by_app.ts";
 import { closedRouteFindings } from "../../../health/diagnosis/closed_routes.ts";

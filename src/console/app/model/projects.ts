@@ -3,7 +3,7 @@
  * All other apps are grouped by namespace. The functions here are pure.
  */
 
-import type { ObjectRef } from "../../../apps/deploy/manifest.ts";
+import type { ObjectRef } from "../../../apps/model/objects/manifest.ts";
 import { type ProjectName, projectOf } from "../../../health/diagnosis/project_of.ts";
 import { resourceOf } from "./actions.ts";
 import type { App } from "./apps.ts";

@@ -2,7 +2,7 @@
  * The console's form for a Git source (a repository that the cluster deploys from), and its conversion to a request.
  */
 
-import type { Credentials, NewSource, Source, SourceChange } from "../../../apps/sources/source.ts";
+import type { Credentials, NewSource, Source, SourceChange } from "../../../apps/sources/definition/source.ts";
 import { settingsFormOf, settingsOfForm } from "./deploy/settings_form.ts";
 import { editedFields } from "./edited_fields.ts";
 

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { stateText } from "../../../apps/sources/source_text.ts";
+import { stateText } from "../../../apps/sources/definition/source_text.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { useCluster } from "../cluster.ts";
 import { Card, Failure, Search, useShowMore } from "../components.tsx";

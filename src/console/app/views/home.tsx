@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
-import type { Source } from "../../../apps/sources/source.ts";
-import { sourcesPath } from "../../../apps/sources/sources_path.ts";
+import type { Source } from "../../../apps/sources/definition/source.ts";
+import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
 import { itemStatusConfigMap, parseItemStatuses } from "../../../cluster/inventory/backup_status.ts";
 import { type BackupStatusSummary, backupProblem } from "../../../data/backup/backup_problem.ts";
 import type { ClusterSnapshot } from "../../../health/diagnosis/findings/cluster_findings.ts";

@@ -1,4 +1,4 @@
-/** Gives a Compose service's new pods the readiness gate of a changeover. See apps/deploy/gate/DESIGN.md. */
+/** Gives a Compose service's new pods the readiness gate of a changeover. See apps/judge/gate/DESIGN.md. */
 import type { ReplicaSet } from "../../../kinds/apps/replica_set.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";

@@ -1,6 +1,7 @@
 /** Plans and runs a restore on a server, with the server's rights. See "Restoring" in ../DESIGN.md. */
-import type { DeployContext } from "../../../apps/deploy/context.ts";
-import { gapText } from "../../../apps/deploy/outside_data/advice.ts";
+
+import { gapText } from "../../../apps/check/outside_data/advice.ts";
+import type { DeployContext } from "../../../apps/model/api/context.ts";
 import type { Client } from "../../../client/client.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";

@@ -1,14 +1,14 @@
 /** Keeps an app away from its volumes while files are restored. See "Stopping writers" in apps/deploy/DESIGN.md. */
-import type { DeployContext } from "../../../apps/deploy/context.ts";
-import { endPauses } from "../../../apps/deploy/databases/pause.ts";
-import { resumeAfterSteps } from "../../../apps/deploy/execute/resume.ts";
-import { patchWorkload } from "../../../apps/deploy/execute/run_steps.ts";
-import { stopWriters } from "../../../apps/deploy/execute/stop_writers.ts";
-import type { LiveObject } from "../../../apps/deploy/manifest.ts";
-import { hasExited } from "../../../apps/deploy/plan/exited.ts";
-import { writableVolumeKeys } from "../../../apps/deploy/plan/usage.ts";
-import { projectRecordName } from "../../../apps/deploy/record/keys.ts";
-import { observeRemoval } from "../../../apps/deploy/record/observe.ts";
+
+import { endPauses } from "../../../apps/apply/databases/pause.ts";
+import { resumeAfterSteps } from "../../../apps/apply/workloads/resume.ts";
+import { patchWorkload } from "../../../apps/apply/workloads/run_steps.ts";
+import { stopWriters } from "../../../apps/apply/workloads/stop_writers.ts";
+import { observeRemoval } from "../../../apps/check/observe/observe.ts";
+import type { DeployContext } from "../../../apps/model/api/context.ts";
+import { withRetries } from "../../../apps/model/api/retries.ts";
+import type { LiveObject } from "../../../apps/model/objects/manifest.ts";
+import { writableVolumeKeys } from "../../../apps/model/objects/usage.ts";
 import {
   containersOf,
   isActive,
@@ -16,8 +16,9 @@ import {
   isServiceOf,
   isTopLevelWorkload,
   projectOf,
-} from "../../../apps/deploy/record/workloads.ts";
-import { withRetries } from "../../../apps/deploy/retries.ts";
+} from "../../../apps/model/objects/workloads.ts";
+import { projectRecordName } from "../../../apps/model/record/keys.ts";
+import { hasExited } from "../../../apps/plan/facts/exited.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import {

@@ -1,9 +1,9 @@
 /** Runs one restore drill, and records its result. */
 
-import { objectName } from "../../../apps/compose/names.ts";
-import { waitUntilUnlocked, withLock } from "../../../apps/deploy/execute/lock.ts";
-import { listRecords } from "../../../apps/deploy/record/store.ts";
-import type { Baseline } from "../../../apps/deploy/releases/release.ts";
+import { waitUntilUnlocked, withLock } from "../../../apps/apply/workloads/lock.ts";
+import { objectName } from "../../../apps/compose/project/names.ts";
+import { listRecords } from "../../../apps/model/record/store.ts";
+import type { Baseline } from "../../../apps/model/releases/release.ts";
 import { readDomainChecks } from "../../../client/rest/checks.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { type Workload, workloadsOf } from "../../../cluster/inventory/workloads.ts";

@@ -1,8 +1,8 @@
 /** Reads back what a restore needs and a fork does not use, and names what the backup lacks. */
 
 import { createHash } from "node:crypto";
-import { releasesKey } from "../../../apps/deploy/record/keys.ts";
-import { appliedReleases, parseReleases } from "../../../apps/deploy/releases/release.ts";
+import { releasesKey } from "../../../apps/model/record/keys.ts";
+import { appliedReleases, parseReleases } from "../../../apps/model/releases/release.ts";
 import { takeInventory } from "../../../cluster/inventory/inventory.ts";
 import type { Item } from "../../../cluster/inventory/item.ts";
 import { describeError } from "../../../env/log.ts";
@@ -12,9 +12,9 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { isExtraBackup, parseBackupName } from "../../backup/names.ts";
 import type { BackedUpNamespace, BackedUpObject } from "../../backup/objects.ts";
-import type { Snapshot } from "../../volumes/backup/restic.ts";
-import { parseSnapshotLabels } from "../../volumes/backup/tags.ts";
 import { describeImageOperation } from "../../volumes/groups/images.ts";
+import type { Snapshot } from "../../volumes/repository/restic.ts";
+import { parseSnapshotLabels } from "../../volumes/repository/tags.ts";
 import { BackupContents, type SavedImage } from "../../volumes/restore/contents.ts";
 import { readyNodes } from "../../volumes/restore/group_node.ts";
 import { downloadDump } from "../../volumes/restore/operations.ts";

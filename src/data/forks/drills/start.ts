@@ -1,10 +1,10 @@
 /** Waits for the verdict on a fork, and tells a bad backup from a lack of room. */
 
-import type { LiveWorkload } from "../../../apps/deploy/readiness/workloads.ts";
-import type { Baseline } from "../../../apps/deploy/releases/release.ts";
-import { judgeCopy, readCopy } from "../../../apps/deploy/trial/copy.ts";
-import { lastLogLines } from "../../../apps/deploy/trial/last_log_lines.ts";
-import { failureText, includesRef } from "../../../apps/deploy/trial/rules.ts";
+import { lastLogLines } from "../../../apps/apply/workloads/last_log_lines.ts";
+import { judgeCopy, readCopy } from "../../../apps/judge/trial/copy.ts";
+import { failureText, includesRef } from "../../../apps/judge/trial/rules.ts";
+import type { LiveWorkload } from "../../../apps/model/readiness/workloads.ts";
+import type { Baseline } from "../../../apps/model/releases/release.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { workloadOfPod } from "../../../cluster/inventory/workloads.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";

@@ -1,6 +1,6 @@
 /** Decides what is drilled, and what is remembered of it. The functions here are pure. */
 
-import type { DeploymentRecord } from "../../../apps/deploy/record/record.ts";
+import type { DeploymentRecord } from "../../../apps/model/record/record.ts";
 import { type InventoryInput, takeInventory } from "../../../cluster/inventory/inventory.ts";
 import { type Workload, workloadsOf } from "../../../cluster/inventory/workloads.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";

@@ -6,7 +6,7 @@ import type { Client } from "../../../client/client.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { type BackupSchedule, publicSettingsOf, scheduleObjectRef } from "../../backup/schedule.ts";
-import { listDestinationRecords, updateDestinationRecord } from "./destination_record.ts";
+import { listDestinationRecords, updateDestinationRecord } from "../repository/destination_record.ts";
 import { findBackupState, findScheduleToReplace, writeBackupState, writeSchedule } from "./schedule_objects.ts";
 
 /** Pauses every destination that the cluster knows, and `source`, from which it was restored. Safe to repeat. */

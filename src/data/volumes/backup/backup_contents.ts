@@ -3,8 +3,8 @@
  * state comes from the backup's restic snapshots and from its manifest, a file that lists what the backup saved.
  */
 import { claimItemId } from "../../../cluster/inventory/item.ts";
+import { isConsistent, type LabelledSnapshot, type SnapshotLabel } from "../repository/tags.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
-import { isConsistent, type LabelledSnapshot, type SnapshotLabel } from "./tags.ts";
 
 /** An item that a backup saved, or tried to save. */
 export interface BackupEntry {

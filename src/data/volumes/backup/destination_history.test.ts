@@ -11,11 +11,11 @@ import { backupStatusAnnotation } from "../../../wherry_api/storage/volume_backu
 import { TestBucket, testAccess } from "../../backup/bucket.test_support.ts";
 import { backupName, backupOwnerOf } from "../../backup/names.ts";
 import { destinationAt, scheduleObjectRef } from "../../backup/schedule.ts";
+import { updateDestinationRecord } from "../repository/destination_record.ts";
+import { ensurePassword } from "../repository/password.ts";
+import { repositoryName } from "../repository/repository.ts";
 import { addBackupToHistory, checkDestination } from "./destination_history.ts";
-import { updateDestinationRecord } from "./destination_record.ts";
 import { lastGoodBackups } from "./last_good.ts";
-import { ensurePassword } from "./password.ts";
-import { repositoryName } from "./repository.ts";
 
 /** An archive is the file that holds a backup's API objects. Volume data is stored in a restic repository beside it. */
 const scheduledArchiveName = (day: number, cluster = "ours") =>

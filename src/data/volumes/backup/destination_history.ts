@@ -1,4 +1,4 @@
-/** Compares a backup destination with its record (destination_record.ts), to detect lost backups. */
+/** Compares a backup destination with its record (../repository/destination_record.ts), to detect lost backups. */
 
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
@@ -14,10 +14,10 @@ import {
   IntegrityCheckState,
   listDestinationRecords,
   updateDestinationRecord,
-} from "./destination_record.ts";
+} from "../repository/destination_record.ts";
+import { findPassword } from "../repository/password.ts";
+import { repositoryName } from "../repository/repository.ts";
 import { clearLastGoodBackups, lastGoodBackups } from "./last_good.ts";
-import { findPassword } from "./password.ts";
-import { repositoryName } from "./repository.ts";
 
 const findScheduleState = async (client: Client) =>
   (await client.get(configMapKind, scheduleObjectRef).catch(ignoreNotFound))?.data;

@@ -1,7 +1,7 @@
 /** Deletes the backups that were taken for forks and rehearsals. The retention policy does not count them. */
 
-import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
-import { parseReleases } from "../../../apps/deploy/releases/release.ts";
+import { recordLabel, releasesKey } from "../../../apps/model/record/keys.ts";
+import { parseReleases } from "../../../apps/model/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import type { Destination } from "../../backup/destination.ts";

@@ -20,6 +20,8 @@ import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { parseBackupName } from "../../backup/names.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
+import type { BackupSummary } from "../repository/restic.ts";
+import { type Consistency, itemKeyOf, type SnapshotLabel } from "../repository/tags.ts";
 import { pathHoldOf } from "../restore/paths/path_hold.ts";
 import type { FinishBase } from "../wal/node_shipping.ts";
 import type { WalBase } from "../wal/operations.ts";
@@ -30,8 +32,6 @@ import { discardSnapshots, type JobContext } from "./node_run.ts";
 import type { GroupJob, JobResult, StorageJob } from "./operations.ts";
 import { runCommand } from "./pod_commands.ts";
 import { defaultFreezeLimitMs, type PodSettings, parsePodSettings, podAnnotations } from "./pod_settings.ts";
-import type { BackupSummary } from "./restic.ts";
-import { type Consistency, itemKeyOf, type SnapshotLabel } from "./tags.ts";
 
 export interface GroupEffects extends PathEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version">;

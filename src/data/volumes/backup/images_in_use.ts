@@ -1,7 +1,7 @@
 /** Lists the images that the cluster needs to start its workloads and to roll its apps back. */
 
-import { recordLabel } from "../../../apps/deploy/record/keys.ts";
-import { imagesOfReleases } from "../../../apps/deploy/releases/built_images.ts";
+import { recordLabel } from "../../../apps/model/record/keys.ts";
+import { imagesOfReleases } from "../../../apps/model/releases/built_images.ts";
 import type { Client } from "../../../client/client.ts";
 import type { InventoryInput } from "../../../cluster/inventory/inventory.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";

@@ -9,6 +9,8 @@ import type { NodeRpcClient, Operation } from "../../../cluster/rpc/operation.ts
 import { describeError } from "../../../env/log.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
+import { Repository } from "../repository/repository.ts";
+import { Consistency, snapshotsOfBackup } from "../repository/tags.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { canWriteToJobStorage } from "./job_pods.ts";
 import {
@@ -21,8 +23,6 @@ import {
   VolumeJob,
 } from "./operations.ts";
 import { canRunDumpCommand, namespacedPodName } from "./pod_settings.ts";
-import { Repository } from "./repository.ts";
-import { Consistency, snapshotsOfBackup } from "./tags.ts";
 
 const LegacyRequest = z.object({
   repository: Repository,

@@ -15,6 +15,10 @@ import { isManagedBySchedule, type PruneOptions, type PruneResult, prune } from 
 import type { BackupState, KeptBackup, Reach } from "../../backup/schedule.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
+import { findPassword } from "../repository/password.ts";
+import { type Repository, repositoryName } from "../repository/repository.ts";
+import type { Snapshot } from "../repository/restic.ts";
+import { parseSnapshotLabels } from "../repository/tags.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { WalArchive } from "../wal/archive.ts";
 import { markedDatabases } from "../wal/databases.ts";
@@ -22,18 +26,14 @@ import { type Base, basesIn, isAmong } from "../wal/periods.ts";
 import { type DatabaseLog, databaseLogs, expiredSegments, keptBases } from "../wal/retention.ts";
 import { forgetDamagedSegments, readStateObject } from "../wal/state_object.ts";
 import { descriptionFromLabel } from "./backup_contents.ts";
-import { segmentsWithoutBase } from "./built_in/expiry.ts";
 import { hasRepository } from "./destination_history.ts";
+import { segmentsWithoutBase } from "./expiry.ts";
 import { backupsOfReleases, isExpiredForkBackup, removeExpiredForkBackups } from "./fork_backups.ts";
 import { clearLastGoodBackups } from "./last_good.ts";
 import { type DataManifest, readManifest } from "./manifest.ts";
 import { maintenanceOperation, preflightOperation } from "./operations.ts";
-import { findPassword } from "./password.ts";
 import { reachOfManifests } from "./reach.ts";
-import { type Repository, repositoryName } from "./repository.ts";
-import type { Snapshot } from "./restic.ts";
 import { backupsKeptBeyondPolicy, expiredSnapshots } from "./retention.ts";
-import { parseSnapshotLabels } from "./tags.ts";
 
 /**
  * The number of parts that the repository is split into for the integrity check. One part is read each day, so all data

@@ -9,10 +9,10 @@ import { itemKinds } from "../../../cluster/inventory/item.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { manifestFileName } from "../../backup/names.ts";
+import { decrypt, encrypt } from "../repository/cipher.ts";
+import { writeSmallFile } from "../repository/repository.ts";
+import { Consistency } from "../repository/tags.ts";
 import { WalBase } from "../wal/operations.ts";
-import { decrypt, encrypt } from "./cipher.ts";
-import { writeSmallFile } from "./repository.ts";
-import { Consistency } from "./tags.ts";
 
 const ManifestItem = z.object({
   /** The item's ID, which is the same in every backup, such as "claim/shop/data". */

@@ -10,6 +10,10 @@ import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { ImageOrigins } from "../../../node/images/origins.ts";
 import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { BackupError } from "../../backup/backup_error.ts";
+import type { Repository } from "../repository/repository.ts";
+import { type Restic, ResticError, type ResticRepository } from "../repository/restic.ts";
+import { Mutex, ResticSlot } from "../repository/restic_queue.ts";
+import { formatTag, isConsistent, itemKeyOf, parseSnapshotLabels, tagsOf } from "../repository/tags.ts";
 import { CommandBudget } from "./command_budget.ts";
 import { GroupBackup, type GroupEffects } from "./group_backup.ts";
 import {
@@ -31,12 +35,8 @@ import type {
   SaveResult,
 } from "./operations.ts";
 import { describeUnsharedDirectory } from "./preflight.ts";
-import type { Repository } from "./repository.ts";
-import { type Restic, ResticError, type ResticRepository } from "./restic.ts";
-import { Mutex, ResticSlot } from "./restic_queue.ts";
 import { expiredSnapshots } from "./retention.ts";
 import { saveDump, saveImage } from "./stream_backup.ts";
-import { formatTag, isConsistent, itemKeyOf, parseSnapshotLabels, tagsOf } from "./tags.ts";
 
 export interface NodeBackupEffects extends GroupEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "tagImage" | "saveImage">;

@@ -2,11 +2,12 @@
  * The state that all jobs of one backup share on a node. A job saves a set of volumes, a database dump or an image with
  * restic.
  */
+
+import type { ResticRepository, Snapshot } from "../repository/restic.ts";
+import type { ResticSlot } from "../repository/restic_queue.ts";
+import type { SnapshotLabel } from "../repository/tags.ts";
 import type { CommandBudget } from "./command_budget.ts";
 import type { TransferReport } from "./operations.ts";
-import type { ResticRepository, Snapshot } from "./restic.ts";
-import type { ResticSlot } from "./restic_queue.ts";
-import type { SnapshotLabel } from "./tags.ts";
 
 export interface NodeBackupContext {
   readonly repository: ResticRepository;
@@ -15,7 +16,7 @@ export interface NodeBackupContext {
   /** The name of the backup's archive file. */
   readonly backup: string;
   readonly signal: AbortSignal;
-  /** The restic parent snapshot for each volume, dump or image, keyed by `itemKeyOf` (tags.ts). */
+  /** The restic parent snapshot for each volume, dump or image, keyed by `itemKeyOf` (../repository/tags.ts). */
   readonly parentSnapshots: ReadonlyMap<string, Snapshot>;
   /** The IDs of the snapshots to remove with `restic forget` after the backup has finished. */
   readonly snapshotIdsToForget: string[];

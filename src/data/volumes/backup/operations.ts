@@ -9,9 +9,9 @@ import { z } from "zod";
 import type { Operation } from "../../../cluster/rpc/operation.ts";
 import { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { ImageDetails } from "../../../wherry_api/storage/saved_image.ts";
+import { Repository } from "../repository/repository.ts";
+import { Consistency } from "../repository/tags.ts";
 import { WalBase } from "../wal/operations.ts";
-import { Repository } from "./repository.ts";
-import { Consistency } from "./tags.ts";
 
 export const LocalImage = z.object({
   image: z.string(),

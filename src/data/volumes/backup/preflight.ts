@@ -8,9 +8,9 @@ import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import type { VolumeCluster } from "../cluster.ts";
+import { writeSmallFile } from "../repository/repository.ts";
 import type { UsedImage } from "./images_in_use.ts";
 import { type PreflightResult, preflightOperation } from "./operations.ts";
-import { writeSmallFile } from "./repository.ts";
 
 export interface PreflightOptions extends VolumeCluster {
   readonly random: Random;

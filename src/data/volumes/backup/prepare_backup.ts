@@ -20,18 +20,18 @@ import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Encryption } from "../../backup/encryption.ts";
 import type { BuiltInSettings } from "../../backup/schedule.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
+import { ensurePassword, findPassword } from "../repository/password.ts";
+import { encryptPassword, type Repository, repositoryName } from "../repository/repository.ts";
 import { groupsOfExtraBackup } from "../wal/extra_backup.ts";
-import { selectBuiltInItems } from "./built_in/selection.ts";
 import { hasRepository, lastIntegrityCheck } from "./destination_history.ts";
 import { readImagesInUse, type UsedImage } from "./images_in_use.ts";
 import type { LocalImage } from "./operations.ts";
-import { ensurePassword, findPassword } from "./password.ts";
 import { type BackupSettings, reasonToLeaveOut } from "./plan.ts";
 import { type CheckedNode, checkNode, checkSharedDirectory, type PreflightOptions } from "./preflight.ts";
 import { withSizeLimit } from "./read_only_mounts.ts";
 import { readItemStatuses } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
-import { encryptPassword, type Repository, repositoryName } from "./repository.ts";
+import { selectBuiltInItems } from "./selection.ts";
 import { type BackupPlan, type BackupProgress, VolumeBackup } from "./volume_backup.ts";
 
 export interface VolumeBackupOptions extends PreflightOptions {

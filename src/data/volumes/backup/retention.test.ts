@@ -10,10 +10,10 @@ import {
 } from "../../backup/names.ts";
 import { planPrune } from "../../backup/prune.ts";
 import { type RetentionPolicy, retainedBackups, retentionFields } from "../../backup/retention.ts";
+import type { Snapshot } from "../repository/restic.ts";
+import { type SnapshotLabel, tagsOf } from "../repository/tags.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
-import type { Snapshot } from "./restic.ts";
 import { backupsKeptBeyondPolicy, expiredSnapshots } from "./retention.ts";
-import { type SnapshotLabel, tagsOf } from "./tags.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 

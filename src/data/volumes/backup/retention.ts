@@ -15,10 +15,10 @@ import { keyFileName, manifestFileName } from "../../backup/names.ts";
 import { isManagedBySchedule, type PruneOptions } from "../../backup/prune.ts";
 import { policyOf, type RetentionPolicy, retainedBackups, retainedBySchedule } from "../../backup/retention.ts";
 import type { KeptBackup } from "../../backup/schedule.ts";
+import type { Snapshot } from "../repository/restic.ts";
+import { isConsistent, type LabelledSnapshot, parseSnapshotLabels } from "../repository/tags.ts";
 import { type BackupEntry, backupEntriesOf, createItemIdResolver } from "./backup_contents.ts";
 import type { DataManifest } from "./manifest.ts";
-import type { Snapshot } from "./restic.ts";
-import { isConsistent, type LabelledSnapshot, parseSnapshotLabels } from "./tags.ts";
 
 export interface DestinationContents {
   readonly files: readonly string[];

@@ -23,8 +23,8 @@ import {
   serializeSchedule,
 } from "../../backup/schedule.ts";
 import { applyChange, type ScheduleChange, type ScheduleSettings } from "../../backup/schedule_change.ts";
+import { findDestinationRecord, updateDestinationRecord } from "../repository/destination_record.ts";
 import { lastArchive, lastIntegrityCheck } from "./destination_history.ts";
-import { findDestinationRecord, updateDestinationRecord } from "./destination_record.ts";
 
 /**
  * Returns the schedule, or undefined if no backups are scheduled. Throws BackupError if the schedule cannot be parsed.

@@ -12,11 +12,11 @@ import { childAbortController } from "../../../lib/abort.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import { BackupError } from "../../backup/backup_error.ts";
+import { itemKeyOf, type SnapshotLabel } from "../repository/tags.ts";
 import { discardSnapshots, type JobContext, type NodeBackupContext } from "./node_run.ts";
 import type { DumpJob, ImageJob, JobResult } from "./operations.ts";
 import { type CommandDependencies, commandOutput } from "./pod_commands.ts";
 import { canRunDumpCommand, namespacedPodName, parsePodSettings } from "./pod_settings.ts";
-import { itemKeyOf, type SnapshotLabel } from "./tags.ts";
 
 export interface StreamDependencies extends CommandDependencies {
   readonly nodeName: string;

@@ -7,13 +7,13 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { builtInWriter, type ForkOwner, incompleteMarkName, type Owner } from "../../backup/names.ts";
 import { type SavedBackup, saveBackup } from "../../backup/save.ts";
+import { findPassword } from "../repository/password.ts";
+import { writeSmallFile } from "../repository/repository.ts";
 import { WalArchive } from "../wal/archive.ts";
 import { readClusterTag } from "./cluster_tag.ts";
 import { addBackupToHistory, checkDestination } from "./destination_history.ts";
-import { findPassword } from "./password.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "./prepare_backup.ts";
 import { overallResultOf, type VolumeBackupReport } from "./report.ts";
-import { writeSmallFile } from "./repository.ts";
 
 type VolumeOptionName = "target" | "settings" | "only" | "extraFor" | "nodeWaitMs" | "onProgress";
 

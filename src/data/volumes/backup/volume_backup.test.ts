@@ -29,6 +29,9 @@ import { composeProjectLabel, composeServiceLabel } from "../../../wherry_api/st
 import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
 import { directoryDestination } from "../../backup/directory.ts";
 import { backupName } from "../../backup/names.ts";
+import { findPassword } from "../repository/password.ts";
+import { type BackupOptions, ResticError, type ResticRepository, type Snapshot } from "../repository/restic.ts";
+import { parseSnapshotLabels } from "../repository/tags.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { legacyBackupOperation } from "./legacy_rpc.ts";
 import { maintainDestination } from "./maintenance.ts";
@@ -41,13 +44,10 @@ import {
   preflightOperation,
   saveOperation,
 } from "./operations.ts";
-import { findPassword } from "./password.ts";
 import type { BackupSettings } from "./plan.ts";
 import { prepareVolumeBackup } from "./prepare_backup.ts";
 import { readItemStatuses, updateItemStatuses } from "./record_status.ts";
 import { describeMissingData, describeProgress, overallResultOf } from "./report.ts";
-import { type BackupOptions, ResticError, type ResticRepository, type Snapshot } from "./restic.ts";
-import { parseSnapshotLabels } from "./tags.ts";
 
 const { signal } = new AbortController();
 const failIfCalled = () => {

@@ -16,6 +16,7 @@ import { keyFileName } from "../../backup/names.ts";
 import type { BuiltInSettings } from "../../backup/schedule.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
+import { type Repository, writeSmallFile } from "../repository/repository.ts";
 import { saveOnLegacyNode } from "./legacy_rpc.ts";
 import { writeManifest } from "./manifest.ts";
 import {
@@ -38,7 +39,6 @@ import { type BackupSettings, jobsOf, reasonToLeaveOut } from "./plan.ts";
 import type { NodeProblem } from "./preflight.ts";
 import { type BackupAttempt, dropItemStatuses, recordOutcomes } from "./record_status.ts";
 import type { VolumeBackupReport } from "./report.ts";
-import { type Repository, writeSmallFile } from "./repository.ts";
 
 /** A progress event. An item is reported as `finished` once the results of its whole group are known. */
 export type BackupProgress = TransferReport | { readonly finished: ItemOutcome };

@@ -1,6 +1,6 @@
 /** Works off the stored conversions on the leader, so that none depends on the client that asked for it. */
 
-import { dependenciesOf } from "../../../apps/deploy/plan/usage.ts";
+import { dependenciesOf } from "../../../apps/model/objects/usage.ts";
 import { runController } from "../../../client/controller.ts";
 import { Informer } from "../../../client/informer.ts";
 import { markFormatInUse } from "../../../client/stored_formats.ts";

@@ -9,7 +9,7 @@ import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
-import { claimKeyOfVolume } from "../replication/volume_pods.ts";
+import { claimKeyOfVolume } from "./volume_pods.ts";
 
 type Volume = Observed<PersistentVolume>;
 

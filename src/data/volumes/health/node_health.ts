@@ -10,11 +10,11 @@ import { describeError } from "../../../env/log.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isReplicated } from "../../../kinds/storage/replicated.ts";
-import type { Restic } from "../backup/restic.ts";
 import { type NonHolderCopy, readNonHolderCopies } from "../listing/replication_lag.ts";
 import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { isVolumeNearlyFull } from "../pool/quota.ts";
 import { keptInSync } from "../replication/kept_expiry.ts";
+import type { Restic } from "../repository/restic.ts";
 
 const NodeHealth = z.object({
   resticProblem: z.string().optional(),

@@ -9,7 +9,7 @@ import type { Item } from "../../../cluster/inventory/item.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
-import { isBeingDeleted } from "./volume_pods.ts";
+import { isBeingDeleted } from "../groups/volume_pods.ts";
 
 type Volume = Observed<PersistentVolume>;
 

@@ -24,6 +24,7 @@ import {
 } from "../../../kinds/storage/replicated.ts";
 import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { childAbortController } from "../../../lib/abort.ts";
+import { isBeingDeleted } from "../groups/volume_pods.ts";
 import { Gates } from "../output_gate/gates.ts";
 import { flushOperation } from "../output_gate/operations.ts";
 import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
@@ -49,7 +50,6 @@ import { isAddressedTo, Receiver } from "./receiver.ts";
 import { ensureEpochMarker, removeFormerStandbyCopy, removeIfEmpty, stepDown, takeOver } from "./role_changes.ts";
 import { isProtected, Sender } from "./sender.ts";
 import { copiesOf } from "./snapshot_names.ts";
-import { isBeingDeleted } from "./volume_pods.ts";
 
 type Volume = Observed<PersistentVolume>;
 const podStopPollMs = 500;

@@ -35,6 +35,7 @@ import { holdOf } from "../../../kinds/storage/volume_hold.ts";
 import { appKeyOf } from "../../../wherry_api/deploy/failover.ts";
 import { isOutOfService, isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
 import { PlacementChecker } from "../groups/placement.ts";
+import { claimKeyOfVolume, claimKeysOfPod, isMovableComposePod } from "../groups/volume_pods.ts";
 import {
   displayNameOf,
   type GroupMember,
@@ -45,7 +46,6 @@ import {
 } from "./groups.ts";
 import type { MemberState, NodeState, Observation } from "./observation.ts";
 import { dockerObstacleOn, groupAsItWouldStart, obstacleOn, obstacleText } from "./obstacles.ts";
-import { claimKeyOfVolume, claimKeysOfPod, isMovableComposePod } from "./volume_pods.ts";
 
 export interface ObserverOptions {
   readonly client: Client;

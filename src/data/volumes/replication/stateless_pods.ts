@@ -17,7 +17,7 @@ import { ignoreNotFoundOrConflict } from "../../../kinds/meta/status_error.ts";
 import { fencingMs } from "../../../kinds/storage/replicated.ts";
 import { appKeyOf, appsWithFailover } from "../../../wherry_api/deploy/failover.ts";
 import { isOutOfService, isRuntimeDown } from "../../../wherry_api/node/runtime_down.ts";
-import { isMovableComposePod } from "./volume_pods.ts";
+import { isMovableComposePod } from "../groups/volume_pods.ts";
 
 const readyStatusOf = ({ status }: Observed<Node>) => status.conditions?.find(({ type }) => type === "Ready")?.status;
 const isLost = (node: Observed<Node>) => readyStatusOf(node) === "Unknown" || isRuntimeDown(node);

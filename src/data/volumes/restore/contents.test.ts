@@ -4,8 +4,8 @@ import { claim, pod, podSpec, volume } from "../../../cluster/inventory/objects.
 import { exactImagesAnnotation } from "../../../wherry_api/deploy/exact_images.ts";
 import { imageVolumeKey } from "../../../wherry_api/storage/image_volumes.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import type { Snapshot } from "../backup/restic.ts";
-import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts";
+import type { Snapshot } from "../repository/restic.ts";
+import { type Consistency, type SnapshotLabel, tagsOf } from "../repository/tags.ts";
 import { BackupContents, type DataManifests, imageUsagePredicate } from "./contents.ts";
 import { matchMembers, partitionIntoGroups, slotFor } from "./members.ts";
 import { imagesOfWorkloads } from "./saved_images.ts";

@@ -11,8 +11,8 @@ import { BackupError } from "../../backup/backup_error.ts";
 import { isExtraBackup, keyFileName, parseBackupName } from "../../backup/names.ts";
 import { imagesUsedBy } from "../backup/images_in_use.ts";
 import type { DataManifest, ManifestItem } from "../backup/manifest.ts";
-import type { Snapshot } from "../backup/restic.ts";
-import { isConsistent, type LabelledSnapshot, parseSnapshotLabels, snapshotsOfBackup } from "../backup/tags.ts";
+import type { Snapshot } from "../repository/restic.ts";
+import { isConsistent, type LabelledSnapshot, parseSnapshotLabels, snapshotsOfBackup } from "../repository/tags.ts";
 import type { Replay } from "../wal/operations.ts";
 import type { Base } from "../wal/periods.ts";
 

@@ -1,7 +1,7 @@
 import type { Random } from "../../../env/random.ts";
 import type { Backup } from "../../backup/archive.ts";
-import type { Repository } from "../backup/repository.ts";
 import type { VolumeCluster } from "../cluster.ts";
+import type { Repository } from "../repository/repository.ts";
 import type { Base } from "../wal/periods.ts";
 import type { Until } from "../wal/replay/choose.ts";
 import type { DataManifests } from "./contents.ts";

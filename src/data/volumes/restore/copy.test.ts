@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { parseSettingsSecret, settingsSecret } from "../../../apps/deploy/settings/saved.ts";
+import { parseSettingsSecret, settingsSecret } from "../../../apps/model/settings/saved.ts";
 import { unpublished, withoutDeployHistory, withoutSharedWrites } from "./copy.ts";
 
 test.each([

@@ -3,12 +3,12 @@
  * original's storage or takes its connections. These functions do no I/O.
  */
 
-import { lastAppliedAnnotation } from "../../../apps/deploy/patch/last_applied.ts";
-import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
-import { savedFilesLabel } from "../../../apps/deploy/record/secret_names.ts";
-import { releaseLabel } from "../../../apps/deploy/releases/content.ts";
-import { settingsForCopy } from "../../../apps/deploy/settings/for_copy.ts";
-import { parseSettingsSecret, settingsData, settingsLabel } from "../../../apps/deploy/settings/saved.ts";
+import { lastAppliedAnnotation } from "../../../apps/model/patch/last_applied.ts";
+import { recordLabel, releasesKey } from "../../../apps/model/record/keys.ts";
+import { savedFilesLabel } from "../../../apps/model/record/secret_names.ts";
+import { releaseLabel } from "../../../apps/model/releases/content.ts";
+import { settingsForCopy } from "../../../apps/model/settings/for_copy.ts";
+import { parseSettingsSecret, settingsData, settingsLabel } from "../../../apps/model/settings/saved.ts";
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";

@@ -1,10 +1,10 @@
 /** Keeps a restore in place from undoing what the owner has removed from an app since the backup. */
 
-import { domainsOf } from "../../../apps/deploy/record/exposure.ts";
-import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
-import type { DeploymentRecord } from "../../../apps/deploy/record/record.ts";
-import { parseRecord } from "../../../apps/deploy/record/store.ts";
-import { parseReleases } from "../../../apps/deploy/releases/release.ts";
+import { domainsOf } from "../../../apps/model/objects/exposure.ts";
+import { recordLabel, releasesKey } from "../../../apps/model/record/keys.ts";
+import type { DeploymentRecord } from "../../../apps/model/record/record.ts";
+import { parseRecord } from "../../../apps/model/record/store.ts";
+import { parseReleases } from "../../../apps/model/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
 import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";

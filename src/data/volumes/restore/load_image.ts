@@ -2,8 +2,8 @@
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { ImageOrigins } from "../../../node/images/origins.ts";
-import type { Snapshot } from "../backup/restic.ts";
-import { parseSnapshotLabels } from "../backup/tags.ts";
+import type { Snapshot } from "../repository/restic.ts";
+import { parseSnapshotLabels } from "../repository/tags.ts";
 
 export interface ImageLoader {
   readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadImage" | "loadMissingLayers" | "tagImage">;

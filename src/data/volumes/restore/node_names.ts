@@ -3,9 +3,9 @@
  * rollback would bring the old names back. Pure.
  */
 
-import { lastAppliedAnnotation } from "../../../apps/deploy/patch/last_applied.ts";
-import { recordKey, recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
-import { withChangedContent } from "../../../apps/deploy/releases/content.ts";
+import { lastAppliedAnnotation } from "../../../apps/model/patch/last_applied.ts";
+import { recordKey, recordLabel, releasesKey } from "../../../apps/model/record/keys.ts";
+import { withChangedContent } from "../../../apps/model/releases/content.ts";
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";

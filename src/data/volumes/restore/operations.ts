@@ -7,7 +7,7 @@
 import { z } from "zod";
 import type { Download, Operation } from "../../../cluster/rpc/operation.ts";
 import { Replayed } from "../../../wherry_api/storage/continuous_backup.ts";
-import { Repository } from "../backup/repository.ts";
+import { Repository } from "../repository/repository.ts";
 import { TrashEntry } from "../trash/trash.ts";
 import { Replay } from "../wal/operations.ts";
 

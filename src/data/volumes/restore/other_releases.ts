@@ -1,10 +1,10 @@
 /** Finds the apps whose saved data belongs to another release than the one that runs, and so may not fit it. */
 
-import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
-import type { DeploymentRecord, RecordedService } from "../../../apps/deploy/record/record.ts";
-import { descriptionOf } from "../../../apps/deploy/record/record.ts";
-import { parseRecord } from "../../../apps/deploy/record/store.ts";
-import { parseReleases, type Release, rollbackCommand } from "../../../apps/deploy/releases/release.ts";
+import { recordLabel, releasesKey } from "../../../apps/model/record/keys.ts";
+import type { DeploymentRecord, RecordedService } from "../../../apps/model/record/record.ts";
+import { descriptionOf } from "../../../apps/model/record/record.ts";
+import { parseRecord } from "../../../apps/model/record/store.ts";
+import { parseReleases, type Release, rollbackCommand } from "../../../apps/model/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
 import { anyObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";

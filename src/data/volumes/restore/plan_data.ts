@@ -62,7 +62,7 @@ import { type BackupDataReader, chooseSnapshotFor, type SavedNamespace } from ".
 import type { StagedMember } from "./restore_group.ts";
 import { getIfExists, type RestoreListener, restoreHoldOf, wasReplayingToEnd } from "./restore_volume.ts";
 import { formerConsumerOf } from "./unused_data.ts";
-import { withoutUpgradedData } from "./upgrades/upgraded_data.ts";
+import { withoutUpgradedData } from "./upgraded_data.ts";
 
 export interface DataRequest extends DataRestoreOptions {
   /** The namespace's name in the backup. */

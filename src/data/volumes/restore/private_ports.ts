@@ -1,6 +1,6 @@
 /**
  * Closes the private ports that are open in an earlier release's backup, because the owner may have closed them since.
- * See "Local ports" in apps/deploy/plan/DESIGN.md.
+ * See "Local ports" in apps/plan/DESIGN.md.
  */
 import type { Client } from "../../../client/client.ts";
 import {

@@ -1,8 +1,8 @@
 /** Finds and changes the objects of a restored cluster that still name a replaced node. */
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import { recordLabel } from "../../../apps/deploy/record/keys.ts";
-import { releaseLabel } from "../../../apps/deploy/releases/content.ts";
+import { recordLabel } from "../../../apps/model/record/keys.ts";
+import { releaseLabel } from "../../../apps/model/releases/content.ts";
 import type { Client } from "../../../client/client.ts";
 import { controllerRevisionKind } from "../../../kinds/apps/controller_revision.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";

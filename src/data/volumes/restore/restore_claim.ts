@@ -12,8 +12,8 @@ import { isReplicated, replicaRecordOf, whyNotMountable } from "../../../kinds/s
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import type { Snapshot } from "../backup/restic.ts";
 import type { VolumeCluster } from "../cluster.ts";
+import type { Snapshot } from "../repository/restic.ts";
 import { listTrash } from "../trash/operations.ts";
 import { readyNodes } from "./group_node.ts";
 import { inspectTarget } from "./operations.ts";

@@ -1,8 +1,8 @@
 /** Restores one namespace from a backup into the running cluster. */
 
 import { isDeepStrictEqual } from "node:util";
-import { releaseLabel } from "../../../apps/deploy/releases/content.ts";
-import { rollbackCommand } from "../../../apps/deploy/releases/release.ts";
+import { releaseLabel } from "../../../apps/model/releases/content.ts";
+import { rollbackCommand } from "../../../apps/model/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
 import { describeError } from "../../../env/log.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
@@ -24,7 +24,6 @@ import { mayHoldGeneratedData, type RestorableObject, restorableObjects } from "
 import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
-import { createQuarantine, planQuarantine, quarantineWarnings } from "./cluster/quarantine.ts";
 import { imageUsagePredicate, type SavedImage, type SourceBackup } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
 import {
@@ -50,6 +49,7 @@ import { type DataRestoreOptions, willBeWritten } from "./plan.ts";
 import { type DataPlan, planDataRestore } from "./plan_data.ts";
 import { describeHostAndPortConflicts, describeOwnershipChange } from "./present_owners.ts";
 import { withPrivatePortsClosed } from "./private_ports.ts";
+import { createQuarantine, planQuarantine, quarantineWarnings } from "./quarantine.ts";
 import type { BackupDataReader } from "./restore_data.ts";
 import { getIfExists } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";

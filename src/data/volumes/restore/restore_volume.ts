@@ -24,8 +24,6 @@ import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import { isMarkedUnfinished, withoutSetupMark } from "../../../wherry_api/deploy/database_setup.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
-import type { Repository } from "../backup/repository.ts";
-import type { Snapshot } from "../backup/restic.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import {
   checkStoppable,
@@ -36,6 +34,8 @@ import {
   updateHold,
   volumeHeldError,
 } from "../hold/hold.ts";
+import type { Repository } from "../repository/repository.ts";
+import type { Snapshot } from "../repository/restic.ts";
 import type { Replay } from "../wal/operations.ts";
 import { requireReplayed } from "../wal/replay/coordinator.ts";
 import {

@@ -4,7 +4,7 @@ import { normalizedName } from "../../../node/images/reference.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { imageNamesOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { imagesUsedBy } from "../backup/images_in_use.ts";
-import { parseSnapshotLabels } from "../backup/tags.ts";
+import { parseSnapshotLabels } from "../repository/tags.ts";
 import type { BackupContents, SavedImage } from "./contents.ts";
 
 export interface MissingImage {

@@ -24,7 +24,7 @@ import {
   stageData,
   stageTrashedFile,
 } from "./operations.ts";
-import { hasPostgresLinks } from "./upgrades/postgres_links.ts";
+import { hasPostgresLinks } from "./postgres_links.ts";
 
 export interface ServeRestoreOptions extends NodeRestoreOptions, ImageLoader {
   readonly baseDirectory: string;

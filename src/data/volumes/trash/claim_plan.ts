@@ -1,6 +1,6 @@
 /**
  * Decides how `wherry undelete` recovers a deleted claim's data from the nodes' trash. It does no I/O;
- * undelete_steps.ts applies the plans.
+ * ../undelete/undelete_steps.ts applies the plans.
  *
  * Terms:
  * - Holder: the node that serves a replicated volume. Its standby is the node that receives periodic copies.

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { TestBucket, testAccess } from "../../backup/bucket.test_support.ts";
 import { s3Destination } from "../../backup/s3.ts";
-import { repositoryName } from "../backup/repository.ts";
+import { repositoryName } from "../repository/repository.ts";
 import { WalArchive } from "./archive.ts";
 import { segmentAt } from "./history.test_support.ts";
 

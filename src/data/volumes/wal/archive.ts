@@ -6,9 +6,9 @@ import { formatFileSize } from "../../../lib/byte_size.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { destinationAt } from "../../backup/schedule.ts";
-import { decrypt, encrypt, hmac } from "../backup/cipher.ts";
-import { type Repository, repositoryName, writeSmallFile } from "../backup/repository.ts";
-import { ResticError } from "../backup/restic.ts";
+import { decrypt, encrypt, hmac } from "../repository/cipher.ts";
+import { type Repository, repositoryName, writeSmallFile } from "../repository/repository.ts";
+import { ResticError } from "../repository/restic.ts";
 import type { DamagedSegment, Log, SegmentRef } from "./operations.ts";
 
 export interface Segment {

@@ -1,6 +1,6 @@
 /** Runs on the leader: sends the nodes their assignments, records what they report, and asks for bases. */
-import { projectRecordName, releasesKey } from "../../../apps/deploy/record/keys.ts";
-import { appliedReleases, isOnTrial, parseReleases } from "../../../apps/deploy/releases/release.ts";
+import { projectRecordName, releasesKey } from "../../../apps/model/record/keys.ts";
+import { appliedReleases, isOnTrial, parseReleases } from "../../../apps/model/releases/release.ts";
 import { Informer } from "../../../client/informer.ts";
 import { type InventoryInput, takeInventory } from "../../../cluster/inventory/inventory.ts";
 import { sleep, sleepUntilNextTick } from "../../../env/clock.ts";
@@ -19,11 +19,11 @@ import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import { isSameDestination } from "../../backup/schedule.ts";
-import { listDestinationRecords } from "../backup/destination_record.ts";
-import { findPassword } from "../backup/password.ts";
 import { findBuiltInSchedule, findScheduleToReplace } from "../backup/schedule_objects.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
+import { listDestinationRecords } from "../repository/destination_record.ts";
+import { findPassword } from "../repository/password.ts";
 import { DatabaseState, type FinishedBackup } from "./database_state.ts";
 import { containerOf, databaseIdOf, imageOf, mountsOf, runningPodOf } from "./databases.ts";
 import { type ShippingState, type SyncRequest, walSyncOperation } from "./operations.ts";

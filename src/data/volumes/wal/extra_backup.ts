@@ -1,6 +1,6 @@
 /** Chooses what an extra backup saves. */
-import { recordLabel, releasesKey } from "../../../apps/deploy/record/keys.ts";
-import { appliedReleases, parseReleases } from "../../../apps/deploy/releases/release.ts";
+import { recordLabel, releasesKey } from "../../../apps/model/record/keys.ts";
+import { appliedReleases, parseReleases } from "../../../apps/model/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
 import { backupStatusOfItem, type ItemStatuses } from "../../../cluster/inventory/backup_status.ts";
 import type { Item } from "../../../cluster/inventory/item.ts";

@@ -1,8 +1,8 @@
 /** The requests to nodes, and what backups and restores record about a database's log. Times are RFC 3339. */
 import { z } from "zod";
 import type { Operation } from "../../../cluster/rpc/operation.ts";
-import { Repository } from "../backup/repository.ts";
 import { VolumeLocation } from "../listing/volume_room.ts";
+import { Repository } from "../repository/repository.ts";
 
 const Series = z.string().regex(/^[0-9a-f]{16}$/);
 

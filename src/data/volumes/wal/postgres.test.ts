@@ -20,7 +20,7 @@ import { realClock as clock } from "../../../env/real/clock.ts";
 import { realDisk as disk } from "../../../env/real/fs/disk.ts";
 import { realRandom as random } from "../../../env/real/random.ts";
 import type { ObservedContainer } from "../../../node/container/runtime.ts";
-import { repositoryName } from "../backup/repository.ts";
+import { repositoryName } from "../repository/repository.ts";
 import { describeProgress } from "../restore/progress.ts";
 import { Conversation } from "./conversation.ts";
 import { NodeShipping, type NodeShippingEffects } from "./node_shipping.ts";

@@ -6,8 +6,8 @@ import { describeError } from "../../../env/log.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import type { Mutex } from "../backup/restic_queue.ts";
 import type { VolumeLocation } from "../listing/volume_room.ts";
+import type { Mutex } from "../repository/restic_queue.ts";
 import {
   type ArchiveEffects,
   follows,

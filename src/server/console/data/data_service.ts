@@ -12,8 +12,8 @@ import { removeSchedule } from "../../../data/volumes/backup/schedule_objects.ts
 import { type VolumeCluster, volumeClusterFromApi } from "../../../data/volumes/cluster.ts";
 import { isMissingPrimaryData, listDeletions, purgeDeletion } from "../../../data/volumes/trash/deletions.ts";
 import { purgeFromTrash, recoverFromTrash } from "../../../data/volumes/trash/operations.ts";
-import { withArrivedVolumes } from "../../../data/volumes/trash/purge_selection.ts";
-import { undelete } from "../../../data/volumes/trash/undelete.ts";
+import { withArrivedVolumes } from "../../../data/volumes/undelete/purge_selection.ts";
+import { undelete } from "../../../data/volumes/undelete/undelete.ts";
 import { DiskError } from "../../../env/disk.ts";
 import type { Env } from "../../../env/env.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";

@@ -11,7 +11,6 @@ import { isIncompleteBackup, keyFileName, parseBackupName, releaseNamespaceOf } 
 import { policyOf } from "../../../data/backup/retention.ts";
 import { type BackupSchedule, type BackupState, releasableBackupsOf } from "../../../data/backup/schedule.ts";
 import { checkDestination, describeLostBackups } from "../../../data/volumes/backup/destination_history.ts";
-import { findDestinationRecord, listDestinationRecords } from "../../../data/volumes/backup/destination_record.ts";
 import { preflightOperation } from "../../../data/volumes/backup/operations.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
 import { findRunningBackups } from "../../../data/volumes/backup/running_backups.ts";
@@ -25,6 +24,7 @@ import {
   setSchedule,
 } from "../../../data/volumes/backup/schedule_objects.ts";
 import { readInventoryInput } from "../../../data/volumes/groups/read_inventory.ts";
+import { findDestinationRecord, listDestinationRecords } from "../../../data/volumes/repository/destination_record.ts";
 import { abortAfter } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { uuid } from "../../../env/random.ts";

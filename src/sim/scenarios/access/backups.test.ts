@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are Compose variables
 /** Tests that the role `deploy` cannot change what is backed up, by any route. */
 import { expect } from "bun:test";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
 import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
 import { type Shop, scenario, service } from "../shop.test_support.ts";
 import { Job } from "./people.test_support.ts";

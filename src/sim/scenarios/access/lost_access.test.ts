@@ -1,6 +1,6 @@
 /** Tests what outlasts an invitation, which is a promised rollback, and what ends one, which is its app's removal. */
 import { expect } from "bun:test";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
 import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 import { Job } from "./people.test_support.ts";
 

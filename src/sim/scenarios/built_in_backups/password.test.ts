@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { directoryDestination } from "../../../data/backup/directory.ts";
 import { keyFileName } from "../../../data/backup/names.ts";
-import { readKeyFile, repositoryName } from "../../../data/volumes/backup/repository.ts";
+import { readKeyFile, repositoryName } from "../../../data/volumes/repository/repository.ts";
 import type { Shop } from "../shop.test_support.ts";
 import { archives, builtInScenario, deployWeb, directory, web } from "./shop.test_support.ts";
 

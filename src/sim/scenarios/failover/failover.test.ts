@@ -1,7 +1,7 @@
 /** The setting `--failover` on three servers, from the command line. */
 
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
 import { IncidentStore } from "../../../health/incidents/incident_store.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";

@@ -1,6 +1,6 @@
 /** Tests the events of `-o json`. */
 import { expect } from "bun:test";
-import { CommandEvent, ResultEvent } from "../../../cli/output/event_schema.ts";
+import { CommandEvent, ResultEvent } from "../../../cli/event_schema.ts";
 import { projectDir, type Shop, scenario } from "../shop.test_support.ts";
 
 const dockerfile = (...lines: string[]) => ({

@@ -3,7 +3,7 @@
  * point (CLI commands, the HTTP API and Git sources).
  */
 import { expect } from "bun:test";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
 import { AdminApi, send } from "../../api_requests.ts";
 import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 

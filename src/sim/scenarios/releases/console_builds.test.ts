@@ -5,7 +5,7 @@
  */
 
 import { expect } from "bun:test";
-import { type DeployRequest, deployPath, type PreviewResponse } from "../../../apps/deploy/route/protocol.ts";
+import { type DeployRequest, deployPath, type PreviewResponse } from "../../../apps/deploy/protocol/protocol.ts";
 import { composeFile, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const appRequest = (step: string, level = "1"): DeployRequest => ({

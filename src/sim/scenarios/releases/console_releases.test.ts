@@ -3,7 +3,7 @@
  * confirm by listing its ID in `allow`. The environment variable LEVEL shows which version is running.
  */
 import { expect } from "bun:test";
-import { deployPath, type PreviewResponse, type RollbackPreview } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath, type PreviewResponse, type RollbackPreview } from "../../../apps/deploy/protocol/protocol.ts";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 const id = { type: "compose", namespace: "shop", name: "shop" };

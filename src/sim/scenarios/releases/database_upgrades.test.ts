@@ -1,6 +1,6 @@
 /** Tests major upgrades of PostgreSQL while visitors and a worker write numbered orders. */
 import { expect } from "bun:test";
-import { sharedPath } from "../../../apps/deploy/databases/upgrade_job.ts";
+import { sharedPath } from "../../../apps/apply/databases/upgrade_job.ts";
 import type { Container } from "../../workloads/deploys/cluster.ts";
 import { projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 

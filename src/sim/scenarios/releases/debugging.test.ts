@@ -1,6 +1,6 @@
 /** Tests the questions and the finding about what an app gives away, as the commands show them. */
 import { expect } from "bun:test";
-import { recordKey, recordLabel } from "../../../apps/deploy/record/keys.ts";
+import { recordKey, recordLabel } from "../../../apps/model/record/keys.ts";
 import type { Finding } from "../../../health/diagnosis/finding.ts";
 import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 

@@ -1,7 +1,7 @@
 /** Tests that the images that Wherry has pulled or built go with their last release, and that no others do. */
 import { expect } from "bun:test";
-import { releasesKey } from "../../../apps/deploy/record/keys.ts";
-import { parseReleases } from "../../../apps/deploy/releases/release.ts";
+import { releasesKey } from "../../../apps/model/record/keys.ts";
+import { parseReleases } from "../../../apps/model/releases/release.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import type { SimDocker } from "../../devices/docker.ts";
 import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";

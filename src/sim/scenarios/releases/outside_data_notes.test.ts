@@ -1,6 +1,6 @@
 /** Tests what a deploy and `status` say about data outside volumes. */
 import { expect } from "bun:test";
-import { dismissedPathsOf } from "../../../apps/deploy/outside_data/dismissed.ts";
+import { dismissedPathsOf } from "../../../apps/check/outside_data/dismissed.ts";
 import { png } from "../../../data/files/node/node.test_support.ts";
 import { sleep } from "../../../env/clock.ts";
 import { type FilesSummary, filesPath } from "../../../wherry_api/storage/app_files_api.ts";

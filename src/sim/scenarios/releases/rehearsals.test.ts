@@ -1,6 +1,6 @@
 /** Tests `wherry deploy --rehearse` and `wherry rollback --with-data`, from each entry point. */
 import { expect } from "bun:test";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
 import { composeFile, image, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const host = "shop.example.com";

@@ -5,7 +5,7 @@
 
 import { expect } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
 import {
   composeFile,
   configMap,

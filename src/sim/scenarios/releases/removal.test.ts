@@ -1,7 +1,7 @@
 /** Tests what remains after a Compose project is removed, and what the commands report about it. */
 import { expect } from "bun:test";
-import type { Hazard } from "../../../apps/deploy/plan/hazard.ts";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
+import type { Hazard } from "../../../apps/model/objects/hazard.ts";
 import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 
 // A hash, because bcryptjs reads the real clock, which the simulator forbids.

@@ -1,8 +1,8 @@
 /** Tests `wherry deploy --pull` and `--auto-update`. */
 
 import { expect, spyOn, test } from "bun:test";
-import { parseReleases } from "../../../apps/deploy/releases/release.ts";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
+import { parseReleases } from "../../../apps/model/releases/release.ts";
 import { sleep } from "../../../env/clock.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";

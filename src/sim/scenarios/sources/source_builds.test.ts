@@ -1,7 +1,7 @@
 /** Tests Git sources (repositories that Wherry polls and deploys from) whose images are built in the cluster. */
 import { expect } from "bun:test";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
-import { SourceInspection, sourceInspectionPath } from "../../../apps/sources/source.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
+import { SourceInspection, sourceInspectionPath } from "../../../apps/sources/definition/source.ts";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 
 /** The environment variable LEVEL shows which version of the app is running. */

@@ -5,7 +5,7 @@
  */
 import { expect } from "bun:test";
 import { createHmac } from "node:crypto";
-import { WebhookSetup } from "../../../apps/sources/webhooks/webhook.ts";
+import { WebhookSetup } from "../../../apps/sources/definition/webhook.ts";
 import { consoleHostHeader } from "../../../wherry_api/networking/console_ingress.ts";
 import { composeFile, image, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 

@@ -1,5 +1,5 @@
 /** The four ways to deploy the project "shop". Each one removes services that are no longer in the file. */
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
 import type { Files } from "../../workloads/deploys/cluster.ts";
 import { projectDir, type Shop } from "../shop.test_support.ts";
 

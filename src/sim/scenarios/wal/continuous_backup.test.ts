@@ -1,6 +1,6 @@
 /** Tests continuous backups through the command line, with a simulated PostgreSQL. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { recordLabel } from "../../../apps/deploy/record/keys.ts";
+import { recordLabel } from "../../../apps/model/record/keys.ts";
 import { NodeRpcServer } from "../../../cluster/rpc/handlers.ts";
 import { NodeBackup } from "../../../data/volumes/backup/node_backup.ts";
 import { WalArchive } from "../../../data/volumes/wal/archive.ts";

@@ -3,7 +3,7 @@
  * (matrix.ts) sends the probes as different identities to check who may use each route.
  */
 
-import { projectRecordName, recordKey, recordLabel } from "../../../apps/deploy/record/keys.ts";
+import { projectRecordName, recordKey, recordLabel } from "../../../apps/model/record/keys.ts";
 import { operations } from "../../../registry/operations.ts";
 import { type Route, routes } from "../../../registry/routes.ts";
 import { settingsOf } from "../../../server/members/join.ts";

@@ -6,7 +6,7 @@
  * marker is a file that the test writes to a volume to detect data loss. The neighbour is another project on the
  * cluster, which must not be affected.
  */
-import { appliedReleases } from "../../../apps/deploy/releases/release.ts";
+import { appliedReleases } from "../../../apps/model/releases/release.ts";
 import { describeFields, type SequenceResult } from "../sequences.ts";
 import type { ComposeRunner, DeployCluster } from "./cluster.ts";
 import { Comparison } from "./comparison.ts";

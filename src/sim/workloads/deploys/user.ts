@@ -4,8 +4,8 @@
  * a command until the user confirms it with `--allow ID`.
  */
 import { z } from "zod";
-import { parseReleases, type Release } from "../../../apps/deploy/releases/release.ts";
-import { deployPath } from "../../../apps/deploy/route/protocol.ts";
+import { deployPath } from "../../../apps/deploy/protocol/protocol.ts";
+import { parseReleases, type Release } from "../../../apps/model/releases/release.ts";
 import type { Checkout, DeployCluster } from "./cluster.ts";
 import { type EntryPoint, isOnNode, type Removal } from "./plan.ts";
 import { filesOf, filesWithDotEnv, type Project, type ProjectSettings } from "./project.ts";

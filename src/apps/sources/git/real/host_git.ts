@@ -8,7 +8,6 @@ import { join } from "node:path";
 import { preferAsOomVictim } from "../../../../env/real/host/oom_victim.ts";
 import { proxyFor } from "../../../../env/real/http/proxy_from_env.ts";
 import { resolveHost } from "../../../../env/real/net/resolve_host.ts";
-import { SourceError } from "../../source_error.ts";
 import type { Git, Remote } from "../git.ts";
 import {
   commitFormat,
@@ -25,6 +24,7 @@ import {
 import { type Connection, gitSettings } from "../git_settings.ts";
 import { withGitConcurrencyLimit } from "../limited_git.ts";
 import { isForbiddenAddress, parseRepositoryUrl, type RepositoryUrl } from "../repository_url.ts";
+import { SourceError } from "../source_error.ts";
 
 export interface HostGitOptions {
   /** Only PATH and the proxy variables are used. */

@@ -1,6 +1,6 @@
 /** An edit on an app's page, and the requests that deploy it. Only what the user has changed is sent. Pure. */
-import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
-import type { SourceChange } from "../../../../apps/sources/source.ts";
+import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
+import type { SourceChange } from "../../../../apps/sources/definition/source.ts";
 import { editedFields } from "../edited_fields.ts";
 import { changedFieldsOf, emptyForm } from "../source_form.ts";
 import { formOf, requestOf } from "./file_form.ts";

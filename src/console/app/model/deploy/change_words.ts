@@ -1,7 +1,7 @@
 /** Describes the changes of a preview or a release in an owner's words. The functions here are pure. */
-import { splitScheduleLine } from "../../../../apps/compose/command_line.ts";
-import { parseDomainText } from "../../../../apps/compose/domain_text.ts";
-import type { Release } from "../../../../apps/deploy/releases/release.ts";
+import { splitScheduleLine } from "../../../../apps/compose/syntax/command_line.ts";
+import { parseDomainText } from "../../../../apps/compose/syntax/domain_text.ts";
+import type { Release } from "../../../../apps/model/releases/release.ts";
 import type { DiffLine } from "../../../../lib/line_diff.ts";
 import { scheduleWords } from "./schedule_words.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import type { Preview } from "../../../../apps/deploy/preview.ts";
-import { AppSettings } from "../../../../apps/deploy/settings/schema.ts";
+import type { Preview } from "../../../../apps/check/preview.ts";
+import { AppSettings } from "../../../../apps/model/settings/schema.ts";
 import {
   emptyFileForm,
   formOf,

@@ -3,10 +3,10 @@
  * pure.
  */
 
-import type { FieldChange } from "../../../../apps/deploy/field_diff.ts";
-import type { Preview } from "../../../../apps/deploy/preview.ts";
-import { savedSettingsSecretName } from "../../../../apps/deploy/record/secret_names.ts";
-import type { DeployRequest, Inspection, RequestFile } from "../../../../apps/deploy/route/protocol.ts";
+import type { Preview } from "../../../../apps/check/preview.ts";
+import type { DeployRequest, Inspection, RequestFile } from "../../../../apps/deploy/protocol/protocol.ts";
+import type { FieldChange } from "../../../../apps/model/objects/field_diff.ts";
+import { savedSettingsSecretName } from "../../../../apps/model/record/secret_names.ts";
 import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import { withEdits } from "../edited_fields.ts";
 import { type SettingsForm, settingsFormOf, settingsOfForm } from "./settings_form.ts";

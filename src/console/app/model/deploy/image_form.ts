@@ -1,6 +1,6 @@
 /** Validates the form for deploying an image, and converts it to a deploy request. The functions here are pure. */
 
-import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
+import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
 import { imageAppFiles, isImageReference } from "../../../../wherry_api/deploy/image_app.ts";
 import { hostnameOf, settingsOfForm } from "./settings_form.ts";
 

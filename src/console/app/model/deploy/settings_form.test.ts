@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { mergeSettings } from "../../../../apps/deploy/settings/schema.ts";
+import { mergeSettings } from "../../../../apps/model/settings/schema.ts";
 import { sourceChangeOf } from "./app_edit.ts";
 import { findRowProblem } from "./row_problem.ts";
 import { cronOf, scheduleWords, timingOf } from "./schedule_words.ts";

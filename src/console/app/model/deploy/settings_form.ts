@@ -2,11 +2,12 @@
  * An app's settings, other than its variables and profiles, while the user edits them. The form holds them as they are
  * stored, so a value that is not edited cannot change. The functions here are pure.
  */
-import { databaseNames, databasesOf, databaseVolume } from "../../../../apps/compose/databases.ts";
-import { backendText, domainTexts, entryText, parseDomainText } from "../../../../apps/compose/domain_text.ts";
-import { objectName } from "../../../../apps/compose/names.ts";
-import { withDomainEdits } from "../../../../apps/deploy/settings/domains.ts";
-import type { AppSettings } from "../../../../apps/deploy/settings/schema.ts";
+
+import { objectName } from "../../../../apps/compose/project/names.ts";
+import { databaseNames, databasesOf, databaseVolume } from "../../../../apps/compose/source_code/databases.ts";
+import { backendText, domainTexts, entryText, parseDomainText } from "../../../../apps/compose/syntax/domain_text.ts";
+import { withDomainEdits } from "../../../../apps/model/settings/domains.ts";
+import type { AppSettings } from "../../../../apps/model/settings/schema.ts";
 
 export type SettingsForm = Omit<AppSettings, "variables" | "profiles">;
 type Name = keyof SettingsForm;

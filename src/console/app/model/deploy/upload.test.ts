@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { maxRequestBytes } from "../../../../apps/deploy/route/protocol.ts";
+import { maxRequestBytes } from "../../../../apps/deploy/protocol/protocol.ts";
 import { filesToUpload } from "./upload.ts";
 
 const project = [".env", ".gitignore", ".npmrc", "package.json", "secret.txt", "node_modules/a/index.js"];

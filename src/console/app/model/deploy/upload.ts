@@ -1,6 +1,6 @@
 /** Chooses which files of an uploaded directory leave the browser. */
 import { GitIgnore, needsDotEnv } from "../../../../apps/builds/context/gitignore.ts";
-import { maxRequestBytes } from "../../../../apps/deploy/route/protocol.ts";
+import { maxRequestBytes } from "../../../../apps/deploy/protocol/protocol.ts";
 
 const projectFile =
   /^((package|composer)\.json|pyproject\.toml|requirements\.txt|Pipfile|go\.mod|pom\.xml|(build|settings)\.gradle(\.kts)?|index\.html|((public|public_html|web)\/)?index\.php)$/;

@@ -1,6 +1,6 @@
 /** Finds and changes the values that a Compose file sets under `environment`, and keeps the rest of its text. Pure. */
 import { isMap, isScalar, isSeq, parseDocument } from "yaml";
-import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
+import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
 
 export interface FileVariable {
   /** Unique in the app, and stable when other lines change. */

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { releaseIncidents } from "../../../../apps/deploy/releases/incidents.ts";
+import { releaseIncidents } from "../../../../apps/model/releases/incidents.ts";
 import {
   durationText,
   measure,

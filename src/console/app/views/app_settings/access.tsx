@@ -1,7 +1,7 @@
 /** The rows of an app's passwords and allowed addresses. */
-import { everyDomain, usersOf } from "../../../../apps/compose/domain_text.ts";
-import { isAddressOrRange } from "../../../../apps/deploy/settings/domains.ts";
-import { passwordHash, passwordProblem } from "../../../../apps/deploy/settings/password_hash.ts";
+import { everyDomain, usersOf } from "../../../../apps/compose/syntax/domain_text.ts";
+import { isAddressOrRange } from "../../../../apps/model/settings/domains.ts";
+import { passwordHash, passwordProblem } from "../../../../apps/model/settings/password_hash.ts";
 import { Card } from "../../components.tsx";
 import { listOf, withEntry } from "../../model/deploy/settings_form.ts";
 import { editRow, type Option, Select, Text } from "./controls.tsx";

@@ -1,7 +1,7 @@
 /** The dialog that edits a row, and the controls of the settings. */
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { objectName } from "../../../../apps/compose/names.ts";
+import { objectName } from "../../../../apps/compose/project/names.ts";
 import { showDialog } from "../../ui/dialog.ts";
 import { Field } from "../../ui/index.ts";
 import { plainTextInputProps } from "../deploy/preview_button.tsx";

@@ -1,5 +1,5 @@
 /** The rows of an app's domains and redirects. */
-import { backendText, parseDomainText } from "../../../../apps/compose/domain_text.ts";
+import { backendText, parseDomainText } from "../../../../apps/compose/syntax/domain_text.ts";
 import { autoHost } from "../../../../wherry_api/networking/apps_domain.ts";
 import { hostnameProblem } from "../../../../wherry_api/networking/host_ingress.ts";
 import {

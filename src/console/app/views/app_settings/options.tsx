@@ -1,5 +1,5 @@
 /** The settings that are single values. */
-import { everyService } from "../../../../apps/deploy/settings/service_entry_text.ts";
+import { everyService } from "../../../../apps/model/settings/service_entry_text.ts";
 import { parseGoDurationMs } from "../../../../kinds/meta/timestamp.ts";
 import { Card } from "../../components.tsx";
 import { type Entry, hasAddedDatabase, listOf, valueAt, withEntry } from "../../model/deploy/settings_form.ts";

@@ -1,5 +1,9 @@
 /** The rows of an app's scheduled commands. */
-import { parseCommand, parseScheduledCommand, splitScheduleLine } from "../../../../apps/compose/command_line.ts";
+import {
+  parseCommand,
+  parseScheduledCommand,
+  splitScheduleLine,
+} from "../../../../apps/compose/syntax/command_line.ts";
 import { Card } from "../../components.tsx";
 import { cronOf, frequencies, scheduleWords, timingOf, weekdays } from "../../model/deploy/schedule_words.ts";
 import { listOf, withEntry } from "../../model/deploy/settings_form.ts";

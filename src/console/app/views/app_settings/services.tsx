@@ -1,5 +1,5 @@
 /** A row for each service, with its number of copies, its update order and its limits. */
-import { everyService } from "../../../../apps/deploy/settings/service_entry_text.ts";
+import { everyService } from "../../../../apps/model/settings/service_entry_text.ts";
 import { isCpuLimit, isMemoryLimit } from "../../../../wherry_api/deploy/limit_values.ts";
 import { Card } from "../../components.tsx";
 import { hasAddedDatabase, listOf, withEntry } from "../../model/deploy/settings_form.ts";

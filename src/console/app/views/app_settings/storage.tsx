@@ -1,5 +1,5 @@
 /** The rows of a Dockerfile app's databases and volumes. A Compose app has them in its file. */
-import { databaseNames, databasesOf, serviceOfDatabase } from "../../../../apps/compose/databases.ts";
+import { databaseNames, databasesOf, serviceOfDatabase } from "../../../../apps/compose/source_code/databases.ts";
 import { Card } from "../../components.tsx";
 import { listOf, unusedVolumeName, withEntry } from "../../model/deploy/settings_form.ts";
 import { editRow, Select, Text } from "./controls.tsx";

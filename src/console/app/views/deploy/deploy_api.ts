@@ -1,6 +1,5 @@
-import { templateFileOf } from "../../../../apps/compose/template/header.ts";
-import type { RemovalRequest } from "../../../../apps/deploy/plan/plan.ts";
-import type { Preview } from "../../../../apps/deploy/preview.ts";
+import type { Preview } from "../../../../apps/check/preview.ts";
+import { templateFileOf } from "../../../../apps/compose/project/header.ts";
 import {
   type ApplyEvent,
   type AppRequest,
@@ -14,7 +13,8 @@ import {
   type ReleaseRollbackRequest,
   type RollbackPreview,
   type SavedApp,
-} from "../../../../apps/deploy/route/protocol.ts";
+} from "../../../../apps/deploy/protocol/protocol.ts";
+import type { RemovalRequest } from "../../../../apps/plan/facts/plan.ts";
 import { movedToTemplate } from "../../../../apps/templates/newer_version.ts";
 import { type TemplateList, templatesPath } from "../../../../apps/templates/protocol.ts";
 import { ApiFailure, fetchJson } from "../../api.ts";

@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import { objectName } from "../../../../apps/compose/names.ts";
-import { recordKey, releasesKey } from "../../../../apps/deploy/record/keys.ts";
-import type { AppRequest, Inspection } from "../../../../apps/deploy/route/protocol.ts";
+import { objectName } from "../../../../apps/compose/project/names.ts";
+import type { AppRequest, Inspection } from "../../../../apps/deploy/protocol/protocol.ts";
+import { recordKey, releasesKey } from "../../../../apps/model/record/keys.ts";
 import { updatesOf } from "../../../../wherry_api/deploy/updates.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";

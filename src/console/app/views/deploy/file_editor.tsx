@@ -1,6 +1,6 @@
 import type { RefObject, TargetedEvent } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { type Inspection, maxRequestBytes, type RequestFile } from "../../../../apps/deploy/route/protocol.ts";
+import { type Inspection, maxRequestBytes, type RequestFile } from "../../../../apps/deploy/protocol/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
 import { baseName, emptyFileForm, fileName, toRequestFile, withFiles } from "../../model/deploy/file_form.ts";
 import { filesToUpload } from "../../model/deploy/upload.ts";

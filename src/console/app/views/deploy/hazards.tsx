@@ -1,4 +1,4 @@
-import type { Hazard } from "../../../../apps/deploy/plan/hazard.ts";
+import type { Hazard } from "../../../../apps/model/objects/hazard.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
 import { strings } from "./strings.ts";
 

@@ -1,5 +1,5 @@
-import type { Preview } from "../../../../apps/deploy/preview.ts";
-import type { ApplyEvent } from "../../../../apps/deploy/route/protocol.ts";
+import type { Preview } from "../../../../apps/check/preview.ts";
+import type { ApplyEvent } from "../../../../apps/deploy/protocol/protocol.ts";
 import { equalJson } from "../../../../lib/json/fields.ts";
 import { useCluster } from "../../cluster.ts";
 import { AppStatus, Card } from "../../components.tsx";

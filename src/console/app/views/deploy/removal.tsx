@@ -1,8 +1,8 @@
 /** The dialog for deleting an app. It is `wherry remove`, and its checkbox is `--volumes`. */
 import { useState } from "preact/hooks";
-import type { RemovalRequest } from "../../../../apps/deploy/plan/plan.ts";
-import type { Preview } from "../../../../apps/deploy/preview.ts";
-import type { Source } from "../../../../apps/sources/source.ts";
+import type { Preview } from "../../../../apps/check/preview.ts";
+import type { RemovalRequest } from "../../../../apps/plan/facts/plan.ts";
+import type { Source } from "../../../../apps/sources/definition/source.ts";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
 import { sendSourceRequest } from "../sources/source_api.ts";

@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { FieldChange } from "../../../../apps/deploy/field_diff.ts";
-import type { Change, Preview } from "../../../../apps/deploy/preview.ts";
-import type { ApplyEvent, DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
+import type { Change, Preview } from "../../../../apps/check/preview.ts";
+import type { ApplyEvent, DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
+import type { FieldChange } from "../../../../apps/model/objects/field_diff.ts";
 import { Card, Failure } from "../../components.tsx";
 import { settingChangesOf } from "../../model/deploy/change_words.ts";
 import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";

@@ -5,7 +5,7 @@
  * Each run has an ID, so that the page can reconnect to it. Disconnects are common if the browser runs on a cluster
  * node, because Chromium aborts all requests whenever its host's IP addresses change, and every pod start changes them.
  */
-import { type ApplyEvent, deployPath, operationIdParameter } from "../../../../apps/deploy/route/protocol.ts";
+import { type ApplyEvent, deployPath, operationIdParameter } from "../../../../apps/deploy/protocol/protocol.ts";
 import { ApiFailure, fetchApi } from "../../api.ts";
 import { linesOf } from "../../live_objects.ts";
 

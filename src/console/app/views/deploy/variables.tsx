@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import type { Variable } from "../../../../apps/deploy/read/input.ts";
+import type { Variable } from "../../../../apps/model/deploy_input.ts";
 import { Card } from "../../components.tsx";
 import { isSensitiveVariableName } from "../../model/deploy/image_form.ts";
 import { Field } from "../../ui/index.ts";

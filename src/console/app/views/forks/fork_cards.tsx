@@ -1,6 +1,6 @@
 /** The parts of an app's page that are about its drills, forks and previews. */
 import { useState } from "preact/hooks";
-import type { Source } from "../../../../apps/sources/source.ts";
+import type { Source } from "../../../../apps/sources/definition/source.ts";
 import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
 import { ageOf, humanDuration } from "../../../../lib/duration.ts";
 import { urlOfHost } from "../../../../wherry_api/networking/apps_domain.ts";

@@ -1,5 +1,5 @@
 /** The page of an app that was deleted without its volumes. */
-import type { DeploymentRecord } from "../../../../apps/deploy/record/record.ts";
+import type { DeploymentRecord } from "../../../../apps/model/record/record.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { useOrigins } from "../../origins.ts";

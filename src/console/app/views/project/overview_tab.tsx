@@ -1,4 +1,4 @@
-import { appliedReleases, recentFailure } from "../../../../apps/deploy/releases/release.ts";
+import { appliedReleases, recentFailure } from "../../../../apps/model/releases/release.ts";
 import type { AppOrigin } from "../../../../health/diagnosis/redeploy_advice.ts";
 import { imageOfApp } from "../../../../wherry_api/deploy/image_app.ts";
 import { AppStatus, Card, useShowMore } from "../../components.tsx";

@@ -1,6 +1,6 @@
 /** The read-only lists of the Settings tab. They are derived from what runs, so they need no saved settings. */
 
-import { objectName } from "../../../../apps/compose/names.ts";
+import { objectName } from "../../../../apps/compose/project/names.ts";
 import { composeProjectLabel, scheduledForLabel } from "../../../../wherry_api/deploy/compose_label.ts";
 import { describeLive } from "../../../../wherry_api/deploy/service_description.ts";
 import { Card } from "../../components.tsx";

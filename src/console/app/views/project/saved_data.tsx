@@ -1,6 +1,6 @@
 /** Downloads and restores the data that an app's stopped containers wrote outside its volumes. */
 import { useState } from "preact/hooks";
-import type { ApplyEvent } from "../../../../apps/deploy/route/protocol.ts";
+import type { ApplyEvent } from "../../../../apps/deploy/protocol/protocol.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { fieldOf } from "../../../../lib/record.ts";
 import { downloadedData } from "../../../../protocols/download_frames.ts";

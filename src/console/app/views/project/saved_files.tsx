@@ -1,7 +1,7 @@
 /** Finds the files and variables that a project's newest release has saved. */
 import { useEffect, useState } from "preact/hooks";
-import { savedFilesLabel, savedObjectsKey } from "../../../../apps/deploy/record/secret_names.ts";
-import type { SavedApp } from "../../../../apps/deploy/route/protocol.ts";
+import type { SavedApp } from "../../../../apps/deploy/protocol/protocol.ts";
+import { savedFilesLabel, savedObjectsKey } from "../../../../apps/model/record/secret_names.ts";
 import { usePolled } from "../../hooks.ts";
 import { manifestSetNameOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";

@@ -1,11 +1,11 @@
 /** The part of an app's page that gets newer images, and a newer version of its template. */
 
 import { useState } from "preact/hooks";
-import { templateFileOf } from "../../../../apps/compose/template/header.ts";
-import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
-import { updateReports } from "../../../../apps/deploy/updates/report.ts";
+import { templateFileOf } from "../../../../apps/compose/project/header.ts";
+import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
 import { movedToTemplate } from "../../../../apps/templates/newer_version.ts";
 import type { TemplateList } from "../../../../apps/templates/protocol.ts";
+import { updateReports } from "../../../../apps/updates/report.ts";
 import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
 import { builtImagePrefix } from "../../../../wherry_api/deploy/built_images.ts";
 import { Card, Command, Failure } from "../../components.tsx";

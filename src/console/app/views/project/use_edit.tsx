@@ -1,9 +1,9 @@
 /** Turns an edit on an app's page into a previewed release: of its saved files, or of its Git source. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Preview } from "../../../../apps/deploy/preview.ts";
-import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
-import type { Source, SourceChange } from "../../../../apps/sources/source.ts";
+import type { Preview } from "../../../../apps/check/preview.ts";
+import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
+import type { Source, SourceChange } from "../../../../apps/sources/definition/source.ts";
 import { ApiFailure } from "../../api.ts";
 import { Failure } from "../../components.tsx";
 import { type AppEdit, editedRequest, sourceChangeOf } from "../../model/deploy/app_edit.ts";

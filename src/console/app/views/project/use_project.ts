@@ -1,9 +1,9 @@
 /** Gathers what the tabs of an app's page share: how the app was deployed, and what the user may do with it. */
 import { useEffect, useState } from "preact/hooks";
-import type { DeploymentId } from "../../../../apps/deploy/record/record.ts";
-import type { Release } from "../../../../apps/deploy/releases/release.ts";
-import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
-import type { Source } from "../../../../apps/sources/source.ts";
+import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
+import type { DeploymentId } from "../../../../apps/model/record/record.ts";
+import type { Release } from "../../../../apps/model/releases/release.ts";
+import type { Source } from "../../../../apps/sources/definition/source.ts";
 import { isFork } from "../../../../wherry_api/storage/fork.ts";
 import { fetchJson, withRetries } from "../../api.ts";
 import type { Cluster } from "../../cluster.ts";

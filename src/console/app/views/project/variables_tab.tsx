@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
-import { databasesOf } from "../../../../apps/compose/databases.ts";
-import type { Inspection } from "../../../../apps/deploy/route/protocol.ts";
+import { databasesOf } from "../../../../apps/compose/source_code/databases.ts";
+import type { Inspection } from "../../../../apps/deploy/protocol/protocol.ts";
 import { Card } from "../../components.tsx";
 import { looksSecret } from "../../model/settings/environment.ts";
 import type * as FileVariables from "../../model/settings/file_variables.ts";

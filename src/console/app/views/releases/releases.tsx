@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
-import type { DeploymentId } from "../../../../apps/deploy/record/record.ts";
-import { appliedReleases, ownerTextOf, type Release } from "../../../../apps/deploy/releases/release.ts";
-import type { ReleaseLog } from "../../../../apps/deploy/route/protocol.ts";
+import type { ReleaseLog } from "../../../../apps/deploy/protocol/protocol.ts";
+import type { DeploymentId } from "../../../../apps/model/record/record.ts";
+import { appliedReleases, ownerTextOf, type Release } from "../../../../apps/model/releases/release.ts";
 import { appCommand } from "../../../../health/diagnosis/command_text.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";

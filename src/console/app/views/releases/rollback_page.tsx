@@ -4,7 +4,7 @@ import type {
   ReleaseRequest,
   ReleaseRollbackRequest,
   RollbackPreview,
-} from "../../../../apps/deploy/route/protocol.ts";
+} from "../../../../apps/deploy/protocol/protocol.ts";
 import { appCommand } from "../../../../health/diagnosis/command_text.ts";
 import { Card, Failure } from "../../components.tsx";
 import { Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";

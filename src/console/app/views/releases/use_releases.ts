@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
-import { recordKey, releasesKey } from "../../../../apps/deploy/record/keys.ts";
-import type { DeploymentId } from "../../../../apps/deploy/record/record.ts";
-import { parseReleases, type Release, withShownOutcome } from "../../../../apps/deploy/releases/release.ts";
+import { recordKey, releasesKey } from "../../../../apps/model/record/keys.ts";
+import type { DeploymentId } from "../../../../apps/model/record/record.ts";
+import { parseReleases, type Release, withShownOutcome } from "../../../../apps/model/releases/release.ts";
 import { parseRecord } from "../../model/origins.ts";
 import { useRecordConfigMaps } from "../../origins.ts";
 

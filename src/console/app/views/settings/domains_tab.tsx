@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { declaredRoute } from "../../../../apps/compose/coolify.ts";
+import { declaredRoute } from "../../../../apps/compose/project/coolify.ts";
 import { retryOnConflict } from "../../../../client/retry_on_conflict.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../kinds/networking/ingress.ts";

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { parseEnvFile } from "../../../../apps/compose/env_file.ts";
+import { parseEnvFile } from "../../../../apps/compose/syntax/env_file.ts";
 import { Card } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";

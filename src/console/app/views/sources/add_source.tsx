@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
-import type { NewSource, SourceInspection } from "../../../../apps/sources/source.ts";
-import { nameFromUrl, objectText } from "../../../../apps/sources/source_text.ts";
+import type { NewSource, SourceInspection } from "../../../../apps/sources/definition/source.ts";
+import { nameFromUrl, objectText } from "../../../../apps/sources/definition/source_text.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { BuildLogPage, SourceBuild } from "../../../../apps/sources/source.ts";
+import type { BuildLogPage, SourceBuild } from "../../../../apps/sources/definition/source.ts";
 import { ApiFailure, fetchJson } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { maxShownLogLength } from "../../model/log_lines.ts";

@@ -1,6 +1,6 @@
-import type { Preview } from "../../../../apps/deploy/preview.ts";
-import type { NewSource, Source, SourceChange, SourceInspection } from "../../../../apps/sources/source.ts";
-import { sourceInspectionPath, sourcesPath } from "../../../../apps/sources/sources_path.ts";
+import type { Preview } from "../../../../apps/check/preview.ts";
+import type { NewSource, Source, SourceChange, SourceInspection } from "../../../../apps/sources/definition/source.ts";
+import { sourceInspectionPath, sourcesPath } from "../../../../apps/sources/definition/sources_path.ts";
 import { ApiFailure, fetchJson, loadCurrentUser } from "../../api.ts";
 import { confirmAction } from "../../ui/index.ts";
 import { confirmHazards } from "../deploy/hazards.tsx";

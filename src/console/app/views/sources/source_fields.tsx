@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import type { Source } from "../../../../apps/sources/source.ts";
+import type { Source } from "../../../../apps/sources/definition/source.ts";
 import { type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";
 import { editedFields } from "../../model/edited_fields.ts";
 import { credentialFieldsFor, type SourceForm } from "../../model/source_form.ts";

@@ -1,6 +1,6 @@
 import { useEffect, useRef } from "preact/hooks";
-import type { Source } from "../../../../apps/sources/source.ts";
-import { objectText } from "../../../../apps/sources/source_text.ts";
+import type { Source } from "../../../../apps/sources/definition/source.ts";
+import { objectText } from "../../../../apps/sources/definition/source_text.ts";
 import { projectOf } from "../../../../health/diagnosis/project_of.ts";
 import { AppStatus, Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";

@@ -1,8 +1,8 @@
 import type { ComponentChildren } from "preact";
-import { appliedReleases, type Release } from "../../../../apps/deploy/releases/release.ts";
+import { appliedReleases, type Release } from "../../../../apps/model/releases/release.ts";
+import type { Source } from "../../../../apps/sources/definition/source.ts";
+import { shortCommit, stateText } from "../../../../apps/sources/definition/source_text.ts";
 import type { Commit } from "../../../../apps/sources/git/git.ts";
-import type { Source } from "../../../../apps/sources/source.ts";
-import { shortCommit, stateText } from "../../../../apps/sources/source_text.ts";
 import { ageOf } from "../../../../lib/duration.ts";
 import { linkTo } from "../../hooks.ts";
 import { Badge, Notice } from "../../ui/index.ts";

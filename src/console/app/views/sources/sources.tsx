@@ -1,4 +1,4 @@
-import type { Source } from "../../../../apps/sources/source.ts";
+import type { Source } from "../../../../apps/sources/definition/source.ts";
 import { Failure, TableHead } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { Empty, Icon, PageHeader } from "../../ui/index.ts";

@@ -3,9 +3,9 @@
  * up the push webhook, and the other sets up commit statuses.
  */
 import { useState } from "preact/hooks";
-import type { Source } from "../../../../apps/sources/source.ts";
-import { shortCommit } from "../../../../apps/sources/source_text.ts";
-import type { WebhookChange, WebhookSetup } from "../../../../apps/sources/webhooks/webhook.ts";
+import type { Source } from "../../../../apps/sources/definition/source.ts";
+import { shortCommit } from "../../../../apps/sources/definition/source_text.ts";
+import type { WebhookChange, WebhookSetup } from "../../../../apps/sources/definition/webhook.ts";
 import { fetchJson } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { confirmAction, Field, Notice, useAction } from "../../ui/index.ts";

@@ -1,10 +1,10 @@
 import { useState } from "preact/hooks";
-import { parseDomainText } from "../../../../apps/compose/domain_text.ts";
-import { objectName } from "../../../../apps/compose/names.ts";
-import { domainPasswordVariable, domainUser, templateFileOf } from "../../../../apps/compose/template/header.ts";
-import { generatedValuesLabel } from "../../../../apps/deploy/record/secret_names.ts";
-import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
-import { generatedLogin } from "../../../../apps/deploy/settings/password_hash.ts";
+import { domainPasswordVariable, domainUser, templateFileOf } from "../../../../apps/compose/project/header.ts";
+import { objectName } from "../../../../apps/compose/project/names.ts";
+import { parseDomainText } from "../../../../apps/compose/syntax/domain_text.ts";
+import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
+import { generatedValuesLabel } from "../../../../apps/model/record/secret_names.ts";
+import { generatedLogin } from "../../../../apps/model/settings/password_hash.ts";
 import { domainLoginOf, loginOf, loginUrlOf } from "../../../../apps/templates/login.ts";
 import { Card, Failure } from "../../components.tsx";
 import { useLiveObjects } from "../../hooks.ts";

@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
-import { objectName } from "../../../../apps/compose/names.ts";
-import type { Variable } from "../../../../apps/deploy/read/input.ts";
-import type { DeployRequest } from "../../../../apps/deploy/route/protocol.ts";
+import { objectName } from "../../../../apps/compose/project/names.ts";
+import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
+import type { Variable } from "../../../../apps/model/deploy_input.ts";
 import { composePath, type Template } from "../../../../apps/templates/protocol.ts";
 import { type AppsDomain, appsDomainPath, autoHost } from "../../../../wherry_api/networking/apps_domain.ts";
 import { fetchJson } from "../../api.ts";

@@ -26,12 +26,12 @@ import {
   publicSettingsOf,
   scheduleObjectRef,
 } from "../../../backup/schedule.ts";
+import { updateDestinationRecord } from "../../repository/destination_record.ts";
+import type { Restic } from "../../repository/restic.ts";
+import { Mutex } from "../../repository/restic_queue.ts";
 import { readClusterTag } from "../cluster_tag.ts";
-import { updateDestinationRecord } from "../destination_record.ts";
-import type { Restic } from "../restic.ts";
-import { Mutex } from "../restic_queue.ts";
+import { ownBackups } from "../expiry.ts";
 import { findBuiltInSchedule, findBuiltInState, writeBackupState, writeSchedule } from "../schedule_objects.ts";
-import { ownBackups } from "./expiry.ts";
 import { isBelow, marginsAt, readRoom } from "./room.ts";
 import type { SweepEffects } from "./sweep.ts";
 

@@ -23,18 +23,18 @@ import { type BackupSchedule, isSameDestination } from "../../../backup/schedule
 import type { VolumeCluster } from "../../cluster.ts";
 import { readInventoryInput } from "../../groups/read_inventory.ts";
 import type { RoomSources } from "../../listing/volume_room.ts";
+import { updateDestinationRecord } from "../../repository/destination_record.ts";
+import { findPassword } from "../../repository/password.ts";
+import { repositoryName } from "../../repository/repository.ts";
 import type { DatabaseLog } from "../../wal/retention.ts";
 import { announceDrop, readStateObject } from "../../wal/state_object.ts";
 import { readClusterTag } from "../cluster_tag.ts";
-import { updateDestinationRecord } from "../destination_record.ts";
+import { evictionOrder, expiredBackups, ownBackups } from "../expiry.ts";
 import { clearLastGoodBackups } from "../last_good.ts";
 import { maintainDestination } from "../maintenance.ts";
-import { findPassword } from "../password.ts";
 import { readItemStatuses } from "../record_status.ts";
-import { repositoryName } from "../repository.ts";
 import { findRunningBackups } from "../running_backups.ts";
 import { findBuiltInState, findScheduleToReplace } from "../schedule_objects.ts";
-import { evictionOrder, expiredBackups, ownBackups } from "./expiry.ts";
 import { isBelow, marginsAt, readRoom } from "./room.ts";
 
 export interface SweepEffects extends VolumeCluster, RoomSources, Pick<Env, "disk" | "log"> {

@@ -1,5 +1,5 @@
 /** Imports the restic adapter on first use, to save memory and startup time in a process that takes no backups. */
-import type { Restic, ResticRepository } from "../restic.ts";
+import type { Restic, ResticRepository } from "../../repository/restic.ts";
 
 export function lazyRestic(options: { readonly cacheDirectory?: string } = {}): Restic {
   const load = async () => (await import("./restic.ts")).realRestic(options);

@@ -16,8 +16,8 @@ import {
   writeFile,
 } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { repositoryLocation } from "../repository.ts";
-import type { Snapshot } from "../restic.ts";
+import { repositoryLocation } from "../../repository/repository.ts";
+import type { Snapshot } from "../../repository/restic.ts";
 import { quickKeyPrefix } from "./quick_key.ts";
 import { realRestic } from "./restic.ts";
 

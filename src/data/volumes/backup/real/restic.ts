@@ -9,7 +9,7 @@ import { realDisk } from "../../../../env/real/fs/disk.ts";
 import { realPodFiles } from "../../../../env/real/fs/pod_files.ts";
 import { realHttpClient } from "../../../../env/real/http/client.ts";
 import { destinationAt } from "../../../backup/schedule.ts";
-import { repositoryLocation, writeSmallFile } from "../repository.ts";
+import { repositoryLocation, writeSmallFile } from "../../repository/repository.ts";
 import {
   type BackupOptions,
   type BackupSummary,
@@ -21,8 +21,8 @@ import {
   type RestoreOptions,
   type Snapshot,
   type SnapshotEntry,
-} from "../restic.ts";
-import { errorLines } from "../restic_errors.ts";
+} from "../../repository/restic.ts";
+import { errorLines } from "../../repository/restic_errors.ts";
 import { isGeneratedPassword, quickKeyFile, quickKeyPrefix } from "./quick_key.ts";
 import { withReadGate } from "./read_gate.ts";
 import { type ResticCommand, runRestic } from "./restic_process.ts";

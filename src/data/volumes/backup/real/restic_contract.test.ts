@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe } from "bun:test";
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
-import { resticContract } from "../restic_contract.ts";
+import { resticContract } from "../../repository/restic_contract.ts";
 import { realRestic } from "./restic.ts";
 
 const resticBinary = process.env.WHERRY_TEST_RESTIC ?? "restic";

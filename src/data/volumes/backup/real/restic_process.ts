@@ -8,9 +8,9 @@ import { inDirectory } from "../../../../env/real/fs/isolation/isolate.ts";
 import { preferAsOomVictim } from "../../../../env/real/host/oom_victim.ts";
 import { wholeMebibytes } from "../../../../lib/byte_size.ts";
 import { bucketUrl } from "../../../backup/s3_client.ts";
-import { defaultMemoryLimitBytes, type Repository, repositoryLocation } from "../repository.ts";
-import { ResticError } from "../restic.ts";
-import { parseResticError } from "../restic_errors.ts";
+import { defaultMemoryLimitBytes, type Repository, repositoryLocation } from "../../repository/repository.ts";
+import { ResticError } from "../../repository/restic.ts";
+import { parseResticError } from "../../repository/restic_errors.ts";
 import { quickKeyPrefix } from "./quick_key.ts";
 
 export interface ResticCommand {

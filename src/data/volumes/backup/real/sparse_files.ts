@@ -11,7 +11,7 @@ import { z } from "zod";
 import { realDisk } from "../../../../env/real/fs/disk.ts";
 import { isolate } from "../../../../env/real/fs/isolation/isolate.ts";
 import { runCommand } from "../../../../env/real/fs/mounts.ts";
-import { ResticError } from "../restic.ts";
+import { ResticError } from "../../repository/restic.ts";
 
 const zeroBlobBytes = 512 * 1024;
 const blockBytes = 4096;

@@ -16,17 +16,16 @@ import { holdOf, type VolumeHold } from "../../../../kinds/storage/volume_hold.t
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { replayedText } from "../../../../wherry_api/storage/continuous_backup.ts";
 import { imageVolumeOf } from "../../../../wherry_api/storage/image_volumes.ts";
-import type { Repository } from "../../backup/repository.ts";
-import type { Snapshot } from "../../backup/restic.ts";
 import type { VolumeCluster } from "../../cluster.ts";
 import { readInventoryInput } from "../../groups/read_inventory.ts";
 import { releaseHold, stopGroupPods, takeHold, updateHold } from "../../hold/hold.ts";
 import { inspectDirectoryOperation } from "../../move/operations.ts";
+import type { Repository } from "../../repository/repository.ts";
+import type { Snapshot } from "../../repository/restic.ts";
 import { locateTrash, markRestoredInTrash } from "../../trash/operations.ts";
 import type { Replay } from "../../wal/operations.ts";
 import { recordDamage } from "../../wal/state_object.ts";
 import { noNodeFitsMessage } from "../group_node.ts";
-import { findMovedData, findNewerData, findTrashedData, isInPool } from "../moved_data.ts";
 import { mappedNode } from "../node_map.ts";
 import { inspectTarget, type RestoreProgress } from "../operations.ts";
 import { findHostPathUsers, inspectHostPath } from "../paths/operations.ts";
@@ -46,6 +45,10 @@ import {
   stageVolume,
   withDirectoryOnNode,
 } from "../restore_volume.ts";
+import { titleOf } from "./cluster_choice.ts";
+import { findPlacementProblem } from "./cluster_node.ts";
+import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
+import { findMovedData, findNewerData, findTrashedData, isInPool } from "./moved_data.ts";
 import {
   clusterHoldData,
   holdPath,
@@ -53,10 +56,7 @@ import {
   needsHold,
   restorePathCommand,
   restoreVolumeCommand,
-} from "../takeover.ts";
-import { titleOf } from "./cluster_choice.ts";
-import { findPlacementProblem } from "./cluster_node.ts";
-import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
+} from "./takeover.ts";
 
 export interface PendingGroup {
   readonly volumes: readonly PendingVolume[];

@@ -7,7 +7,7 @@
 import { z } from "zod";
 import type { Disk } from "../../../../env/disk.ts";
 import { BackupError } from "../../../backup/backup_error.ts";
-import { Repository } from "../../backup/repository.ts";
+import { Repository } from "../../repository/repository.ts";
 import { TrashEntry } from "../../trash/trash.ts";
 import { Replay } from "../../wal/operations.ts";
 import { mappedNode } from "../node_map.ts";

@@ -13,7 +13,6 @@ import type { VolumeCluster } from "../../cluster.ts";
 import { loadImage } from "../operations.ts";
 import { getIfExists } from "../restore_volume.ts";
 import { isFromRegistry } from "../saved_images.ts";
-import { addLabels, replaceDeletedNode } from "../takeover.ts";
 import { titleOf } from "./cluster_choice.ts";
 import {
   type GroupContext,
@@ -25,6 +24,7 @@ import {
   takeOverPathsOfDeletedNode,
 } from "./cluster_group.ts";
 import { type ClusterPlan, successorOf, type Takeover } from "./cluster_plan.ts";
+import { addLabels, replaceDeletedNode } from "./takeover.ts";
 
 export interface ClusterRestoreOptions extends VolumeCluster {
   readonly log: Log;

@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { realClock } from "../../../../env/real/clock.ts";
 import { SeededRandom } from "../../../../sim/random.ts";
-import type { Restic, ResticRepository } from "../../backup/restic.ts";
+import type { Restic, ResticRepository } from "../../repository/restic.ts";
 import type { TrashEntry } from "../../trash/trash.ts";
 import type { RestoreFiles } from "../files.ts";
 import { realRestoreFiles } from "../real/files.ts";

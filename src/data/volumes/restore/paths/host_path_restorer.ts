@@ -15,8 +15,8 @@ import {
   restoreDirectoryName,
 } from "../../../../wherry_api/storage/host_paths.ts";
 import { describeMissingMount, type MissingMount } from "../../../../wherry_api/storage/missing_mount.ts";
-import type { Restic } from "../../backup/restic.ts";
 import { parentOf } from "../../paths.ts";
+import type { Restic } from "../../repository/restic.ts";
 import type { Trash } from "../../trash/trash.ts";
 import type { RestoreFiles } from "../files.ts";
 import type { RestoreProgress } from "../operations.ts";

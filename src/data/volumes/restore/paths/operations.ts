@@ -3,7 +3,7 @@
 import { z } from "zod";
 import type { Operation } from "../../../../cluster/rpc/operation.ts";
 import { Replayed } from "../../../../wherry_api/storage/continuous_backup.ts";
-import { Repository } from "../../backup/repository.ts";
+import { Repository } from "../../repository/repository.ts";
 import { Replacement } from "../../trash/trash.ts";
 import { Replay } from "../../wal/operations.ts";
 import { RelativePath, RestoreProgress, Snapshot } from "../operations.ts";

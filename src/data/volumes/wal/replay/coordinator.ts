@@ -5,8 +5,8 @@ import { persistentVolumeKind } from "../../../../kinds/core/persistent_volume.t
 import { ignoreNotFound, StatusError } from "../../../../kinds/meta/status_error.ts";
 import type { Replayed } from "../../../../wherry_api/storage/continuous_backup.ts";
 import { BackupError } from "../../../backup/backup_error.ts";
-import type { Repository } from "../../backup/repository.ts";
 import type { VolumeCluster } from "../../cluster.ts";
+import type { Repository } from "../../repository/repository.ts";
 import { readyNodes } from "../../restore/group_node.ts";
 import { type Log, type Replay, walListOperation } from "../operations.ts";
 import { type Base, later } from "../periods.ts";

@@ -1,7 +1,7 @@
 /** Provides the image that a base needs. */
 import type { ContainerRuntime } from "../../../../node/container/runtime.ts";
-import type { ResticRepository } from "../../backup/restic.ts";
-import { parseSnapshotLabels } from "../../backup/tags.ts";
+import type { ResticRepository } from "../../repository/restic.ts";
+import { parseSnapshotLabels } from "../../repository/tags.ts";
 import { type ImageLoader, loadSavedImage } from "../../restore/load_image.ts";
 import type { WalBase } from "../operations.ts";
 

@@ -3,7 +3,7 @@ import { rfc3339 } from "../../../../env/clock.ts";
 import { describeError } from "../../../../env/log.ts";
 import type { RuntimeStream } from "../../../../node/container/runtime.ts";
 import type { Replayed } from "../../../../wherry_api/storage/continuous_backup.ts";
-import type { Repository } from "../../backup/repository.ts";
+import type { Repository } from "../../repository/repository.ts";
 import type { RestoreFiles } from "../../restore/files.ts";
 import type { RestoreProgress } from "../../restore/operations.ts";
 import { type ArchiveEffects, type Segment, withArchive, withoutConflicts } from "../archive.ts";

@@ -1,0 +1,50 @@
+/** Decides how a stop, a start or a restart treats the files that services have changed. Pure. */
+
+import type { Hazard } from "../../model/objects/hazard.ts";
+import type { LiveObject } from "../../model/objects/manifest.ts";
+import { startPatch } from "../../model/objects/stopped.ts";
+import { isKind, replicasOf } from "../../model/objects/workloads.ts";
+import type { ClusterSnapshot, RunRequest } from "../../plan/facts/plan.ts";
+import type { RunStep } from "../../plan/run_state.ts";
+import { servicesOf } from "./deploy_hazards.ts";
+import { currentDataOf, discardHazards } from "./hazards.ts";
+import type { Look } from "./look.ts";
+
+export interface RestartPlan {
+  /** The workloads whose pod template must stay as it is, because a node puts files back only within one template. */
+  readonly kept: ReadonlySet<string>;
+  readonly hazards: readonly Hazard[];
+}
+
+/** The workloads whose containers the steps end. */
+export const endedWorkloads = (steps: readonly RunStep[]): LiveObject[] => [
+  ...new Set(steps.flatMap((step) => (step.type === "stop" || step.replacesPods ? step.target : []))),
+];
+
+export function planRestarts(
+  observed: ClusterSnapshot,
+  look: Look | undefined,
+  workloads: readonly LiveObject[],
+  { isFresh }: Pick<RunRequest, "isFresh">,
+): RestartPlan {
+  const kept = new Set<string>();
+  const hazards: Hazard[] = [];
+  if (look === undefined) return { kept, hazards };
+  const app = { ...look.app, owner: observed.record?.owner, services: observed.record?.services ?? [] };
+  for (const workload of workloads.filter((one) => isKind(one, "Deployment", "DaemonSet"))) {
+    const services = servicesOf(workload);
+    const changed = look.app.changed?.filter(({ service }) => services.some(({ name }) => name === service)) ?? [];
+    if (changed.length === 0) continue;
+    const hasReplicas = isKind(workload, "Deployment") && replicasOf(workload.object) > 1;
+    if (!isFresh && !hasReplicas) kept.add(workload.name);
+    // The containers of a stopped service have lost already what they were going to.
+    if (startPatch(workload.object) !== undefined) continue;
+    const isAtRisk = changed.some(({ loss }) => loss !== undefined);
+    if (!isAtRisk && (isFresh || !hasReplicas)) continue;
+    const outcome = isAtRisk
+      ? "they may not all come back"
+      : "they do not come back to a service with several replicas";
+    hazards.push(...discardHazards(look, app, currentDataOf(look.app, services), outcome));
+  }
+  return { kept, hazards };
+}

@@ -1,0 +1,213 @@
+/** `wherry rollback --with-data`. See "Rolling back with data" in DESIGN.md. */
+
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
+import { appCommand } from "../../../health/diagnosis/command_text.ts";
+import { listAt } from "../../../lib/record.ts";
+import { type ApplyResult, requireApproved } from "../../apply/apply.ts";
+import { endPauses } from "../../apply/databases/pause.ts";
+import { deleteAndWait } from "../../apply/workloads/deletion.ts";
+import { stopHolderIdentity, withLock } from "../../apply/workloads/lock.ts";
+import { pullImages } from "../../apply/workloads/pull.ts";
+import { patchWorkload, stopWorkload } from "../../apply/workloads/run_steps.ts";
+import { observe } from "../../check/observe/observe.ts";
+import { checkBundle } from "../../check/preview.ts";
+import { type DeployContext, DeployError, HazardError } from "../../model/api/context.ts";
+import { type Hazard, hazardText } from "../../model/objects/hazard.ts";
+import { isFinished, isStopped, resumeChangeFor, startPatch, stopPatch } from "../../model/objects/stopped.ts";
+import { isOwnedBy, podTemplateOf } from "../../model/objects/usage.ts";
+import { isKind } from "../../model/objects/workloads.ts";
+import { findFork } from "../../model/record/find_fork.ts";
+import { readMarks, updateMarks } from "../../model/record/marks.ts";
+import { isMemberOf } from "../../model/record/membership.ts";
+import type { DeploymentId } from "../../model/record/record.ts";
+import { readReleases } from "../../model/releases/ledger.ts";
+import { listWorkloads } from "../../model/releases/pods.ts";
+import { appliedReleases, type Release } from "../../model/releases/release.ts";
+import { planDeploy } from "../../plan/deploy.ts";
+import { recordPodStates } from "../trial/before_stop.ts";
+import {
+  type ManualRollback,
+  type ManualRollbackRequest,
+  pauseSource,
+  planManualRollback,
+  type RunOptions,
+  runManualRollback,
+} from "./manual_rollback.ts";
+import { codeMountsOf, hostPathsOf } from "./mounted_code.ts";
+import { changedServerFileNotes } from "./server_files.ts";
+
+export interface DataRollback extends ManualRollback {
+  /** It was taken while the release ran. */
+  readonly backup: string;
+  /** True if an interrupted run has restored the data already. */
+  readonly hasData: boolean;
+  /** The paths of the mounted code, which are never replaced. */
+  readonly codePaths: readonly string[];
+  /** Set if newer code may run on the restored data. */
+  readonly hazard: Hazard | undefined;
+  /** The release that has written the data that is replaced, unless it is the restored one. */
+  readonly newerRelease: number | undefined;
+}
+
+/**
+ * Returns the release to restore, and its backup. By default that undoes the newest deploy, whatever rollbacks have
+ * followed it, so that repeating the command never goes further back.
+ */
+export function chooseDataRollback(releases: readonly Release[], id: DeploymentId, number: number | undefined) {
+  const deploys = appliedReleases(releases).filter(({ restores }) => restores === undefined);
+  const targetOf = ({ backup, backupOf }: Release) => releases.find((one) => backup && one.number === backupOf);
+  const usable = deploys.filter((one) => targetOf(one)?.outcome === "deployed");
+  const newest =
+    number === undefined
+      ? deploys.find((one) => usable.includes(one) || (one.outcome === "deployed" && targetOf(one) === undefined))
+      : deploys.find((one) => targetOf(one)?.number === number);
+  const undone = newest && firstAttemptOf(newest, deploys);
+  if (undone?.backup !== undefined && targetOf(undone)) return { number: undone.backupOf, backup: undone.backup };
+  const subject = number === undefined ? `the release before the newest deploy of ${id.name}` : `release ${number}`;
+  const hint =
+    usable.length === 0
+      ? "To leave the data as it is, omit --with-data"
+      : `These releases have one: ${usable.map(({ backupOf }) => backupOf).join(", ")}`;
+  throw new DeployError(
+    `nothing was changed, because ${subject} has no backup of its data. A deploy takes one before a release command, a one-shot step, a new image on a volume, or a rehearsal. ${hint}`,
+  );
+}
+
+/** Failed deploys within this time are attempts at one change. Later, the app's newer data matters more. */
+const retryPeriodMs = 3_600_000;
+
+/** A failed attempt may have damaged the data that the next one has saved, so the first one's backup is restored. */
+function firstAttemptOf(last: Release, deploys: readonly Release[]): Release {
+  if (last.outcome === "deployed") return last;
+  const isAttempt = ({ number, backup, backupOf, at }: Release) =>
+    number < last.number &&
+    backup !== undefined &&
+    backupOf === last.backupOf &&
+    Date.parse(last.at) - Date.parse(at) < retryPeriodMs;
+  return deploys.findLast(isAttempt) ?? last;
+}
+
+/** Nothing of the newer release may remain, so its other services are removed and its Jobs replaced. */
+export async function planDataRollback(context: DeployContext, request: ManualRollbackRequest): Promise<DataRollback> {
+  const { id } = request.record;
+  if ((await findFork(context.api, id.namespace)) !== undefined)
+    throw new DeployError(
+      `nothing was changed, because ${id.namespace} is a fork, which has no backups and cannot roll back with its data. Omit --with-data, or fork the original again`,
+    );
+  const { dataRollback: unfinished } = await readMarks(context.api, id);
+  const releases = await readReleases(context.api, id);
+  const { number, backup } = chooseDataRollback(releases, id, request.number ?? unfinished?.release);
+  const choices = { number, runsJobs: true, prunes: true, replacesData: true };
+  const plan = await planManualRollback(context, { ...request, ...choices });
+  const { bundle, options } = plan.rollback;
+  if (planDeploy(await observe(context.api, bundle, options), bundle, options).keepsDatabase)
+    throw new DeployError(
+      `nothing was changed, because PostgreSQL has been upgraded since release ${number}. To go back, restore the app in place with "wherry restore --at" and a time before the upgrade, and then run: ${appCommand("rollback", id, number ?? "")}`,
+    );
+  const hasData = unfinished?.hasData === true && unfinished.release === number;
+  const hazard = hasData ? undefined : await mountedCodeHazard(plan, request);
+  if (hazard !== undefined && !request.allow?.includes(hazard.id) && !(await context.confirm?.([hazard])))
+    throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);
+  const isOther = (one: Release) => (one.restores ?? one.number) !== number;
+  const lastWriter = appliedReleases(releases).find((one) => isOther(one) || (one.withData && !hasData));
+  const newerRelease = lastWriter && isOther(lastWriter) ? lastWriter.number : undefined;
+  return { ...plan, backup, hasData, hazard, newerRelease, codePaths: hostPathsOf(codeMountsOf(plan.rollback)) };
+}
+
+/** A mount with a digest counts only if it has changed. */
+async function mountedCodeHazard(
+  { rollback }: ManualRollback,
+  { record, directories }: ManualRollbackRequest,
+): Promise<Hazard | undefined> {
+  const { content, release } = rollback;
+  const code = codeMountsOf(rollback);
+  const mayBeNewer = code.filter(({ digest }) => digest === undefined);
+  for (const service of content.services)
+    for (const mount of service.mounts.filter((one) => !one.isWritable || code.includes(one))) {
+      const only = { objects: [], services: [{ ...service, mounts: [mount] }] };
+      const notes = await changedServerFileNotes(only, release.number, { record, workloads: [], directories });
+      if (notes.length > 0) mayBeNewer.push(mount);
+    }
+  if (mayBeNewer.length === 0) return undefined;
+  return {
+    id: "data:mounted-code",
+    kind: "data",
+    message: `${record.id.name} mounts code or configuration from ${hostPathsOf(mayBeNewer).join(", ")}, where nothing is rolled back. Newer code there would run on the restored data, and may migrate it again`,
+    remedy: `First put back the files of release ${release.number}, for example with git checkout`,
+  };
+}
+
+/** Puts the data beside the volumes, calls `stopApp`, and then replaces theirs. */
+export type RestoreData = (stopApp: () => Promise<void>) => Promise<void>;
+
+/** `restore` is undefined if the plan `hasData`. */
+export async function runDataRollback(
+  context: DeployContext,
+  plan: DataRollback,
+  restore: RestoreData | undefined,
+  options: RunOptions,
+): Promise<ApplyResult> {
+  const { rollback, source } = plan;
+  const { id, bundle } = rollback;
+  const release = rollback.release.number;
+  const checked = await checkBundle(context, bundle, { ...plan.options, ...rollback.options });
+  const { plan: planned, observed } = requireApproved(checked, undefined);
+  // An old release's image may be gone, and the app must then keep running on its data.
+  for (const step of planned.steps) if (step.type === "pull") await pullImages(context, step.manifest, observed);
+  const hint = `${id.name} is stopped until its rollback has finished. To finish it, run: ${appCommand("rollback", id, release, "--with-data")}`;
+  let isUnfinished = restore === undefined;
+  const stopListening = context.onInterrupt?.(() => (isUnfinished ? [hint] : []));
+  try {
+    await withLock({ ...context, holder: stopHolderIdentity }, id, async (locked) => {
+      await endPauses(locked, id);
+      await restore?.(async () => {
+        if (source !== undefined) await pauseSource(locked, source);
+        await updateMarks(locked.api, id, { dataRollback: { release, hasData: false } });
+        isUnfinished = true;
+        await stopApp(locked, id);
+      });
+      await updateMarks(locked.api, id, { dataRollback: { release, hasData: true } });
+    });
+    const finishDataRollback = async () => {
+      await startWorkloads(context, plan);
+      await updateMarks(context.api, id, { dataRollback: undefined });
+      isUnfinished = false;
+    };
+    const origin = { ...options.origin, withData: true };
+    return await runManualRollback(context, { ...plan, source: undefined }, { ...options, origin, finishDataRollback });
+  } finally {
+    stopListening?.();
+    if (isUnfinished) await context.report({ type: "note", code: "RollbackUnfinished", text: hint });
+  }
+}
+
+/** Stops the services without volumes too, because they reach the data through the others. */
+async function stopApp(context: DeployContext, id: DeploymentId): Promise<void> {
+  await context.report({ type: "progress", text: `stopping ${id.name}` });
+  await recordPodStates(context, id);
+  const list = async () => (await listWorkloads(context.api, id.namespace)).objects;
+  const own = (await list()).filter(
+    (one) => isMemberOf(id, one) && listAt(one.object, "metadata", "ownerReferences").length === 0,
+  );
+  const schedules = own.filter((one) => isKind(one, "CronJob"));
+  for (const one of schedules) await patchWorkload(context, one, stopPatch(one.object));
+  const runs = (await list()).filter(
+    (one) => isKind(one, "Job") && schedules.some(({ object }) => isOwnedBy(one.object, object)),
+  );
+  await Promise.all(
+    [...own.filter((one) => !schedules.includes(one)), ...runs].map(async (target) => {
+      if (!isKind(target, "Job", "Pod")) await stopWorkload(context, { type: "stop", target, images: [] }, undefined);
+      else if (!isFinished(target.object)) await deleteAndWait(context, target);
+    }),
+  );
+}
+
+/** An apply resumes only Compose services. */
+async function startWorkloads(context: DeployContext, { rollback }: DataRollback): Promise<void> {
+  for (const one of rollback.bundle.project === undefined ? rollback.bundle.manifests : []) {
+    if (podTemplateOf(one.object) === undefined || isStopped(one.object)) continue;
+    const live = await findObject(context.api, resourcePath(one.kind, one.namespace, one.name));
+    await patchWorkload(context, one, live && (startPatch(live) ?? resumeChangeFor(live)?.patch));
+  }
+}

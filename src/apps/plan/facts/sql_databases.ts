@@ -1,0 +1,85 @@
+/**
+ * The one assumption about what a volume holds: a service that uses one of its app's SQL database services keeps no
+ * database in its own volumes. It decides the order of an update, whether a service keeps serving beside a release
+ * command, and whether a failed release is rolled back. An explicit `stop-first` withdraws it. Pure.
+ */
+
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
+import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
+import type { ServiceInfo } from "../../compose/service/mounts.ts";
+import { dependenciesOf } from "../../model/objects/usage.ts";
+import { containersOf, projectOf } from "../../model/objects/workloads.ts";
+import type { ClusterSnapshot } from "./plan.ts";
+import { isReleaseCommand } from "./release_command.ts";
+
+/** One version of a Compose project: its files, a stored release, or what runs. */
+export interface AppContents {
+  readonly objects: readonly AnyObject[];
+  readonly services: readonly Pick<ServiceInfo, "workload" | "description" | "updateOrder" | "fromEnvFiles">[];
+}
+
+const sqlScheme = /^(jdbc:)?(postgres|postgis|pgsql|mysql|mariadb)/;
+
+export const runningApp = (
+  { objects, record }: ClusterSnapshot,
+  namespace?: string,
+  project?: string,
+): AppContents => ({
+  objects: objects
+    .filter((one) => one.namespace === namespace && projectOf(one) === project)
+    .map(({ object }) => object),
+  services: record?.services ?? [],
+});
+
+export const isSetToStopFirst = (services: AppContents["services"], workload: string): boolean =>
+  services.some((one) => one.workload === workload && one.updateOrder === "stop-first");
+
+/** Whether the workload depends on an SQL database service of the app, or has a variable with its address. */
+export function keepsDatabaseElsewhere(app: AppContents, name: string): boolean {
+  const deployments = app.objects.filter(({ kind }) => kind === "Deployment");
+  const workload = deployments.find((one) => nameOf(one) === name);
+  if (workload === undefined || isSetToStopFirst(app.services, name)) return false;
+  // A store that waits for the database, such as its replica, has data of its own.
+  if (isSqlDatabase(app, workload) || lookUpImage(imageOf(workload)).likelyPorts.length > 0) return false;
+  const commands = app.objects.filter(
+    (one) => isReleaseCommand(one) && nameOf(one) in dependenciesOf(workload) && imageOf(one) === imageOf(workload),
+  );
+  const dependencies = [workload, ...commands].flatMap((one) => Object.keys(dependenciesOf(one)));
+  const addresses = ownVariables(app, workload).map(addressIn);
+  return deployments.some((other) => {
+    const references = addresses.filter(({ host }) => other !== workload && host === nameOf(other));
+    if (references.some(({ scheme }) => sqlScheme.test(scheme))) return true;
+    return isSqlDatabase(app, other) && (references.length > 0 || dependencies.includes(nameOf(other)));
+  });
+}
+
+const nameOf = ({ metadata }: AnyObject) => metadata?.name ?? "";
+const imageOf = (workload: AnyObject) => containersOf(workload)[0]?.image ?? "";
+
+const isSqlDatabase = ({ services }: AppContents, workload: AnyObject) =>
+  [nameOf(workload), imageOf(workload)].some((name) => lookUpImage(name).isSql) ||
+  services.some(
+    (one) => one.workload === nameOf(workload) && one.description?.engine === "postgres" && one.description.isServer,
+  );
+
+/** Leaves out the variables of an `env_file`, because projects often give one file to all of their services. */
+function ownVariables({ objects, services }: AppContents, workload: AnyObject): [name: string, value: string][] {
+  const shared = services.flatMap((one) => (one.workload === nameOf(workload) && one.fromEnvFiles) || []);
+  return listAt(containersOf(workload)[0], "env").flatMap((variable): [string, string][] => {
+    const [name, reference] = [String(fieldOf(variable, "name")), fieldOf(variable, "valueFrom", "secretKeyRef")];
+    const secret = objects.find((one) => one.kind === "Secret" && nameOf(one) === fieldOf(reference, "name"));
+    const stored = Buffer.from(String(fieldOf(secret, "data", String(fieldOf(reference, "key"))) ?? ""), "base64");
+    return shared.includes(name) ? [] : [[name, String(fieldOf(variable, "value") ?? stored)]];
+  });
+}
+
+/** Reads a URL, or HOST[:PORT] in a variable such as DB_HOST. */
+function addressIn([name, value]: readonly [string, string]) {
+  const [, scheme = "", host] = /^([\w:+.-]+):\/\/(?:\S*@)?([\w-]+)(?:[:/?]|$)/.exec(value) ?? [];
+  return { scheme, host: host ?? (/HOST|SERVER|ADDR/i.test(name) ? value.replace(/:\d+$/, "") : undefined) };
+}
+
+/** Whether the old version of a service may keep using its volumes while the one-shot `step` runs. */
+export const servesBesideCommand = (step: AnyObject, old: AppContents, next: AppContents["services"], name: string) =>
+  isReleaseCommand(step) && keepsDatabaseElsewhere(old, name) && !isSetToStopFirst(next, name);
