@@ -82,7 +82,8 @@ test("a clock that is behind keeps the certificate, or replaces it with one that
 
 test("a certificate from another CA is re-issued", async () => {
   const load = async (ca: KeyPair) => loadServerCertificate(pki, ca, names, { ...options(), nowMs: realClock.now() });
-  const [oldCa, newCa] = [await pki.createCa("one", 1), await pki.createCa("one", 1)];
+  const oldCa = await pki.createCa("one", 1);
+  const newCa = await pki.createCa("one", 1);
   const first = await load(oldCa);
   expect(await pki.isIssuedBy(first.certificatePem, newCa.certificatePem)).toBe(false);
   expect(await pki.isIssuedBy((await load(newCa)).certificatePem, newCa.certificatePem)).toBe(true);

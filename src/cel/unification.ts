@@ -133,7 +133,8 @@ export function moreGeneral(a: Type, b: Type): Type {
     return item === a.item ? a : { ...a, item };
   }
   if (a.kind === "map" && b.kind === "map") {
-    const [key, value] = [moreGeneral(a.key, b.key), moreGeneral(a.value, b.value)];
+    const key = moreGeneral(a.key, b.key);
+    const value = moreGeneral(a.value, b.value);
     return key === a.key && value === a.value ? a : { kind: "map", key, value };
   }
   if (a.kind === "opaque" && b.kind === "opaque") {

@@ -262,7 +262,8 @@ export function includes(list: ListValue, item: Value, meter: WorkCounter): bool
 function equalMaps(a: MapValue, b: MapValue, meter: WorkCounter): boolean {
   if (a.size !== b.size) return false;
   for (const key of a.keys()) {
-    const [left, right] = [a.get(key), b.get(key)];
+    const left = a.get(key);
+    const right = b.get(key);
     if (left === undefined || right === undefined || !equal(left, right, meter)) return false;
   }
   return true;
@@ -282,7 +283,8 @@ function compareText(a: string, b: string): number {
   if (a === b) return 0;
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at++) {
-    const [left, right] = [a.charCodeAt(at), b.charCodeAt(at)];
+    const left = a.charCodeAt(at);
+    const right = b.charCodeAt(at);
     if (left === right) continue;
     const isSurrogate = (code: number) => code >= 0xd800 && code <= 0xdfff;
     return isSurrogate(left) === isSurrogate(right) ? left - right : isSurrogate(left) ? 1 : -1;

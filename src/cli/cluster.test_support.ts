@@ -39,7 +39,8 @@ export const nowMs = Date.parse("2026-11-23T12:00:00Z");
  * fire.
  */
 function instantClock(maxDelayMs = Number.POSITIVE_INFINITY): Clock {
-  let [elapsedMs, count] = [0, 0];
+  let elapsedMs = 0;
+  let count = 0;
   return {
     now: () => nowMs + elapsedMs,
     monotonicMs: () => elapsedMs,

@@ -44,12 +44,10 @@ export const globalBooleanFlags = flagNames(false);
 export function readGlobalFlags(options: Readonly<Record<string, unknown>>): GlobalFlags {
   const asString = (value: unknown) => (typeof value === "string" ? value : undefined);
   const asStrings = (value: unknown) => (Array.isArray(value) ? value.map(String) : undefined);
-  const [user, groups, uid, extra] = [
-    asString(options.as),
-    asStrings(options.asGroup),
-    asString(options.asUid),
-    asStrings(options.asUserExtra),
-  ];
+  const user = asString(options.as);
+  const groups = asStrings(options.asGroup);
+  const uid = asString(options.asUid);
+  const extra = asStrings(options.asUserExtra);
   if (user === undefined && (groups ?? uid ?? extra) !== undefined)
     throw new UsageError("--as-group, --as-uid and --as-user-extra require --as USER");
   return {

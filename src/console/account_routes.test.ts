@@ -34,7 +34,13 @@ function setUp() {
     const code = newCode(random, id);
     const link = { sha256: sha256Of(code), expiresAt: new Date(clock.now() + dayMs).toISOString() };
     const account = await accounts.save(name, () => ({
-      ...{ version: 1, id, name, isJob, invitedBy: "owner", createdAt: link.expiresAt, passkeys: [] },
+      version: 1,
+      id,
+      name,
+      isJob,
+      invitedBy: "owner",
+      createdAt: link.expiresAt,
+      passkeys: [],
       grants: [{ id: "1", role: "view", app: "shop", namespace: "shop" }],
       links: isJob ? [] : [link],
       tokens: isJob ? [{ kind: "job", sha256: sha256Of(tokenOfCode(code)) }] : [],
@@ -45,11 +51,15 @@ function setUp() {
   /** Sends each request to the next server, unless it `staysAtOneServer`. */
   function browser({ staysAtOneServer = false, address = "198.51.100.7" } = {}) {
     const cookies = new Map<string, string>();
-    let [key, requests] = ["", 0];
+    let key = "";
+    let requests = 0;
     const send = async (route: string, body?: object, changedHeaders: Record<string, string> = {}) => {
       const [method = "", path] = route.split(" ");
       const headers = {
-        ...{ origin, [consoleHostHeader]: "1", "x-real-ip": address, "x-wherry-console": key },
+        origin,
+        [consoleHostHeader]: "1",
+        "x-real-ip": address,
+        "x-wherry-console": key,
         cookie: [...cookies.values()].join("; "),
         ...changedHeaders,
       };
@@ -80,7 +90,9 @@ function setUp() {
   }
 
   async function personWithPasskey(name: string) {
-    const [invited, phone, passkey] = [await invite(name), browser(), new TestPasskey()];
+    const invited = await invite(name);
+    const phone = browser();
+    const passkey = new TestPasskey();
     await phone.accept(invited.code);
     expect((await phone.register(passkey)).status).toBe(200);
     return { ...invited, phone, passkey };
@@ -91,7 +103,8 @@ function setUp() {
 test("reading an invitation uses nothing up, and accepting it gives one browser a session of 30 days", async () => {
   const { invite, browser, clock } = setUp();
   const { code } = await invite("ada");
-  const [ada, other] = [browser(), browser()];
+  const ada = browser();
+  const other = browser();
   for (const reader of [other, ada]) {
     const described = await reader.send("POST /console/invitation", { invitation: code });
     expect(described).toMatchObject({ name: "ada", access: [{ role: "view", app: "shop" }], setCookie: "" });
@@ -155,7 +168,8 @@ test.each<[string, Partial<Ceremony>]>([
 
 test("a sign-in needs the passkey's own key and account, and works once within five minutes", async () => {
   const { personWithPasskey, browser, clock } = setUp();
-  const [ada, bob] = [await personWithPasskey("ada"), await personWithPasskey("bob")];
+  const ada = await personWithPasskey("ada");
+  const bob = await personWithPasskey("bob");
   const laptop = browser();
   expect((await laptop.signIn(bob.passkey, ada.id)).status).toBe(401);
   expect((await laptop.signIn(Object.assign(new TestPasskey(), { id: ada.passkey.id }), ada.id)).status).toBe(401);
@@ -171,7 +185,8 @@ test("a sign-in needs the passkey's own key and account, and works once within f
 
 test("requests from another site are refused, and change nothing", async () => {
   const { personWithPasskey, invite } = setUp();
-  const [{ phone, passkey }, { code }] = [await personWithPasskey("ada"), await invite("bob")];
+  const { phone, passkey } = await personWithPasskey("ada");
+  const { code } = await invite("bob");
   const routes = ["invitation", "session", "challenge", "passkeys/challenge", "passkeys"].map(
     (it) => `POST /console/${it}`,
   );

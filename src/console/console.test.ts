@@ -60,7 +60,8 @@ test("a proxy is told not to buffer the page's responses", async () => {
 
 test("the session cookie works only with its session key, and the page's HTML does not contain that key", async () => {
   const instance = createServer();
-  const [{ cookie, key, keyHeader }, other] = [await signIn(instance), await signIn(instance)];
+  const { cookie, key, keyHeader } = await signIn(instance);
+  const other = await signIn(instance);
   for (const guess of ["1", "", "null", other.key, key.slice(1), `${key}0`]) {
     await instance.send("GET", "/api/v1/pods", { cookie, ...origin, "x-wherry-console": guess });
     await instance.upgrade({ cookie, ...origin, "sec-websocket-protocol": `wherry-session-key.${guess}` });
@@ -96,7 +97,8 @@ test("a sign-in link works once and expires after two minutes", async () => {
   expect(await signInStatus({ code: first })).toBe(200);
   expect(await signInStatus({ code: first })).toBe(401);
   // The same page may reuse its code, because the first response may have been lost.
-  const [second, pageId] = [await createCode(), "a page"];
+  const second = await createCode();
+  const pageId = "a page";
   expect([
     await signInStatus({ code: second, page: pageId }),
     await signInStatus({ code: second, page: pageId }),
@@ -123,7 +125,8 @@ test("a session authenticates the page's requests on every server for twelve hou
   await instance.upgrade({ cookie, ...socketHeaders });
   expect(instance.authorizations).toEqual(["Bearer good", null, "Bearer good", null, null]);
 
-  const [sameClusterServer, otherCluster] = [createServer(), createServer("another key")];
+  const sameClusterServer = createServer();
+  const otherCluster = createServer("another key");
   for (const other of [sameClusterServer, otherCluster])
     await other.send("GET", "/api/v1/pods", { cookie, ...keyHeader });
   expect([...sameClusterServer.authorizations, ...otherCluster.authorizations]).toEqual(["Bearer good", null]);

@@ -58,7 +58,8 @@ export class TestPasskey {
   }
 
   get(ceremony: Ceremony, accountId: string) {
-    const [data, client] = [authenticatorData(ceremony), clientData("get", ceremony)];
+    const data = authenticatorData(ceremony);
+    const client = clientData("get", ceremony);
     const signature = encode(sign("sha256", Buffer.concat([data, sha256(client)]), this.#keys.privateKey));
     return this.#answer(client, { authenticatorData: encode(data), signature, userHandle: encode(accountId) });
   }

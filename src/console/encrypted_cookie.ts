@@ -28,7 +28,8 @@ export interface CookieSpec<T> {
   readonly contentSchema: z.ZodType<T>;
 }
 
-const [nonceBytes, tagBytes] = [12, 16];
+const nonceBytes = 12;
+const tagBytes = 16;
 /** `endsMs` is the expiry time in Unix milliseconds. It is encrypted together with the content. */
 const Expiry = z.object({ endsMs: z.number() });
 

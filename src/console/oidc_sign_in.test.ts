@@ -102,7 +102,8 @@ test("the code is redeemed with its PKCE verifier, and the token is stored only 
 
 test("rejects an expired callback or a callback for another browser's sign-in", async () => {
   const { begin, issuer, clock } = setUp();
-  const [ownSignIn, otherSignIn] = [await begin(), await begin()];
+  const ownSignIn = await begin();
+  const otherSignIn = await begin();
   const responses = [
     await ownSignIn.finish(`code=c&state=${otherSignIn.query.get("state")}`),
     await ownSignIn.finish("code=c"),

@@ -54,7 +54,8 @@ export class SessionCookie {
     if (key === undefined) return undefined;
     const session = this.#cookie.read(request);
     if (session === undefined) return undefined;
-    const [actual, expected] = [Buffer.from(key), Buffer.from(session.key)];
+    const actual = Buffer.from(key);
+    const expected = Buffer.from(session.key);
     return actual.length === expected.length && timingSafeEqual(actual, expected) ? session.token : undefined;
   }
 }

@@ -8,7 +8,8 @@ export function jsonEqual(a: unknown, b: unknown): boolean {
     return true;
   }
   // Safe cast: both values are JSON objects.
-  const [first, second] = [a as Readonly<Record<string, unknown>>, b as Readonly<Record<string, unknown>>];
+  const first = a as Readonly<Record<string, unknown>>;
+  const second = b as Readonly<Record<string, unknown>>;
   for (const key in first) if (!jsonEqual(first[key], second[key])) return false;
   for (const key in second) if (second[key] !== undefined && first[key] === undefined) return false;
   return true;

@@ -128,7 +128,8 @@ function restoreReply(reply: Reply, { name: rewrittenName, responseRewrites }: R
       return mapped;
     };
   };
-  const [mapName, mapValue] = [createMapper("name"), createMapper("value")];
+  const mapName = createMapper("name");
+  const mapValue = createMapper("value");
   const restore = (record: ResourceRecord, isAnswer: boolean): ResourceRecord => {
     const mapped = mapName(record.name);
     // Always restore the original name in answers, because glibc discards an answer that has the rewritten name.

@@ -38,7 +38,9 @@ const maxCnameDepth = 8;
  * appears, so that the pod's first lookup succeeds. These constants are the poll interval, the maximum wait, and the
  * maximum number of held queries.
  */
-const [earlyPollMs, earlyWaitMs, maxEarlyQueries] = [100, 2000, 64];
+const earlyPollMs = 100;
+const earlyWaitMs = 2000;
+const maxEarlyQueries = 64;
 const shortNameTtl = 5;
 
 /** Resolves cluster names from the latest records, and forwards all other queries. */

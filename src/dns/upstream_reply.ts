@@ -174,10 +174,8 @@ export function decodeUpstreamReply(reply: UpstreamReply, ageSeconds: number): R
     }
     if (owner === undefined || position > end) return failure;
     const ttl = Math.max(0, ttlAt(bytes, ttlOffset) - ageSeconds);
-    const [leadingBytes, trailingBytes] = [
-      bytes.subarray(dataOffset, dataOffset + offset),
-      bytes.subarray(position, end),
-    ];
+    const leadingBytes = bytes.subarray(dataOffset, dataOffset + offset);
+    const trailingBytes = bytes.subarray(position, end);
     records.push({ name: owner.text, ttl, type: "other", code: type, leadingBytes, names, trailingBytes });
     start = end;
   }

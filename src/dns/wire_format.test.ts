@@ -23,7 +23,8 @@ import {
 const seed = 21;
 const label = fc.oneof(fc.constantFrom("a", "b", "example"), fc.stringMatching(/^[a-z0-9_-]{1,60}$/));
 const name = fc.array(label, { minLength: 1, maxLength: 4 }).map((labels) => labels.join("."));
-const [uint16, uint31] = [fc.nat(65_535), fc.nat(2 ** 31 - 1)];
+const uint16 = fc.nat(65_535);
+const uint31 = fc.nat(2 ** 31 - 1);
 const bytes = (maxLength: number) => fc.uint8Array({ minLength: 1, maxLength }).map((array) => Buffer.from(array));
 const recordOfType = (type: string, data: fc.Arbitrary<unknown>) =>
   fc.record({ name, ttl: uint31, data }).map((record) => ({ ...record, type }) as Answer);

@@ -308,7 +308,8 @@ export class ResponseTooLarge extends Error {
 /** Reads a body as text. Throws ResponseTooLarge as soon as its decompressed size exceeds `maxBytes`. */
 export async function readBodyText(body: ReadableStream<Uint8Array> | null, maxBytes: number): Promise<string> {
   const decoder = new TextDecoder();
-  let [text, bytes] = ["", 0];
+  let text = "";
+  let bytes = 0;
   for await (const chunk of bodyChunks(body)) {
     bytes += chunk.length;
     if (bytes > maxBytes) throw new ResponseTooLarge(`the response is longer than ${maxBytes} bytes`);

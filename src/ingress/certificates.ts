@@ -32,7 +32,8 @@ export function parseTlsSecret(secret: Observed<Secret>): CertificateOrProblem {
 }
 
 function parse({ data = {} }: Observed<Secret>): CertificateOrProblem {
-  const [certificate, key] = [decodeBase64(data["tls.crt"]), decodeBase64(data["tls.key"])];
+  const certificate = decodeBase64(data["tls.crt"]);
+  const key = decodeBase64(data["tls.key"]);
   if (certificate === "" || key === "")
     return {
       problem: `has no ${certificate === "" ? "tls.crt" : "tls.key"}: create the Secret with "kubectl create secret tls"`,
@@ -49,7 +50,8 @@ function parse({ data = {} }: Observed<Secret>): CertificateOrProblem {
   } catch {
     return { problem: "has a tls.key that is not a PEM private key, or is protected by a passphrase" };
   }
-  const [notBeforeMs, notAfterMs] = [Date.parse(leaf.validFrom), Date.parse(leaf.validTo)];
+  const notBeforeMs = Date.parse(leaf.validFrom);
+  const notAfterMs = Date.parse(leaf.validTo);
   return { certificate, key, names: namesOf(leaf), notBeforeMs, notAfterMs };
 }
 

@@ -138,7 +138,8 @@ test("the IngressClasses determine which Ingresses Wherry serves", () => {
 });
 
 test("certificates are served by host, exact names first, and their problems are reported", () => {
-  const [wild, shop] = [certificateSecret("wild", "*.example.com"), certificateSecret("shop", host)];
+  const wild = certificateSecret("wild", "*.example.com");
+  const shop = certificateSecret("shop", host);
   const mismatchedSecret = stored({
     metadata: { name: "mixed" },
     data: { ...shop.data, "tls.key": wild.data?.["tls.key"] ?? "" },

@@ -134,7 +134,8 @@ export function responseFor(hosts: readonly HttpHost[], host: string, path: stri
 export function certificateSecret(name: string, host: string): Observed<Secret> {
   const directory = mkdtempSync(join(tmpdir(), "wherry-certificate-"));
   try {
-    const [key, certificate] = [join(directory, "key"), join(directory, "certificate")];
+    const key = join(directory, "key");
+    const certificate = join(directory, "certificate");
     const subject = ["-subj", `/CN=${host}`, "-addext", `subjectAltName=DNS:${host}`];
     const newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];
     const days = ["-days", "30"];

@@ -10,7 +10,8 @@ export function onSpecChange<T extends KubeObject>(informer: Informer<T>, onChan
   informer.on({
     add: onChange,
     update(object, old) {
-      const [{ metadata: a }, { metadata: b }] = [asAnyObserved<T>(object), asAnyObserved<T>(old)];
+      const { metadata: a } = asAnyObserved<T>(object);
+      const { metadata: b } = asAnyObserved<T>(old);
       if (a.generation !== b.generation || JSON.stringify(a.annotations) !== JSON.stringify(b.annotations)) onChange();
     },
     delete: onChange,

@@ -21,7 +21,8 @@ export interface DerElement {
 export function readDer(bytes: Uint8Array): DerElement[] | undefined {
   const elements: DerElement[] = [];
   for (let at = 0; at < bytes.length;) {
-    const [tag, lengthByte] = [bytes[at], bytes[at + 1]];
+    const tag = bytes[at];
+    const lengthByte = bytes[at + 1];
     if (tag === undefined || lengthByte === undefined || lengthByte === 0x80 || lengthByte > 0x84) return undefined;
     const start = at + 2 + (lengthByte < 0x80 ? 0 : lengthByte - 0x80);
     const length =

@@ -1,7 +1,10 @@
 import { expect, test } from "bun:test";
 import { ageOf, humanDuration } from "./duration.ts";
 
-const [second, minute, hour, day] = [1000, 60_000, 3_600_000, 86_400_000];
+const second = 1000;
+const minute = 60_000;
+const hour = 3_600_000;
+const day = 86_400_000;
 
 const cases: [number, string][] = [
   [0, "0s"],

@@ -44,7 +44,8 @@ export class InFlightMap<Item> {
 
   /** Returns the index of `key`. For a missing key, returns the index at which it would be inserted. */
   #indexOf(key: number): number {
-    let [low, high] = [0, this.#keys.length];
+    let low = 0;
+    let high = this.#keys.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if ((this.#keys[middle] ?? 0) < key) low = middle + 1;

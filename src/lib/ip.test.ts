@@ -57,7 +57,8 @@ describe("addresses", () => {
 describe("networks", () => {
   test("isStrictSubnet is true only if the first network is inside the second and smaller", () => {
     const isSubnetOf = (inner: string, outer: string) => {
-      const [a, b] = [parseCidr(inner), parseCidr(outer)];
+      const a = parseCidr(inner);
+      const b = parseCidr(outer);
       return a !== undefined && b !== undefined && isStrictSubnet(a, b);
     };
     expect(isSubnetOf("10.0.1.0/24", "10.0.0.0/16")).toBe(true);

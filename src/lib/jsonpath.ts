@@ -132,7 +132,8 @@ class Parser {
       }
       while (!this.#consumeIf("}")) {
         if (this.#at >= this.#text.length) this.#fail("has an unclosed {");
-        const [quote, start] = [this.#text[this.#at], this.#at];
+        const quote = this.#text[this.#at];
+        const start = this.#at;
         if (quote === '"' || quote === "'") nodes.push({ type: "text", text: this.#quoted() });
         else nodes.push({ type: "path", steps: this.#path().steps });
         // Fail if nothing was consumed. This happens at a stray character such as ")", which ends a path but cannot

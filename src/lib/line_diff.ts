@@ -11,7 +11,8 @@ const maxComparisons = 1_000_000;
 /** Returns the changed lines, with `contextLines` unchanged ones around them. "…" stands for omitted lines between. */
 export function lineDiff(from: readonly string[], to: readonly string[], contextLines: number): DiffLine[] {
   const shorter = Math.min(from.length, to.length);
-  let [head, tail] = [0, 0];
+  let head = 0;
+  let tail = 0;
   while (head < shorter && from[head] === to[head]) head++;
   while (head + tail < shorter && from.at(-1 - tail) === to.at(-1 - tail)) tail++;
   const lines = [

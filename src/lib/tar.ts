@@ -148,7 +148,8 @@ export async function* readTar(
     for await (const piece of take({ remainingBytes: length })) pieces.push(piece);
     return concatenate(pieces);
   };
-  let [longPath, longTarget] = ["", ""];
+  let longPath = "";
+  let longTarget = "";
   for (;;) {
     if (buffered.length === 0) {
       const { done, value } = await chunks.next();

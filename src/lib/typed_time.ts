@@ -15,8 +15,29 @@ const weekdays = ["sunday", "monday", "tuesday", "wednesday", "thursday", "frida
 const months = "january february march april may june july august september october november december".split(" ");
 /** Hours ahead of UTC. Abbreviations that several zones share, such as IST and CST, are left out. */
 const zoneHours: Readonly<Record<string, number>> = {
-  ...{ z: 0, utc: 0, gmt: 0, wet: 0, west: 1, bst: 1, cet: 1, cest: 2, eet: 2, eest: 3, msk: 3, jst: 9 },
-  ...{ aest: 10, aedt: 11, nzst: 12, nzdt: 13, est: -5, edt: -4, cdt: -5, mst: -7, mdt: -6, pst: -8, pdt: -7 },
+  z: 0,
+  utc: 0,
+  gmt: 0,
+  wet: 0,
+  west: 1,
+  bst: 1,
+  cet: 1,
+  cest: 2,
+  eet: 2,
+  eest: 3,
+  msk: 3,
+  jst: 9,
+  aest: 10,
+  aedt: 11,
+  nzst: 12,
+  nzdt: 13,
+  est: -5,
+  edt: -4,
+  cdt: -5,
+  mst: -7,
+  mdt: -6,
+  pst: -8,
+  pdt: -7,
 };
 const clockPattern = /(?<![\d:+-])t?(\d\d?)(?=:| ?[ap]m\b)(?::([0-5]\d)(?::([0-5]\d(?:\.\d+)?))?)? ?([ap]m\b)?/;
 const zonePattern =

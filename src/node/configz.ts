@@ -20,7 +20,8 @@ const amountText = (amount: Amount) => ("percent" in amount ? `${amount.percent}
 
 /** Formats whole seconds like Go's `Duration.String`. */
 function durationText(ms: number): string {
-  const [hours, minutes] = [Math.floor(ms / 3_600_000), Math.floor(ms / 60_000) % 60];
+  const hours = Math.floor(ms / 3_600_000);
+  const minutes = Math.floor(ms / 60_000) % 60;
   return `${hours > 0 ? `${hours}h` : ""}${ms >= 60_000 ? `${minutes}m` : ""}${(ms % 60_000) / 1000}s`;
 }
 

@@ -176,8 +176,20 @@ export function createKubelet(options: KubeletOptions): Kubelet {
         .containers.reduce((sum, { id, state }) => sum + ((state === "running" && cgroups.cpuUsageMicros(id)) || 0), 0),
   });
   const context = createWorkerContext(options, {
-    ...{ runtime, runtimeCache, imageExchange, origins: imageOrigins, storage, devices, policies },
-    ...{ metrics, events, log, kubeletRoot, assignedPods, isMemoryShort, restartQueue },
+    runtime,
+    runtimeCache,
+    imageExchange,
+    origins: imageOrigins,
+    storage,
+    devices,
+    policies,
+    metrics,
+    events,
+    log,
+    kubeletRoot,
+    assignedPods,
+    isMemoryShort,
+    restartQueue,
     pressures: () => pressures().filter((condition) => blocksNewPods(condition, settings.eviction.thresholds)),
     isShuttingDown: () => shutdown.notReadyReason !== undefined,
     networkReady: () => network.ready,
@@ -195,25 +207,27 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     podsDir: kubeletRoot.podsDir,
     pods,
   });
-  const [{ dockerRootDir }, { cgroups }] = [stats, stats.usage];
+  const { dockerRootDir } = stats;
+  const { cgroups } = stats.usage;
   const containers = () => runtimeCache.containers();
   const ceiling: MemoryCeiling = new MemoryCeiling({
     ...options,
-    ...{ runtime, log, cgroups, containers },
+    runtime,
+    log,
+    cgroups,
+    containers,
     pod: (uid) => workers.pod(uid),
   });
   const eviction = new EvictionManager({
     ...options,
-    ...{
-      log,
-      events,
-      runtimeCache,
-      runtime,
-      metrics,
-      pods,
-      failPod,
-      onConditionsChanged: triggerNodeStatusUpdate,
-    },
+    log,
+    events,
+    runtimeCache,
+    runtime,
+    metrics,
+    pods,
+    failPod,
+    onConditionsChanged: triggerNodeStatusUpdate,
     settings: settings.eviction,
     reservedBytes: settings.reserved.memoryBytes,
     files: options.kernelFiles,
@@ -233,7 +247,10 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   });
   const registration = new NodeRegistration({
     ...options,
-    ...{ events, runtime, log, pressures },
+    events,
+    runtime,
+    log,
+    pressures,
     adminClient: options.adminClient,
     problems: () =>
       [runtimeProblem, network.problem, handshakeGate.problem, shutdown.notReadyReason].filter(
@@ -246,7 +263,12 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     onReady: () => ready.resolve(),
   });
   const requestHandler = new KubeletRequestHandler({
-    ...{ stats, runtime, origins: imageOrigins, runtimeCache, clock, pods },
+    stats,
+    runtime,
+    origins: imageOrigins,
+    runtimeCache,
+    clock,
+    pods,
     config: options,
     architecture: hostInfo.architecture,
     dialer: options.dialer,
@@ -316,7 +338,8 @@ export function createKubelet(options: KubeletOptions): Kubelet {
     requestHandler,
     async checkPorts(podUid, request) {
       const uid = workers.localUid(podUid);
-      const [pod, pid] = [workers.pod(uid), runningSandbox(runtimeCache.forPod(uid))?.pid];
+      const pod = workers.pod(uid);
+      const pid = runningSandbox(runtimeCache.forPod(uid))?.pid;
       return pod === undefined || !pid ? [] : portChecker.check(pod, pid, request);
     },
     async closeConnections(podUid, clients) {

@@ -53,7 +53,8 @@ export function createAdmittedClientsLookup(inputs: Inputs): AdmittedClientsLook
       mergeRanges(peers.flatMap((peer) => rangesOf(peer, family, pod.namespace, inputs))).flatMap((range) =>
         rangeToCidrs(range, family),
       );
-    const [ipv4, ipv6] = [cidrsFor("IPv4"), cidrsFor("IPv6")];
+    const ipv4 = cidrsFor("IPv4");
+    const ipv6 = cidrsFor("IPv6");
     // Pods have only IPv4 addresses, so a policy with "0.0.0.0/0" is meant to allow everyone. Allow IPv6 clients too,
     // unless the policies list specific IPv6 CIDRs.
     if (ipv4[0] === "0.0.0.0/0" && (ipv6.length === 0 || ipv6[0] === "::/0")) return undefined;

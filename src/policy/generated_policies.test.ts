@@ -21,7 +21,10 @@ const policy = (name: string, spec: NetworkPolicy["spec"]): NetworkPolicy => ({
   spec,
 });
 const pod = (lastOctet: number, namespace: string, labels: Record<string, string>) => ({
-  ...{ namespace, labels, ports: [], isLocal: true },
+  namespace,
+  labels,
+  ports: [],
+  isLocal: true,
   address: `10.42.0.${lastOctet}`,
 });
 

@@ -26,7 +26,8 @@ export function gatewayIpAndMatch({ podCidr, clusterCidr }: NodeNetwork): {
   readonly ownGatewayIp: string;
   readonly fromAnyGateway: string;
 } {
-  const [pods, cluster] = [parseCidr(podCidr), parseCidr(clusterCidr)];
+  const pods = parseCidr(podCidr);
+  const cluster = parseCidr(clusterCidr);
   if (pods === undefined || cluster === undefined)
     throw new Error(`Invalid pod CIDR "${podCidr}" or cluster CIDR "${clusterCidr}"`);
   const formatIpv4 = (value: bigint) => formatIp({ family: "IPv4", value });
@@ -96,10 +97,8 @@ export function refusalsScript({ sets }: PolicyView, refusals: readonly Refusal[
 
 function declarations(sets: Iterable<readonly [string, PolicySet]>, chains: PolicyView["chains"]): string {
   const parts: string[] = [];
-  const [plainSets, verdictMaps] = [
-    [...sets].filter(([, set]) => !isVerdictMap(set)),
-    [...sets].filter(([, set]) => isVerdictMap(set)),
-  ];
+  const plainSets = [...sets].filter(([, set]) => !isVerdictMap(set));
+  const verdictMaps = [...sets].filter(([, set]) => isVerdictMap(set));
   // Declare each object before it is referenced: sets, then chains, then verdict maps.
   for (const [name, set] of plainSets) parts.push(setText(name, set));
   for (const [name, rules] of chains)

@@ -22,7 +22,8 @@ export interface FramePart {
 /** Decodes frames. Payloads are yielded in parts as they arrive, without buffering or copying. */
 export async function* decodeFrames(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<FramePart> {
   const header = new Uint8Array(headerBytes);
-  let [headerBytesRead, remainingBytes] = [0, 0];
+  let headerBytesRead = 0;
+  let remainingBytes = 0;
   for await (const chunk of chunks) {
     let offset = 0;
     while (offset < chunk.length) {

@@ -6,7 +6,8 @@ import type { ProbeResult } from "./probe.ts";
 const requiredLead = 4;
 const maxRequests = 16;
 /** A slow app needs only a lead of two after the first time, and gets no further request after the second. */
-const [slowMs, maxSeriesMs] = [3000, 10_000];
+const slowMs = 3000;
+const maxSeriesMs = 10_000;
 
 const kindOf = ({ outcome, status = 0 }: ProbeResult) =>
   outcome !== "response" ? outcome : /^[25]/.test(`${status}`) ? `${status}`[0] : `${status}`;
@@ -27,7 +28,8 @@ export async function agreedResult(
     if (results.length === 0 && previous !== undefined && kindOf(result) === kindOf(previous)) return result;
     results.push(result);
     const [most = [], second = []] = [...Map.groupBy(results, kindOf).values()].sort((a, b) => b.length - a.length);
-    const [lead, elapsedMs] = [most.length - second.length, clock.monotonicMs() - startMs];
+    const lead = most.length - second.length;
+    const elapsedMs = clock.monotonicMs() - startMs;
     const isLast =
       /^(timeout|unknown)$/.test(result.outcome) || results.length === maxRequests || elapsedMs >= maxSeriesMs;
     if (lead >= (isLast || elapsedMs >= slowMs ? 2 : requiredLead)) return most.at(-1) ?? result;

@@ -10,7 +10,9 @@ const state: HttpState = {
   certificates: [],
   listeners: [
     {
-      ...{ port: 443, tls: true, tlsRoutes: [{ name: "a.test", mode: "passthrough", backends }] },
+      port: 443,
+      tls: true,
+      tlsRoutes: [{ name: "a.test", mode: "passthrough", backends }],
       hosts: [
         { name: "b.test", routes: [{ key: "ingress/shop/web/0", path: { type: "prefix", value: "/" }, backends }] },
       ],

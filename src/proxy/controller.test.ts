@@ -288,7 +288,8 @@ describe("the proxy controller", () => {
 
   test("`waitUntilDrained` stops waiting after five seconds or when aborted", async () => {
     const cluster = await startedCluster([ready("10.42.0.5")]);
-    const [waiting, aborted] = [cluster.startDrainWait("10.42.0.5"), cluster.startDrainWait("10.42.0.5")];
+    const waiting = cluster.startDrainWait("10.42.0.5");
+    const aborted = cluster.startDrainWait("10.42.0.5");
     await cluster.clock.advance(4900);
     expect([waiting.done, aborted.done]).toEqual([false, false]);
     aborted.abort();

@@ -290,7 +290,8 @@ class Controller implements ProxyController {
         this.#markReady();
       } catch (error) {
         if (this.#signal.aborted) return;
-        const [cause, previousFailureCount] = [describeError(error), this.#failures?.count ?? 0];
+        const cause = describeError(error);
+        const previousFailureCount = this.#failures?.count ?? 0;
         if (cause !== this.#failures?.cause)
           log.error("the proxy could not apply its state; retrying", { error: cause });
         this.#failures = { count: previousFailureCount + 1, cause };
@@ -310,7 +311,8 @@ class Controller implements ProxyController {
   }
 
   appliedRoutes(): AppliedRoutes | undefined {
-    const [state, translation] = [this.#appliedState, this.#appliedTranslation];
+    const state = this.#appliedState;
+    const translation = this.#appliedTranslation;
     if (state?.http === undefined || translation === undefined) return undefined;
     this.#appliedRoutes ??= { state, targets: this.#routes?.checkTargets(translation, state.http) ?? [] };
     return this.#appliedRoutes;

@@ -197,7 +197,8 @@ export class DomainChecker {
   ) {
     const { backend } = served;
     const visits = query.visits?.[`${domain.service?.namespace}/${domain.service?.name}`];
-    const [name, service] = [domainText(domain), `the service ${displayedServiceName(domain.service?.name ?? "")}`];
+    const name = domainText(domain);
+    const service = `the service ${displayedServiceName(domain.service?.name ?? "")}`;
     const candidate = query.candidate?.endpoints;
     const endpoints = candidate?.filter(({ backendKey }) => backendKey === backend.key) ?? backend.endpoints;
     const port = endpoints[0]?.port;

@@ -26,7 +26,8 @@ function plan({ annotations = { "wherry.io/ipv6": "true" }, spec, listener, host
     },
   ];
   // Safe casts: the plan reads no other fields.
-  const [service, pod] = [object as unknown as Observed<Service>, object as unknown as Observed<Pod>];
+  const service = object as unknown as Observed<Service>;
+  const pod = object as unknown as Observed<Pod>;
   const requests = ipv6Requests(listeners, { nodeIp: "192.0.2.1", service: () => service, pod: () => pod });
   const facts = { sockets: [], hasOwnRules: false, ...host };
   return planIpv6Ports(requests, facts, "10.42.0.0/16", admitted ?? (() => undefined));

@@ -19,7 +19,8 @@ export interface RequestCounts {
 }
 
 /** Each bucket is 19% wider than the one before. Stored series depend on these two values. */
-const [bucketsPerDoubling, shortestMs] = [4, 0.1];
+const bucketsPerDoubling = 4;
+const shortestMs = 0.1;
 
 export const durationBucketOf = (durationMs: number): number =>
   durationMs <= shortestMs ? 0 : Math.round(bucketsPerDoubling * Math.log2(durationMs / shortestMs));

@@ -19,7 +19,8 @@ export class RestrictedFrontendIndex {
 
   constructor(listeners: readonly Listener[], nodeAddresses: readonly string[], restrictedPodIps: ReadonlySet<string>) {
     this.#nodeAddresses = new Set(nodeAddresses);
-    const [addressesWithPorts, nodePorts]: [string[], number[]] = [[], []];
+    const addressesWithPorts: string[] = [];
+    const nodePorts: number[] = [];
     // The ingress proxy is an in-cluster client, so it reaches a listener's in-cluster endpoints. Catch-all listeners
     // are skipped, because they have no specific port.
     for (const {

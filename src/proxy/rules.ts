@@ -273,7 +273,8 @@ function portGrantChecker(service: Observed<Service>, options: RuleOptions): Por
   const grantedPorts = heldPortsOf(service);
   const loadBalancerIps = loadBalancerAddresses(service, options);
   return (address, port) => {
-    const [portText, isLoadBalancerIp] = [formatPort(port), loadBalancerIps.includes(address)];
+    const portText = formatPort(port);
+    const isLoadBalancerIp = loadBalancerIps.includes(address);
     if (isServerPort(portText, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
     // If the leader has recorded no grants for this Service yet, allow its load balancer IPs. Allow its external IPs
     // only if the cluster does not use grants yet, for example because the leader runs an earlier release. In that

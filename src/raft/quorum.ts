@@ -34,7 +34,9 @@ function majorityValue(voters: readonly MemberId[], getValue: (id: MemberId) => 
   if (b === undefined) return getValue(a);
   if (c === undefined) return Math.min(getValue(a), getValue(b));
   if (voters.length > 3) return voters.map(getValue).sort((x, y) => y - x)[Math.floor(voters.length / 2)] ?? 0;
-  const [x, y, z] = [getValue(a), getValue(b), getValue(c)];
+  const x = getValue(a);
+  const y = getValue(b);
+  const z = getValue(c);
   return Math.max(Math.min(x, y), Math.min(Math.max(x, y), z));
 }
 

@@ -56,7 +56,8 @@ async function lossesOf(storage: ObjectStorage, request: AdmissionRequest): Prom
   const turnsOff = kind.plural === "secrets" && isSavedAsOff(object) && !isSavedAsOff(old);
   if (!turnsOff && !isController(request) && !/^(pods|replicasets)$/.test(kind.plural)) return [];
   const { list, read, past } = await readApp(storage, request);
-  const [next, before] = [read(object), read(old)];
+  const next = read(object);
+  const before = read(old);
   if (!turnsOff && equalJson(next, before)) return [];
   const live = (await Promise.all(controllers.map(list))).flat().flatMap((one) => read(one) ?? []);
   // A workload that exists outranks what it once had.

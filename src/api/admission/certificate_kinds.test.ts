@@ -15,7 +15,8 @@ const selfSigned = async (name: string, isCa: boolean) => {
   const options = { name, keys, signingAlgorithm: algorithm, extensions };
   return `${(await x509.X509CertificateGenerator.createSelfSigned(options)).toString("pem")}\n`;
 };
-const [ca, leaf] = [await selfSigned("CN=ca", true), await selfSigned("CN=leaf", false)];
+const ca = await selfSigned("CN=ca", true);
+const leaf = await selfSigned("CN=leaf", false);
 
 const signerName = "example.com/signer";
 const clusterScope = { namespace: undefined };
@@ -88,7 +89,8 @@ describe("a ClusterTrustBundle", () => {
   });
 
   test("requires the attest permission on its signer, even for a label change", async () => {
-    const [name, spec] = ["example.com:signer:a", { signerName, trustBundle: ca }];
+    const name = "example.com:signer:a";
+    const spec = { signerName, trustBundle: ca };
     expect(await rejectionMessageOf(create(name, spec, user("writer")))).toContain("not permitted to attest");
     await create(name, spec);
     const patch = (metadata: Fields) =>
@@ -223,7 +225,8 @@ describe("a PodCertificateRequest", () => {
   });
 
   test("can be issued or denied only once, and only with the sign permission and a matching certificate", async () => {
-    const [created, other] = [await createRequest(), await createRequest()];
+    const created = await createRequest();
+    const other = await createRequest();
     const validStatus = await issuedStatus(created);
     expect(await rejectionMessageOf(updateStatus(created, validStatus, user("writer")))).toContain(
       'is not permitted to "sign"',

@@ -192,7 +192,8 @@ function ratioProblems(
 ): string[] {
   return [...parseQuantities(maxLimitRequestRatio)].flatMap(([name, bound]) => {
     const text = `${name} max limit to request ratio per ${type} is ${formatQuantity(bound)}`;
-    const [request, limit] = [requests.get(name), limits.get(name)];
+    const request = requests.get(name);
+    const limit = limits.get(name);
     if (!request?.nanos) return [`${text}, but no request is specified or request is 0`];
     if (!limit?.nanos) return [`${text}, but no limit is specified or limit is 0`];
     if (limit.nanos * 1_000_000_000n <= bound.nanos * request.nanos) return [];

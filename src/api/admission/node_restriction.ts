@@ -145,7 +145,8 @@ function nodeWriteProblem(
   { operation, object, old, identity }: AdmissionRequest,
 ): string | undefined {
   if (operation === "DELETE" || object === undefined) return undefined;
-  const [node, oldNode] = [object as Node, old as DeepReadonly<Node> | undefined];
+  const node = object as Node;
+  const oldNode = old as DeepReadonly<Node> | undefined;
   // A standard kubelet may not change its taints. A Wherry agent may change those that come from its --node-taint
   // flags, because it reapplies the flags at every start.
   const isTaintChangeAllowed = (previousNode: DeepReadonly<Node>) =>
@@ -169,6 +170,7 @@ function nodeWriteProblem(
 }
 
 function changedLabels(updated: KubeObject, oldNode: DeepReadonly<KubeObject> | undefined): string[] {
-  const [a, b] = [updated.metadata?.labels ?? {}, oldNode?.metadata?.labels ?? {}];
+  const a = updated.metadata?.labels ?? {};
+  const b = oldNode?.metadata?.labels ?? {};
   return [...new Set([...Object.keys(a), ...Object.keys(b)])].filter((key) => a[key] !== b[key]);
 }

@@ -10,7 +10,8 @@ import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from 
 
 function shortages(requests: Quantities, allocatable: Quantities): string[] {
   return ["cpu", "memory"].flatMap((name) => {
-    const [requested, available] = [requests.get(name), allocatable.get(name)];
+    const requested = requests.get(name);
+    const available = allocatable.get(name);
     if (requested === undefined || available === undefined || compareQuantities(requested, available) <= 0) return [];
     const amountOf = name === "cpu" ? milliValue : integerValue;
     return `${name}, requested: ${amountOf(requested)}, allocatable: ${amountOf(available)}`;

@@ -40,7 +40,8 @@ export class ClaimResize implements AdmissionPlugin {
     const { kind, operation, subresource, object, old } = request;
     if (kind.group !== "" || kind.plural !== "persistentvolumeclaims" || operation !== "UPDATE") return;
     if (subresource !== undefined || object === undefined || old === undefined) return;
-    const [oldSize, newSize] = [sizeOf(old), sizeOf(object)];
+    const oldSize = sizeOf(old);
+    const newSize = sizeOf(object);
     if (oldSize === undefined || newSize === undefined) return;
     if (compareQuantities(parseQuantity(newSize), parseQuantity(oldSize)) <= 0) return;
     if (!isRecord(old.status) || old.status.phase !== "Bound")

@@ -68,7 +68,8 @@ let caPem = "";
 let requestCount = 0;
 
 beforeAll(async () => {
-  const [ca, frontProxyCa] = [await pki.createCa("boats-ca", 1), await pki.createCa("front", 1)];
+  const ca = await pki.createCa("boats-ca", 1);
+  const frontProxyCa = await pki.createCa("front", 1);
   const dnsNames = ["boats.harbour.svc"];
   const serverCertificate = await pki.issue(ca, { commonName: "boats", dnsNames, usages: ["server"], validDays: 1 });
   credentials = await pki.issue(frontProxyCa, { commonName: "front-proxy-client", usages: ["client"], validDays: 1 });

@@ -14,7 +14,8 @@ function openAuditFile(disk: SimulatedDisk, clock: VirtualClock, overrides = {})
 }
 
 test("appends across restarts, rotates a full file, and prunes old files", async () => {
-  const [disk, clock] = [new SimulatedDisk({ random: new SeededRandom(1) }), new VirtualClock()];
+  const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+  const clock = new VirtualClock();
   let file = openAuditFile(disk, clock);
   file.write("one");
   file.write("two");

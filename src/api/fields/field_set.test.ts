@@ -27,7 +27,8 @@ describe("field sets behave like sets of paths:", () => {
   test("union, difference and intersection", () => {
     fc.assert(
       fc.property(arbitraryFieldSet, arbitraryFieldSet, (a, b) => {
-        const [left, right] = [paths(a), paths(b)];
+        const left = paths(a);
+        const right = paths(b);
         expect(paths(union(a, b))).toEqual([...new Set([...left, ...right])].sort());
         expect(paths(difference(a, b))).toEqual(left.filter((path) => !right.includes(path)));
         expect(paths(intersection(a, b))).toEqual(left.filter((path) => right.includes(path)));

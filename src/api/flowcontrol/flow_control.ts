@@ -126,7 +126,8 @@ export class FlowControl {
 
   #loadSchemas(): readonly ResolvedFlowSchema[] {
     const { flowSchemas, priorityLevels } = this.#options;
-    const [storedSchemas, storedLevels] = [flowSchemas(), priorityLevels()];
+    const storedSchemas = flowSchemas();
+    const storedLevels = priorityLevels();
     // Use the defaults until both FlowSchemas and priority levels have been stored. Otherwise a stored FlowSchema could
     // refer to a level that does not exist yet.
     const hasBothKinds = storedSchemas.length > 0 && storedLevels.length > 0;

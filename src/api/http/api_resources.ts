@@ -77,7 +77,8 @@ function compareVersions(a: string, b: string): number {
     if (!match) return [-1, 0, 0];
     return [match[2] === undefined ? 2 : match[2] === "beta" ? 1 : 0, Number(match[1]), Number(match[3] ?? 0)];
   };
-  const [left, right] = [rank(a), rank(b)];
+  const left = rank(a);
+  const right = rank(b);
   for (const [index, value] of left.entries()) {
     const difference = value - (right[index] ?? 0);
     if (difference !== 0) return difference;

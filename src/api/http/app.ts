@@ -155,7 +155,8 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     prettyPrint(context, discovery.resources("", context.req.param("version") ?? "")),
   );
   addGetRouteWithFreshKinds("/apis/:group/:version", async (context, identity) => {
-    const [group = "", version = ""] = [context.req.param("group"), context.req.param("version")];
+    const group = context.req.param("group") ?? "";
+    const version = context.req.param("version") ?? "";
     const extension = aggregator?.find(group, version);
     if (!extension || discovery.kindsOf(group, version))
       return prettyPrint(context, discovery.resources(group, version));

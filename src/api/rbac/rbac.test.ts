@@ -79,7 +79,8 @@ describe("a permission", () => {
     await cluster.create("roles", role("reader", readPods), { namespace: "shop" });
     await cluster.create("rolebindings", binding("jane", "Role", "reader", user("jane")), { namespace: "shop" });
     const put = (key: string, text: string) => {
-      const [type, value] = ["put" as const, new TextEncoder().encode(text)];
+      const type = "put" as const;
+      const value = new TextEncoder().encode(text);
       return cluster.store.txn({ compare: [], success: [{ type, key: keyBytes(key), value }], failure: [] });
     };
     const pod = {

@@ -296,7 +296,8 @@ describe("a kind with asynchronous conversion", () => {
 
 test("a MutatingAdmissionPolicy created as v1 is stored as v1beta1, so that older releases can read it", async () => {
   const cluster = await TestCluster.started();
-  const [group, plural] = ["admissionregistration.k8s.io", "mutatingadmissionpolicies"];
+  const group = "admissionregistration.k8s.io";
+  const plural = "mutatingadmissionpolicies";
   const create = (expression: string) => {
     const resourceRules = [{ operations: ["CREATE"], apiGroups: [""], apiVersions: ["v1"], resources: ["configmaps"] }];
     const mutations = [{ patchType: "ApplyConfiguration", applyConfiguration: { expression } }];

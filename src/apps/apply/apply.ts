@@ -206,7 +206,9 @@ export async function applyPlan(
       for (const note of codedNotes) if (note.code !== "DataAtRisk") await context.report(note);
     }
     const allErrors = [...errors, ...untouched.errors];
-    const [isOk, isComplete, trial] = [allErrors.length === 0, errors.length === 0, recorder?.trial];
+    const isOk = allErrors.length === 0;
+    const isComplete = errors.length === 0;
+    const trial = recorder?.trial;
     const release = await recorder?.finish(isComplete ? "deployed" : "failed");
     return { isOk, isComplete, hasConversionFailed, errors: allErrors, preview, record, trial, release };
   } catch (error) {

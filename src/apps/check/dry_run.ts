@@ -205,7 +205,11 @@ class DryRun {
     };
     const writes = steps.filter((step) => decisions.get(step)?.action !== "unchanged");
     return {
-      ...{ observed, plan, preview, decisions, unconfirmed },
+      observed,
+      plan,
+      preview,
+      decisions,
+      unconfirmed,
       fills: outside.fills,
       isComposeProject: project !== undefined,
       isNoOp: writes.length === 0,

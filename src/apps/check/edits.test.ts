@@ -61,7 +61,8 @@ test("a large change is cut short", () => {
 
 test("a removed domain that a variable still serves names the variable", () => {
   const variables = { SERVICE_URL_WEB: "https://a.test" };
-  const [before, after] = [definition({}, { host: "a.test", variables }), definition({}, { variables })];
+  const before = definition({}, { host: "a.test", variables });
+  const after = definition({}, { variables });
   expect(keptDomainNotes(before, after, ["a.test"])[0]?.text).toContain("because the variable SERVICE_URL_WEB sets it");
   expect([keptDomainNotes(before, after, []), keptDomainNotes(before, before, ["a.test"])]).toEqual([[], []]);
 });

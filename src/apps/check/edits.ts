@@ -13,7 +13,9 @@ import { flagWords, settingTable } from "../model/settings/table.ts";
 import { volumeText } from "../model/settings/volume_text.ts";
 import type { Edit } from "../plan/facts/preview_types.ts";
 
-const [maxFilesWithLines, maxLines, maxLineLength] = [20, 200, 500];
+const maxFilesWithLines = 20;
+const maxLines = 200;
+const maxLineLength = 500;
 
 /** Lists the changed settings, and then the changed files. */
 export function editsOf(before: AppDefinition, after: AppDefinition): Edit[] {
@@ -33,7 +35,8 @@ export function editsOf(before: AppDefinition, after: AppDefinition): Edit[] {
   const files = paths
     .filter((path) => contentOf(old?.get(path)) !== contentOf(wanted?.get(path)))
     .map((path, index): Edit => {
-      const [from, to] = [old?.get(path), wanted?.get(path)];
+      const from = old?.get(path);
+      const to = wanted?.get(path);
       const action = from === undefined ? "added" : to === undefined ? "removed" : "changed";
       const name = path.slice(path.lastIndexOf("/") + 1);
       const isEnvFile = /(^|\.)env($|\.)/.test(name) || envFiles.includes(name);

@@ -38,7 +38,8 @@ export async function preview(context: DeployContext, bundle: Bundle, options: P
 
 /** Adds the changed lines and more notes, for a person to read. Not if the caller may not read the newest release. */
 export async function withEdits(api: RestClient, bundle: Bundle, result: Preview): Promise<Preview> {
-  const [id, { definition }] = [deploymentIdOf(bundle), bundle];
+  const id = deploymentIdOf(bundle);
+  const { definition } = bundle;
   const [current, data] = await Promise.all([
     id && definition && readDefinition(api, id),
     askForData(api, appOf(bundle), 250),

@@ -87,7 +87,9 @@ export async function dockerfileProject(app: DockerfileApp): Promise<Project> {
   const source = { path: posix.join(dockerfile.path, "../compose.yaml"), text: JSON.stringify(file) };
   const project = await readProject([source], {
     environment: { ...variables, COMPOSE_PROJECT_NAME: file.name },
-    ...{ profiles: [], envFiles: [], files: { readText: async () => undefined } },
+    profiles: [],
+    envFiles: [],
+    files: { readText: async () => undefined },
   });
   return { ...project, dockerfile, environment: variables, isCoolify: false, notes: notesOn(app) };
 }
@@ -143,7 +145,10 @@ export function dockerfileComposeFile(app: DockerfileApp) {
     ...(image === undefined ? { build } : { image }),
     ...runSettings(app, "web", webCommandOf(app, processes)),
     expose: port === undefined ? [] : [port],
-    ...{ environment: environmentFor("web"), ...volumes, ...afterDatabases, ...afterRelease },
+    environment: environmentFor("web"),
+    ...volumes,
+    ...afterDatabases,
+    ...afterRelease,
     ...(schedules && { [schedulesKey]: escaped(schedules) }),
   };
   const release = releaseCommand && {
@@ -154,7 +159,9 @@ export function dockerfileComposeFile(app: DockerfileApp) {
       [releaseCommandAnnotation]: "true",
       ...(app.releaseTimeout && { [releaseTimeoutAnnotation]: app.releaseTimeout }),
     },
-    ...{ environment: environmentFor(releaseService), ...afterDatabases, ...sameVolumes },
+    environment: environmentFor(releaseService),
+    ...afterDatabases,
+    ...sameVolumes,
   };
   const workers = [...processes]
     .filter(([service]) => service !== "web" && service !== releaseService)

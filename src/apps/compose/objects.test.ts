@@ -277,7 +277,8 @@ services:
 `;
   const convert = (password: string) =>
     convertFile(text, { files: { "/app/.env": `PASSWORD=${password}`, "/app/db.env": "A=hidden" } });
-  const [one, other] = [await convert("swordfish"), await convert("marlin")];
+  const one = await convert("swordfish");
+  const other = await convert("marlin");
   expect(JSON.stringify(one.find("Deployment", "db"))).not.toMatch(/swordfish|hidden/);
   expect(one.container("db").env).toContainEqual({ name: "PLAIN", value: "visible" });
   expect(one.container("db").args).toEqual(["run", "$(WHERRY_SECRET_1)"]);

@@ -270,7 +270,8 @@ function prepareTrial(
   applied: readonly ObjectEvent[],
 ) {
   const { bundle } = plan.inputs;
-  const [detached, ended] = [new AbortController(), Promise.withResolvers<void>()];
+  const detached = new AbortController();
+  const ended = Promise.withResolvers<void>();
   let isApplied = false;
   const end = (isComplete: boolean) => {
     isApplied = isComplete;

@@ -282,8 +282,12 @@ test.each([
 ])("the .gitignore files above %s apply unless they ignore all of it", async (directory, kept) => {
   const files = treeBuildFiles(
     treeOf({
-      ...{ "/.gitignore": "*.js", "/repo/.git/HEAD": "", "/repo/.gitignore": "*.log\ndist/*\n/apps/web/drafts" },
-      ...{ "/repo/apps/.gitignore": "web/b.js", "/repo/dist/a.js": "", "/repo/dist/a.log": "" },
+      "/.gitignore": "*.js",
+      "/repo/.git/HEAD": "",
+      "/repo/.gitignore": "*.log\ndist/*\n/apps/web/drafts",
+      "/repo/apps/.gitignore": "web/b.js",
+      "/repo/dist/a.js": "",
+      "/repo/dist/a.log": "",
       ...Object.fromEntries(
         ["a.js", "b.js", "a.log", "keep.log", "drafts/a", "venv/a"].map((name) => [`/repo/apps/web/${name}`, ""]),
       ),

@@ -120,7 +120,8 @@ async function readAsDeployed<Read extends ReadResult>(
   given: ReadChoices,
   first?: Read,
 ): Promise<Read> {
-  let [choices, read] = [given, first ?? (await source.read(given))];
+  let choices = given;
+  let read = first ?? (await source.read(given));
   const { project: name, inactiveGuests = [] } = read;
   if (name === undefined) return read;
   const project = () => findProject(api, source, name);

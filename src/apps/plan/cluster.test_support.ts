@@ -144,7 +144,8 @@ export class Cluster {
       if (step.type === "delete") this.objects.delete(path);
       if (step.type !== "apply") continue;
       const status = fieldOf(object, "spec", "type") === "LoadBalancer" ? { loadBalancer: { ingress: [{}] } } : {};
-      const [applied, live] = [withLastApplied(object), this.objects.get(path)];
+      const applied = withLastApplied(object);
+      const live = this.objects.get(path);
       const annotations = {
         ...Object.fromEntries(
           Object.entries(manualAnnotationsOf(live)).filter(([key]) => key.startsWith("wherry.io/")),

@@ -11,7 +11,9 @@ import { newNotes } from "./new_notes.ts";
 const app = (fields = ""): AppVersion => ({
   services: `web: {image: app, restart: always, read_only: true, ${fields}}`,
 });
-const [plain, withLogging, withTwoKeys] = [app(), app("logging: {}"), app("logging: {}, cpuset: '1'")];
+const plain = app();
+const withLogging = app("logging: {}");
+const withTwoKeys = app("logging: {}, cpuset: '1'");
 
 test.each<[string, AppVersion[], string[]]>([
   ["at the first deploy", [withLogging], ["logging"]],

@@ -65,7 +65,8 @@ function objectsAfter(comparison: Comparison, orphans: readonly LiveObject[], de
   const { observed, bundle, manifestsToApply, liveOf } = comparison;
   const recorded = new Map(observed.record?.objects.map((one) => [keyOf(one), one]));
   const applied = manifestsToApply.map((manifest): RecordedObject => {
-    const [live, entry] = [liveOf(manifest), recorded.get(targetKey(manifest))];
+    const live = liveOf(manifest);
+    const entry = recorded.get(targetKey(manifest));
     const previousOwner = live && displacedDeployment(comparison, manifest, live);
     return {
       ...refOf(manifest),

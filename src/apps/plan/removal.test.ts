@@ -158,7 +158,9 @@ describe("removing a project", () => {
   });
 
   const bind = (backing: Mount["backing"]): Mount => ({
-    ...{ path: "/data", isWritable: true, backing },
+    path: "/data",
+    isWritable: true,
+    backing,
     identity: { type: "path", source: "./data" },
   });
 
@@ -331,7 +333,8 @@ describe("pruning during an update", () => {
 });
 
 test("deleting an app keeps a Service and an Ingress that also route to another app", () => {
-  const [a, b] = [workload("a", { labels: {} }), workload("b", { labels: {} })];
+  const a = workload("a", { labels: {} });
+  const b = workload("b", { labels: {} });
   const canary = liveObject("Deployment", "canary", { labels: {}, spec: b.object.spec });
   const routes = [ingress("both", ["a", "b"], {}), ingress("only-a", ["a"], {}), ingress("only-b", ["b"], {})];
   const objects = [a, b, canary, service("a", "a", undefined, {}), service("b", "b", undefined, {}), ...routes];

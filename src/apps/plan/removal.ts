@@ -241,7 +241,8 @@ function savedFilesSecrets(
 }
 
 function claimsToDelete(scope: Scope): Selection {
-  const [deleted, kept]: [LiveObject[], KeptObject[]] = [[], []];
+  const deleted: LiveObject[] = [];
+  const kept: KeptObject[] = [];
   for (const claim of ofKinds(scope.objects, "PersistentVolumeClaim").filter((one) => isClaimInScope(scope, one))) {
     const why = reasonToKeepClaim(scope, claim);
     if (why === undefined) deleted.push(claim);

@@ -80,7 +80,8 @@ const setAllowList = (range: string) => (cluster: Cluster) => {
     if (kind === "Ingress")
       Object.assign(metadata?.annotations ?? {}, { "nginx.ingress.kubernetes.io/allowlist-source-range": range });
 };
-const [restrict, open] = [setAllowList("10.0.0.0/8"), setAllowList("")];
+const restrict = setAllowList("10.0.0.0/8");
+const open = setAllowList("");
 const shop = manifests(ingress("a", "shop.test"));
 
 test.each<[string, ScenarioStep[], string[]]>([

@@ -29,7 +29,9 @@ const StoredRepository = z.object({
 type StoredRepository = z.infer<typeof StoredRepository>;
 
 export const repositoryNamespace = "kube-system";
-const [secretType, secretPrefix, secretKey] = ["wherry.io/template-repository", "wherry-templates-", "content.json.gz"];
+const secretType = "wherry.io/template-repository";
+const secretPrefix = "wherry-templates-";
+const secretKey = "content.json.gz";
 /** A Secret holds 1 MiB. */
 const maxStoredBytes = 900_000;
 const secretPath = (name: string) => resourcePath(secretKind, repositoryNamespace, secretPrefix + name);
@@ -99,7 +101,11 @@ async function fetchRepository(
 ): Promise<StoredRepository> {
   const remote = { url, credentials };
   return git.fetch(remote, await git.resolve(remote, ref || undefined, signal), signal, async (fetched) => ({
-    ...{ url, ref, credentials, commit: fetched.commit.id, fetchedAt: rfc3339(clock.now()) },
+    url,
+    ref,
+    credentials,
+    commit: fetched.commit.id,
+    fetchedAt: rfc3339(clock.now()),
     templates: await readTemplates(fetched),
   }));
 }

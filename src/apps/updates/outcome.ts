@@ -11,7 +11,9 @@ export type Outcome =
   | { readonly type: "updated"; readonly images: readonly NewImage[]; readonly notes: readonly string[] }
   | { readonly type: "failed"; readonly failure: Failure; readonly logLines: readonly string[] };
 
-const [maxTried, maxNotes, maxTextLength] = [50, 3, 600];
+const maxTried = 50;
+const maxNotes = 3;
+const maxTextLength = 600;
 const shorten = (text: string) => text.slice(0, maxTextLength);
 
 /** `offered` are the images that the registries have in place of the app's. Undefined if they were not asked. */
@@ -23,7 +25,9 @@ export function entryAfter(
 ): Partial<AppUpdates> {
   const isOffered = (id: string) => offered?.some((one) => one.id === id) ?? true;
   const common = {
-    ...{ dueAfter: at, running: undefined, obstacle: undefined },
+    dueAfter: at,
+    running: undefined,
+    obstacle: undefined,
     ...(offered && { checkedAt: at }),
     failure: before.failure?.images.some(({ id }) => isOffered(id)) ? before.failure : undefined,
   };

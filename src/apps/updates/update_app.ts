@@ -33,7 +33,8 @@ export type UpdateContext = DeployContext & { readonly unattended: NonNullable<D
 type Running = NonNullable<AppUpdates["running"]>;
 
 const via = "auto-update";
-const [maxAttempts, maxUnchecked] = [3, 20];
+const maxAttempts = 3;
+const maxUnchecked = 20;
 /** An unfinished release that is older has been abandoned. */
 const maxDeployMs = 30 * 60_000;
 const trialLimits = { timeoutMs: unattendedTimeoutMs, rollsBack: true };
@@ -41,7 +42,8 @@ const trialLimits = { timeoutMs: unattendedTimeoutMs, rollsBack: true };
 /** Stores the outcome. If it throws, the next call continues the update. */
 export async function updateApp(context: UpdateContext, id: DeploymentId): Promise<Outcome["type"]> {
   const { forkApi } = context.unattended;
-  const [entry, record] = [await readUpdates(forkApi, id), await readRecord(forkApi, id)];
+  const entry = await readUpdates(forkApi, id);
+  const record = await readRecord(forkApi, id);
   if (entry === undefined || record === undefined) {
     await writeUpdates(forkApi, id, { schedule: undefined, running: undefined, allowEgress: undefined });
     return "idle";
@@ -71,7 +73,8 @@ const newImageOf = ({ image, next }: ImageChange): NewImage => ({ tag: image, id
 
 /** The plan would refuse such an image, and with it the updates of the other services. */
 function whyHeldBack({ service, image, current, next }: ImageChange): string | undefined {
-  const [from, to] = [current?.postgres, next.postgres];
+  const from = current?.postgres;
+  const to = next.postgres;
   if (!from || !to || (from.major === to.major && from.distribution === to.distribution)) return undefined;
   const pinned = pinnedImage(image, from) ?? `a tag for PostgreSQL ${from.major} on ${from.distribution}`;
   return `${image} is now PostgreSQL ${to.major} on ${to.distribution}, which ${service} gets only from a deploy with --pull. To get the fixes of its current version, use ${pinned}`;
@@ -171,10 +174,8 @@ class Update {
     const follow = (release: number | undefined) => this.#follow({ id: this.#id, release, objects, ...trialLimits });
     if (current.outcome !== "unfinished") return this.#conclude(await follow(current.number));
     if (isAutomatic) {
-      const [origin, options] = [
-        { via, isAutomatic },
-        { undoesFailedRelease: true, isAutomaticRollback: true },
-      ] as const;
+      const origin = { via, isAutomatic } as const;
+      const options = { undoesFailedRelease: true, isAutomaticRollback: true } as const;
       return this.#conclude(await follow((await applyRollback(this.#context, base, origin, options)).release));
     }
     const review = async () =>
@@ -224,7 +225,8 @@ class Update {
     current: Release | undefined,
     { message: text, logLines, undoCommand }: Omit<Extract<Conclusion, { outcome: "failed" }>, "outcome">,
   ): Outcome {
-    const [images, release] = [this.#running?.images ?? [], current?.number ?? 0];
+    const images = this.#running?.images ?? [];
+    const release = current?.number ?? 0;
     return { type: "failed", logLines, failure: { images, text, production, release, undoCommand } };
   }
 

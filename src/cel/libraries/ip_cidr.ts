@@ -69,7 +69,8 @@ function parseOctets(text: string): Uint8Array | undefined {
   });
   const [head = "", tail] = withoutDottedQuad.split("::");
   const groupsOf = (part: string) => (part === "" ? [] : part.split(":").map((group) => Number.parseInt(group, 16)));
-  const [before, after] = [groupsOf(head), groupsOf(tail ?? "")];
+  const before = groupsOf(head);
+  const after = groupsOf(tail ?? "");
   const groups = [...before, ...new Array<number>(8 - before.length - after.length).fill(0), ...after];
   const octets = Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 255]));
   const isIpv4Mapped = groups.slice(0, 5).every((group) => group === 0) && groups[5] === 0xffff;

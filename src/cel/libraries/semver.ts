@@ -52,7 +52,8 @@ function compareVersions(a: VersionValue, b: VersionValue): number {
     const other = b.prerelease[at];
     if (other === undefined) return 1;
     if (part === other) continue;
-    const [isLeftNumeric, isRightNumeric] = [/^\d+$/.test(part), /^\d+$/.test(other)];
+    const isLeftNumeric = /^\d+$/.test(part);
+    const isRightNumeric = /^\d+$/.test(other);
     if (isLeftNumeric && isRightNumeric) return BigInt(part) < BigInt(other) ? -1 : 1;
     if (isLeftNumeric !== isRightNumeric) return isLeftNumeric ? -1 : 1;
     return part < other ? -1 : 1;

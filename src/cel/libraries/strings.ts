@@ -87,7 +87,8 @@ const space = /[\s\x85]/;
 
 /** Trims whitespace. Uses loops, because a regex for trailing spaces takes quadratic time on long strings. */
 function trimSpace(text: string): string {
-  let [from, to] = [0, text.length];
+  let from = 0;
+  let to = text.length;
   while (from < to && space.test(text.charAt(from))) from++;
   while (to > from && space.test(text.charAt(to - 1))) to--;
   return text.slice(from, to);

@@ -41,7 +41,8 @@ async function appsIn(api: RestClient, namespace: string | undefined): Promise<A
   if (workloads === undefined && records.length === 0) return undefined;
   const unlisted = new Map<string, DeploymentId>();
   for (const { metadata } of workloads?.items ?? []) {
-    const [name, namespace = ""] = [metadata?.labels?.[composeProjectLabel], metadata?.namespace];
+    const name = metadata?.labels?.[composeProjectLabel];
+    const namespace = metadata?.namespace ?? "";
     if (name && !records.some(({ id }) => id.namespace === namespace && objectName(id.name) === objectName(name)))
       unlisted.set(`${namespace}/${name}`, { type: "compose", name, namespace });
   }

@@ -42,7 +42,8 @@ export async function listServices(cli: Cli, { id, record }: App): Promise<AppSe
     return (record?.objects ?? [])
       .filter(({ kind }) => /^(Deployment|StatefulSet|DaemonSet|Job|CronJob|Pod)$/.test(kind))
       .map(({ apiVersion, kind, name, namespace = id.namespace }) => ({
-        ...{ name, namespace },
+        name,
+        namespace,
         workload: { apiVersion, kind, name },
       }));
   return (await listObjects(cli, id, [...workloadKinds, cronJobKind]))
@@ -92,7 +93,8 @@ async function servicesWithVolumes(cli: Cli, { id, record }: App): Promise<AppSe
     ...(record?.services ?? []).flatMap(({ name, workload, mounts }) => (mounts.length > 0 ? { name, workload } : [])),
     ...claims.flatMap(({ object }) => imageVolumeOf(object)?.service ?? []).map((name) => ({ name, workload: name })),
   ].map(({ name, workload }) => ({
-    ...{ name, namespace: id.namespace },
+    name,
+    namespace: id.namespace,
     workload: { apiVersion: "apps/v1", kind: "Deployment", name: workload },
   }));
 }

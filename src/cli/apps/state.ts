@@ -66,7 +66,11 @@ async function stateOf(cli: Cli, app: App & Partial<Selection>, reports: readonl
   ];
   const wasDeployed = releases.length === 0 || appliedReleases(releases).length > 0;
   return {
-    ...{ id, record, workloads, allWorkloads: all, releases },
+    id,
+    record,
+    workloads,
+    allWorkloads: all,
+    releases,
     health: workloads.length > 0 ? appStateOf(workloads) : wasDeployed ? "removed" : "not deployed",
     urls: urlsOfIngresses(workloads.flatMap(({ ingresses }) => ingresses)),
     findings: reports.flatMap(({ findings }) => findings).filter(({ about = "" }) => subjects.includes(about)),
@@ -99,7 +103,11 @@ export function stateToJson(state: AppState) {
   const { id, health, urls, workloads, findings, continuousBackups } = state;
   const release = currentRelease(state);
   return {
-    ...{ name: id.name, namespace: id.namespace, health, urls, source: sourceNameOf(state) },
+    name: id.name,
+    namespace: id.namespace,
+    health,
+    urls,
+    source: sourceNameOf(state),
     release: release && {
       number: release.number,
       outcome: release.outcome,
@@ -107,7 +115,11 @@ export function stateToJson(state: AppState) {
       user: release.user,
     },
     services: workloads.map(({ name, status: { state: health, ready, wanted, reason } }) => ({
-      ...{ name, health, ready, wanted, reason },
+      name,
+      health,
+      ready,
+      wanted,
+      reason,
     })),
     problems: findings,
     ...(continuousBackups.length > 0 && { continuousBackups }),

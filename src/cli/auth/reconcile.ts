@@ -121,7 +121,8 @@ const goList = (list: readonly string[] = []) => `[${list.join(" ")}]`;
 
 /** Formats a rule as Go prints the struct, to match kubectl. */
 function ruleText({ verbs, apiGroups, resources, resourceNames, nonResourceURLs }: Rule | PolicyRule): string {
-  const [groups, names] = [goList(apiGroups), goList(resourceNames)];
+  const groups = goList(apiGroups);
+  const names = goList(resourceNames);
   return `{Verbs:${goList(verbs)} APIGroups:${groups} Resources:${goList(resources)} ResourceNames:${names} NonResourceURLs:${goList(nonResourceURLs)}}`;
 }
 

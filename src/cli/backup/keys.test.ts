@@ -2,7 +2,8 @@ import { expect, test } from "bun:test";
 import { lowerWorkFactorOnSmallHost } from "./keys.ts";
 
 test("lowers the scrypt work factor only if a passphrase is used and the host has little memory", async () => {
-  const [passphrase, key] = [{ passphrase: "correct horse" }, { recipients: ["age1example"] }];
+  const passphrase = { passphrase: "correct horse" };
+  const key = { recipients: ["age1example"] };
   const warnings: string[] = [];
   const warn = async (line: string) => void warnings.push(line);
   expect(await lowerWorkFactorOnSmallHost(passphrase, 4e9, warn)).toEqual(passphrase);

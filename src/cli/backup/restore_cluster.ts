@@ -95,10 +95,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   for (const { id, node = "", path: mounted = "" } of readOnly)
     if (mappedNode(nodeMap, node) === undefined && (await hasData(cli, mounted)))
       chosen.paths = chosen.paths.filter((each) => each.id !== id);
-  const [volumes, paths] = [
-    await withSizes(resticRepository, chosen.volumes),
-    await withSizes(resticRepository, chosen.paths),
-  ];
+  const volumes = await withSizes(resticRepository, chosen.volumes);
+  const paths = await withSizes(resticRepository, chosen.paths);
   const forks = forksOf(inventoryInput);
   const savedObjects = objectsOutside(forks, cli, backup, revision);
   const images = markRollbackImages(contents.images(imageUsagePredicate(() => savedObjects)), savedObjects);
@@ -283,7 +281,8 @@ async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string, imageByt
     if (isRestoredHere(plan, oldNode) && !(await hasData(cli, path))) await check(`the ${title} needs`, path, bytes);
   if (imageBytes === 0) return;
   // Only a warning, because images share layers, and Docker may have them already or keep them on another disk.
-  const [needed, free] = [spaceNeeded(totalBytes(localVolumes) + imageBytes), await files.freeBytes(storageDirectory)];
+  const needed = spaceNeeded(totalBytes(localVolumes) + imageBytes);
+  const free = await files.freeBytes(storageDirectory);
   if (free < needed)
     await cli.warn(
       `WARNING: the volumes and images need about ${formatBytes(needed)}, and ${storageDirectory} has ${formatBytes(free)} free. If Docker uses the same disk, make room before the server starts`,

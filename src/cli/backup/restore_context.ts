@@ -19,7 +19,8 @@ export async function createRestoreContext(cli: Cli): Promise<RestoreContext> {
     formatError,
     onInterrupt: cli.env.onInterrupt,
     progress(label) {
-      let [lastPrintedMs, isLineVisible] = [0, false];
+      let lastPrintedMs = 0;
+      let isLineVisible = false;
       return {
         show(progress) {
           const line = `${label}: ${describeProgress(progress)}`;

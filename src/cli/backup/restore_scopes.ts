@@ -96,7 +96,8 @@ export async function restoreVolumes({
   show,
 }: Restore): Promise<boolean> {
   if (data === undefined) throw noDataError(source);
-  const [{ backup }, { revision }] = [source, flags];
+  const { backup } = source;
+  const { revision } = flags;
   const origin = await readBackupOrigin(context.client, backup);
   const request = { ...flags, namespace, claim: flags.volume };
   const plan = await planDataRestore(context, data, request, origin.otherClusterUid).catch((error: unknown) => {

@@ -201,7 +201,9 @@ class Archives implements ArchiveReader {
   }
 
   async readRestoreSource(name: string): Promise<RestoreSource> {
-    const [cli, to, destination] = [this.#cli, this.#location, this.#destination];
+    const cli = this.#cli;
+    const to = this.#location;
+    const destination = this.#destination;
     const { backup, decryption } = await this.#read(name);
     if (!this.#flags.volumes) return { path: this.#pathOf(name), backup, repository: undefined };
     const s3 = isBucket(to) ? (this.#flags.schedule?.s3 ?? (await s3AccessOf(cli))) : undefined;

@@ -47,7 +47,8 @@ export async function verifyVolumes(
   if (hasVolumeData === false)
     return reportNoVolumeData(cli, "note: this backup has only the cluster's objects, and no volume data");
   const path = resolveLocation(cli, file);
-  const [backupDirectory, backupName] = [directoryOf(path), baseName(path)];
+  const backupDirectory = directoryOf(path);
+  const backupName = baseName(path);
   const destination = await openDestination(cli, backupDirectory);
   const missingFileError = (name: string, advice: string) =>
     new BackupError(

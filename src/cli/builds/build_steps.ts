@@ -7,7 +7,8 @@ interface Step {
   state: "running" | "done" | "cached" | "failed";
 }
 
-const [maxOutputLines, maxTitleLength] = [500, 70];
+const maxOutputLines = 500;
+const maxTitleLength = 70;
 /** A step of BuildKit's own, or a FROM, is listed only if it takes this long. */
 const minListedSeconds = 3;
 

@@ -32,7 +32,8 @@ export async function showBuildEvent(cli: Cli, event: BuildEvent, context: Packe
 }
 
 /** How long a build may print nothing if it has no terminal, on which a line shows its progress. */
-const [tickMs, maxSilenceMs] = [1000, 15_000];
+const tickMs = 1000;
+const maxSilenceMs = 15_000;
 
 /** Runs a deploy's builds. Prints a line for each step and the output of one that fails, or else the whole log. */
 export async function showBuilds<T>(
@@ -46,7 +47,8 @@ export async function showBuilds<T>(
     });
   const { clock, terminal } = cli.env;
   let current: { readonly service: string; readonly steps: BuildSteps } | undefined;
-  let [printedAtMs, isUploading] = [clock.monotonicMs(), false];
+  let printedAtMs = clock.monotonicMs();
+  let isUploading = false;
   const print = async (lines: readonly string[] = []) => {
     if (lines.length === 0) return;
     printedAtMs = clock.monotonicMs();

@@ -11,7 +11,8 @@ const seriesOf = (version: string) => releaseOf(version)?.replace(/\.\d+$/, "");
 
 /** Undefined if the versions fit, or if one of them is unknown. */
 export function versionWarning(client: string, server: string): string | undefined {
-  const [own, other] = [seriesOf(client), seriesOf(server)];
+  const own = seriesOf(client);
+  const other = seriesOf(server);
   if (own === undefined || other === undefined || own === other) return undefined;
   const start = (age: string) =>
     `the server (Wherry ${releaseOf(server)}) is too ${age} for this client (${releaseOf(client)}), so commands may fail or deploy differently`;

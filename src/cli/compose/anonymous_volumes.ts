@@ -22,7 +22,11 @@ export async function planAnonymousVolumeRenewal(
 ): Promise<RemovalRequest | undefined> {
   const existingWorkloads = await listObjects(cli, target, workloadKinds);
   const requestFor = (workloadNames: readonly string[]): RemovalRequest => ({
-    ...{ namespace: target.namespace, project: target.name, volumes: true, onlyToTrash: true, allow },
+    namespace: target.namespace,
+    project: target.name,
+    volumes: true,
+    onlyToTrash: true,
+    allow,
     // Keep the workloads' Services, ConfigMaps and similar objects, because the workloads are re-created right away.
     keepsServicesAndConfig: true,
     workloads: [...existingWorkloads, ...workloads].filter(({ name }) => workloadNames.includes(name)).map(refOf),

@@ -34,7 +34,8 @@ export async function runAttached<T>(
   const previouslyStoppedIds = (await listContainers(cli, target))
     .filter(({ state }) => state !== "running")
     .map(({ id }) => id);
-  const [interrupt, cancellation] = [new AbortController(), new AbortController()];
+  const interrupt = new AbortController();
+  const cancellation = new AbortController();
   // Remove the handler on the first signal, so that a second Ctrl-C exits immediately.
   const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM"], () => {
     stopListening?.();

@@ -28,7 +28,8 @@ export type Row = ReturnType<typeof containerRow>;
 
 export function dockerDuration(ms: number): string {
   const seconds = Math.floor(ms / 1000);
-  const [minutes, hours] = [Math.floor(seconds / 60), Math.round(seconds / 3600)];
+  const minutes = Math.floor(seconds / 60);
+  const hours = Math.round(seconds / 3600);
   if (seconds < 1) return "Less than a second";
   if (seconds < 60) return seconds === 1 ? "1 second" : `${seconds} seconds`;
   if (minutes < 60) return minutes === 1 ? "About a minute" : `${minutes} minutes`;
@@ -117,7 +118,14 @@ export function rowsForServicesWithoutPods(
       const hasExited = isStopped(object) || isFinished(object);
       return serviceNamesIn(object).map(
         (name): Row => ({
-          ...{ Command: '""', CreatedAt: "", ExitCode: 0, Health: "", ID: "", Node: "", Ports: "", Publishers: [] },
+          Command: '""',
+          CreatedAt: "",
+          ExitCode: 0,
+          Health: "",
+          ID: "",
+          Node: "",
+          Ports: "",
+          Publishers: [],
           Image: containersIn(object).find((entry) => entry.name === name)?.image ?? "",
           Name: workload.name,
           Names: workload.name,

@@ -172,7 +172,10 @@ export async function readDefinition(
   const variables = { ...settings?.variables, ...generated };
   const read = (name: string | undefined, choices: ProjectChoices) =>
     readAppProject({ ...options, sources, files: { readText } }, name, {
-      ...{ ...settings, variables, images: saved?.images, earlier: saved?.earlier },
+      ...settings,
+      variables,
+      images: saved?.images,
+      earlier: saved?.earlier,
       ...choices,
     });
 
@@ -186,7 +189,16 @@ export async function readDefinition(
     };
     const paths = sources.map(({ path }) => path);
     return {
-      ...{ name, givenName, overriddenName, paths, fullProject, enabledProject, generated, settings, saved, readTexts },
+      name,
+      givenName,
+      overriddenName,
+      paths,
+      fullProject,
+      enabledProject,
+      generated,
+      settings,
+      saved,
+      readTexts,
       ignoresDotEnv: (envFiles !== undefined && !dockerfileApp) || undefined,
       givenEnvFiles: options.envFiles,
       root: dockerfileApp?.root,

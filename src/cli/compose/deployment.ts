@@ -117,7 +117,9 @@ export async function loadServices(
     // The Compose commands change no setting.
     isRemoved: (variable) => flags?.removedVariables.includes(variable) ?? true,
     generated: { values: definition.generated },
-    ...{ namespace, isSaved: saved !== undefined, owner: saved?.owner },
+    namespace,
+    isSaved: saved !== undefined,
+    owner: saved?.owner,
   });
   const { converted, images } = app.read;
   const bundle = { ...(await app.bundleWith()).bundle, requestedSettings: flags && settings };

@@ -9,58 +9,46 @@ import { byteCount, durationSeconds } from "../../apps/compose/syntax/units.ts";
 import { canonicalJson } from "../../lib/json/fields.ts";
 import { dockerName } from "./canonical_form.ts";
 
-const [optionalString, optionalNumber, optionalBoolean] = [
-  z.string().nullish(),
-  z.number().nullish(),
-  z.boolean().nullish(),
-];
+const optionalString = z.string().nullish();
+const optionalNumber = z.number().nullish();
+const optionalBoolean = z.boolean().nullish();
 const optionalStrings = z.array(z.string()).nullish();
 const optionalMap = z.record(z.string(), z.string()).nullish();
 
 /** The `Config` section of Docker's inspect output. Images and containers both have this section. */
 export const DockerConfig = z.object({
-  ...{
-    Env: optionalStrings,
-    Labels: optionalMap,
-    Cmd: optionalStrings,
-    Entrypoint: optionalStrings,
-    User: optionalString,
-    WorkingDir: optionalString,
-    Hostname: optionalString,
-  },
-  ...{
-    StopSignal: optionalString,
-    StopTimeout: optionalNumber,
-    Healthcheck: z.object({ Test: optionalStrings }).nullish(),
-  },
+  Env: optionalStrings,
+  Labels: optionalMap,
+  Cmd: optionalStrings,
+  Entrypoint: optionalStrings,
+  User: optionalString,
+  WorkingDir: optionalString,
+  Hostname: optionalString,
+  StopSignal: optionalString,
+  StopTimeout: optionalNumber,
+  Healthcheck: z.object({ Test: optionalStrings }).nullish(),
 });
 export type DockerConfig = z.infer<typeof DockerConfig>;
 
 export const HostConfig = z.object({
-  ...{
-    NetworkMode: optionalString,
-    PidMode: optionalString,
-    IpcMode: optionalString,
-    Privileged: optionalBoolean,
-    ReadonlyRootfs: optionalBoolean,
-    Init: optionalBoolean,
-  },
-  ...{
-    CapAdd: optionalStrings,
-    CapDrop: optionalStrings,
-    GroupAdd: optionalStrings,
-    SecurityOpt: optionalStrings,
-    Sysctls: optionalMap,
-    Tmpfs: optionalMap,
-  },
-  ...{
-    Dns: optionalStrings,
-    DnsSearch: optionalStrings,
-    ExtraHosts: optionalStrings,
-    Memory: optionalNumber,
-    NanoCpus: optionalNumber,
-    PidsLimit: optionalNumber,
-  },
+  NetworkMode: optionalString,
+  PidMode: optionalString,
+  IpcMode: optionalString,
+  Privileged: optionalBoolean,
+  ReadonlyRootfs: optionalBoolean,
+  Init: optionalBoolean,
+  CapAdd: optionalStrings,
+  CapDrop: optionalStrings,
+  GroupAdd: optionalStrings,
+  SecurityOpt: optionalStrings,
+  Sysctls: optionalMap,
+  Tmpfs: optionalMap,
+  Dns: optionalStrings,
+  DnsSearch: optionalStrings,
+  ExtraHosts: optionalStrings,
+  Memory: optionalNumber,
+  NanoCpus: optionalNumber,
+  PidsLimit: optionalNumber,
   ShmSize: optionalNumber,
   RestartPolicy: z.object({ Name: z.string(), MaximumRetryCount: z.number() }),
   PortBindings: z

@@ -32,7 +32,8 @@ export interface LogOptions {
 }
 
 const pollMs = 500;
-const [gapPollMs, gapTimeoutMs] = [10_000, 5000];
+const gapPollMs = 10_000;
+const gapTimeoutMs = 5000;
 const colors = [36, 33, 32, 35, 34];
 
 /** Pads the fraction of a timestamp to nine digits, so that timestamps can be compared as strings. */

@@ -16,7 +16,8 @@ import { containersIn } from "./workload_fields.ts";
 
 export async function findImagesToPin(cli: Cli, target: TargetProject, workloads: readonly LiveObject[]) {
   if (workloads.length === 0) return new Map<string, string>();
-  const [containers, hosts] = [await listContainers(cli, target), await dockerHostsIfAllReachable(cli)];
+  const containers = await listContainers(cli, target);
+  const hosts = await dockerHostsIfAllReachable(cli);
   const context = await deployContext(cli);
   const inspect: InspectImage = async (node, reference) => {
     // Query the Wherry API first, and Docker only as a fallback. If the image was copied from another node, only Wherry

@@ -83,7 +83,8 @@ export async function awaitWorkloads(
   const { clock } = cli.env;
   const { api } = await cli.session();
   const { namespace } = target;
-  const [startedAtMs, deadlineMs] = [clock.now(), clock.monotonicMs() + goal.timeoutMs];
+  const startedAtMs = clock.now();
+  const deadlineMs = clock.monotonicMs() + goal.timeoutMs;
   const failureError = (problem: string, name: string) =>
     withFailure(new Error(`${problem}. For details, run: ${serviceCommand("why", target, name)}`), {
       code: "NotReady",

@@ -44,7 +44,9 @@ export async function readSavedProject(
   const input = toDeployInput(stored, request);
   const routes = record.routePorts ?? [];
   const saved = {
-    ...{ stored, owner: record.owner, settings: await readSettings(api, id) },
+    stored,
+    owner: record.owner,
+    settings: await readSettings(api, id),
     files: new TreeFiles(input.files, input.origin),
     images: stored.keptImages ?? (await imagesOfUpload(cli, request)),
     earlier: { routes, dataSources: [], copiedMounts: [], databaseImages: databaseImagesIn(record) },

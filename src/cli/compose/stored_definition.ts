@@ -80,7 +80,8 @@ export class DefinitionCollector {
       }
       for (const { path, bytes, mode } of isEditable ? found : []) addFile(posix.join(source, path), bytes, mode);
       const entries = found.map(({ path, mode, bytes }) => ({
-        ...{ path, mode },
+        path,
+        mode,
         base64: isEditable ? undefined : Buffer.from(bytes).toString("base64"),
       }));
       mounts[source] = { kind, files: entries, isEditable, keptAs };

@@ -60,14 +60,12 @@ export async function takeDown(cli: Cli, target: TargetProject, options: DownOpt
       ? await readDeclarations(cli, await definition.enabledProject(requestedServices), selected)
       : undefined;
   const request: RemovalRequest = {
-    ...{
-      namespace,
-      project,
-      volumes: removesVolumes,
-      allow,
-      declaredMounts: declarations?.mounts,
-      keepsBindMounts: true,
-    },
+    namespace,
+    project,
+    volumes: removesVolumes,
+    allow,
+    declaredMounts: declarations?.mounts,
+    keepsBindMounts: true,
     workloads:
       definition || requestedServices.length > 0
         ? [...workloadsToRemove.map(refOf), ...(declarations?.workloads ?? [])]

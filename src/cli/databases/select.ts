@@ -49,7 +49,8 @@ export async function selectDatabase(cli: Cli, argument: string, database: strin
     throw new Error(printable(`${problem}${hint}. To see its services: ${status}`));
   }
   if (second !== undefined) {
-    const [names, example] = [candidates.map((one) => one.service).join(", "), quoted(`${id.name}/${first.service}`)];
+    const names = candidates.map((one) => one.service).join(", ");
+    const example = quoted(`${id.name}/${first.service}`);
     throw new UsageError(printable(`${id.name} has several databases. Name one of ${names}, as in ${example}`));
   }
   const target: DatabaseTarget = { namespace: id.namespace, app: id.name, service: first.service, database };

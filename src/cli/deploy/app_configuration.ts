@@ -28,7 +28,12 @@ export async function withAppConfiguration(
   const ignored = new IgnoredFiles(cli, directory);
   const { services = [] } = (await readRecord((await cli.session()).api, { type: "compose", name, namespace })) ?? {};
   const mountSources = new KeptMounts(withEnv, {
-    ...{ app: name, deployed, directory, ignored, isJob, allow },
+    app: name,
+    deployed,
+    directory,
+    ignored,
+    isJob,
+    allow,
     privateFiles: [...privateFilesOf(fullProject).keys()],
     mounts: services.flatMap(({ name: service, mounts }) => mounts.map((mount) => ({ ...mount, service }))),
     readLive: (mount, isFile) => readLiveFiles(cli, target, mount, isFile),

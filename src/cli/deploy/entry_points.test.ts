@@ -44,14 +44,21 @@ const filesIn = (directory: string) =>
   });
 
 const contextOf = ({ api }: Cluster) => ({
-  ...{ api, clock: realClock, report: () => {} },
+  api,
+  clock: realClock,
+  report: () => {},
   signal: new AbortController().signal,
 });
 
 function cliOf({ api }: Cluster, workingDirectory: string): Cli {
   const env = {
-    ...{ disk: realDisk, files: realLocalFiles, clock: realClock, random: seededRandom(seed) },
-    ...{ workingDirectory, environment: {}, runningNodeDataDir: async () => undefined },
+    disk: realDisk,
+    files: realLocalFiles,
+    clock: realClock,
+    random: seededRandom(seed),
+    workingDirectory,
+    environment: {},
+    runningNodeDataDir: async () => undefined,
   };
   // Safe cast: loading uses nothing else.
   return { env, flags: {}, session: async () => ({ api }), warn: async () => {} } as unknown as Cli;
@@ -80,7 +87,10 @@ async function fromGit(cluster: Cluster, { name, directory, file, settings, imag
   const git: Pick<Git, "fetch"> = { fetch: (_remote, _ref, _signal, use) => use(commitInMemory(commit, files)) };
   const { variables = {}, ...rest } = settings;
   const draft = {
-    ...{ version: 1 as const, namespace: name, user: { name: "ann", groups: [] }, credentials: {} },
+    version: 1 as const,
+    namespace: name,
+    user: { name: "ann", groups: [] },
+    credentials: {},
     variables,
     spec: {
       ...defaultSettings,

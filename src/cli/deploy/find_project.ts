@@ -170,7 +170,8 @@ async function findAppSources(
   generated?: Generated,
 ): Promise<ProjectSources> {
   if (detected.isDockerfileApp) return dockerfileSources(cli, request, detected, settings, generated);
-  const [{ directory, name }, { paths }] = [request, detected];
+  const { directory, name } = request;
+  const { paths } = detected;
   // If the project uses a default file name, let Compose search for the files, because that search also honours
   // COMPOSE_FILE.
   const usesDefaultFile = settings.files === undefined && composeFileNames.includes(paths[0] ?? "");

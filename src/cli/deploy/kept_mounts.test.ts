@@ -39,13 +39,17 @@ async function deploy(given: Deploy) {
     writeFileSync(`${directory}/${path}`, text);
   }
   const terminal = {
-    ...{ inputIsTerminal: answer !== undefined, outputIsTerminal: true, writeError() {}, setRaw() {} },
+    inputIsTerminal: answer !== undefined,
+    outputIsTerminal: true,
+    writeError() {},
+    setRaw() {},
     input: () => [Buffer.from(`${answer}\n`)],
   };
   const env = { disk: realDisk, files: realLocalFiles, terminal, runningNodeDataDir: async () => undefined };
   // Safe cast: only these effects are used.
   const cli = { env, flags: { asksAboutHazards: true }, warn: async () => {} } as unknown as Cli;
-  const [path, isWritable] = [`/srv/shop/${mounted}`, stored === "writable"];
+  const path = `/srv/shop/${mounted}`;
+  const isWritable = stored === "writable";
   const files =
     typeof stored === "string"
       ? "tooLarge"
@@ -53,7 +57,12 @@ async function deploy(given: Deploy) {
   const kind = mounted.includes(".") ? "file" : "directory";
   const origin = { root: "/srv/shop", directory: "/srv/shop", node: "n1", texts: {} };
   const mounts = new KeptMounts(cli, {
-    ...{ app: "shop", directory, isJob, allow, privateFiles: [], ignored: new IgnoredFiles(cli, directory) },
+    app: "shop",
+    directory,
+    isJob,
+    allow,
+    privateFiles: [],
+    ignored: new IgnoredFiles(cli, directory),
     deployed: {
       files: [],
       settings: {},
@@ -61,7 +70,9 @@ async function deploy(given: Deploy) {
     },
     mounts: [
       {
-        ...{ service: "web", path: "/www/mounted", isWritable },
+        service: "web",
+        path: "/www/mounted",
+        isWritable,
         identity: { type: "path", source: `./${mounted}` },
         backing: { type: "hostPath", node: "n1", path },
       },

@@ -16,7 +16,8 @@ import { shellQuote } from "../ssh.ts";
 import { byPath, DeployedFiles, type DeployedInput, filesOf, linksLoss, unreadLoss } from "./deployed_files.ts";
 import type { LiveFile, ServiceMount } from "./live_files.ts";
 
-const [replacePrefix, copyPrefix] = ["replace:", "copy:"];
+const replacePrefix = "replace:";
+const copyPrefix = "copy:";
 
 /** Whether `KeptMounts`, and not the planner, answers to this value of `--allow`. */
 export const isAboutMounts = (id: string) => id.startsWith(replacePrefix) || id.startsWith(copyPrefix);
@@ -156,7 +157,8 @@ export class KeptMounts implements LocalDirectories {
       isContent(path) &&
       !/(^|\/)\.git(\/|$)/.test(path) &&
       !this.#deployed.isHidden(source, path);
-    const [ownCode, theirCode] = [own.filter(isCode), theirs.filter(({ path, bytes }) => bytes && isCode(path))];
+    const ownCode = own.filter(isCode);
+    const theirCode = theirs.filter(({ path, bytes }) => bytes && isCode(path));
     const known = new Set([...own, ...filesOf(stored).map(({ path }) => path)]);
     const markUnknown = (outcome: Outcome) => {
       for (const { path } of theirCode) if (!known.has(path)) this.#outcomes.set(posix.join(source, path), outcome);
@@ -225,9 +227,11 @@ export class KeptMounts implements LocalDirectories {
 
   /** Returns a file in which the deployer's `paths` differ from `theirs`. Like Git, it ignores most of the mode. */
   async #findDifference(source: string, paths: readonly string[], theirs: readonly LiveFile[]) {
-    const [own, theirFiles] = [new Set(paths), new Map(theirs.map((file) => [file.path, file]))];
+    const own = new Set(paths);
+    const theirFiles = new Map(theirs.map((file) => [file.path, file]));
     for (const path of new Set([...own, ...theirFiles.keys()].filter(isContent))) {
-      const [file, { mode = 0, bytes } = {}] = [posix.join(source, path), theirFiles.get(path)];
+      const file = posix.join(source, path);
+      const { mode = 0, bytes } = theirFiles.get(path) ?? {};
       if (!own.has(path) || bytes === undefined) return file;
       for await (const mine of checkoutOf(this.#cli).walk(file)) {
         if (mine.size !== bytes.length || ((mine.mode ^ mode) & 0o100) !== 0) return file;
@@ -245,14 +249,16 @@ export class KeptMounts implements LocalDirectories {
 
   /** Returns the deployer's code in the directory `source`, with the chosen version of each ignored file. */
   async #merge(source: string, all: readonly LiveFile[], own: readonly string[], ignored: ReadonlySet<string>) {
-    const [kept, skipped, outcomes] = [[] as LiveFile[], new Set<string>(), new Map<string, Outcome>()];
-    const [ownPaths, theirFiles] = [new Set(own), new Map(all.map((file) => [file.path, file]))];
+    const kept = [] as LiveFile[];
+    const skipped = new Set<string>();
+    const outcomes = new Map<string, Outcome>();
+    const ownPaths = new Set(own);
+    const theirFiles = new Map(all.map((file) => [file.path, file]));
     for (const [unit, paths] of await this.#unitsOf(source, own, ignored)) {
-      const [mine, theirs] = [
-        paths.filter((path) => ownPaths.has(path)),
-        paths.flatMap((path) => theirFiles.get(path) ?? []),
-      ];
-      const [named, isDirectory] = [posix.join(source, unit), !ignored.has(unit)];
+      const mine = paths.filter((path) => ownPaths.has(path));
+      const theirs = paths.flatMap((path) => theirFiles.get(path) ?? []);
+      const named = posix.join(source, unit);
+      const isDirectory = !ignored.has(unit);
       const differs = (await this.#findDifference(source, mine, theirs)) !== undefined;
       const isOffered = differs && mine.some(isContent);
       const isAsked = isDirectory && theirs.length > 0;

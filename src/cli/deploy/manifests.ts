@@ -43,7 +43,10 @@ export async function deployManifests(
   const loaded = await loadApp(api, {
     read: () => readInThisProcess({ files: tree, paths, type: "manifests" }),
     stored: async () => ({ definition: { files, paths, settings: {} } }),
-    ...{ variables: {}, isNew: () => false, isRemoved: () => false, generated: { values: {} } },
+    variables: {},
+    isNew: () => false,
+    isRemoved: () => false,
+    generated: { values: {} },
     namespace: cli.flags.namespace,
     manifests: { name, defaultNamespace: namespace },
   });

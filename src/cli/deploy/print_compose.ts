@@ -52,10 +52,14 @@ export async function printComposeFile(cli: Cli, request: DeployRequest): Promis
   // The file refers to Django's generated key only if the app has one, and never shows a value.
   const hasDjangoKey = record.services.some(({ interpolated }) => interpolated?.includes(djangoKey.generated));
   const file = dockerfileComposeFile({
-    ...{ ...settings, name, root, procfileText: procfile && decodeText(procfile.bytes) },
+    ...settings,
+    name,
+    root,
+    procfileText: procfile && decodeText(procfile.bytes),
     variables: { ...settings.variables, ...(hasDjangoKey && { [djangoKey.generated]: "stored" }) },
     // The limits remain settings, so the file must not fix a heap size that follows from them.
-    ...{ memory: undefined, cpus: undefined },
+    memory: undefined,
+    cpus: undefined,
     dockerfile: {
       path: posix.join(root, path),
       text: generated?.dockerfile ?? new TextDecoder().decode(files.get(path)?.bytes),

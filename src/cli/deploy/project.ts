@@ -100,7 +100,11 @@ export async function deployProject(
     return deployment;
   };
   const result = await deployServices(cli, preBuildPlan, {
-    ...{ ...options, review, build, trial: trialOnServer(cli, request), readyTimeoutMs: request.timeoutMs },
+    ...options,
+    review,
+    build,
+    trial: trialOnServer(cli, request),
+    readyTimeoutMs: request.timeoutMs,
     policy: request.policy,
     images: { pulls: request.pull },
     onPreviewed: () => recordBuilds(api, target, builds, images),

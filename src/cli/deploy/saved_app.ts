@@ -57,7 +57,8 @@ export async function findAppToReconfigure(
   const id = { type: "compose", name: app.name, namespace: app.namespace } as const;
   if (isForced) return app;
   if ((await readRecord(api, id)) === undefined) return undefined;
-  const [settings, definition] = [await readSettings(api, app), await readDefinition(api, id)];
+  const settings = await readSettings(api, app);
+  const definition = await readDefinition(api, id);
   const known = [...(settings?.directories ?? []), definition?.origin?.directory ?? []].flat();
   // An app whose first build has failed has neither files nor a language yet.
   const markers = [...languageByMarker].flatMap(([file, language]) =>

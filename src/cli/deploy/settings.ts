@@ -122,7 +122,8 @@ export function changeNotes(saved: ConversionSettings | undefined, { change, has
 /** A removal affects only the saved settings, so it does nothing to what the app's files set. */
 export function unsavedSettingNotes(saved: ConversionSettings | undefined, change: SettingsChange): Notice[] {
   const unsavedKeys = (name: SettingName) => {
-    const [entries, savedEntries] = [change[name], saved?.[name]];
+    const entries = change[name];
+    const savedEntries = saved?.[name];
     return Object.entries(isRecord(entries) ? entries : {}).flatMap(([key, value]) =>
       value === null && !hasEntry(name, savedEntries, key) ? key : [],
     );

@@ -62,7 +62,8 @@ export async function listVariables(baseCli: Cli, selection: Selection, withValu
         if (!name.startsWith(secretArgumentPrefix))
           found.push({ name, services: [container.name], value: withValues ? await read() : undefined });
       }
-  const [settings, definition] = [await readSettings(api, id), await readDefinition(api, id)];
+  const settings = await readSettings(api, id);
+  const definition = await readDefinition(api, id);
   const source = await readSource(cli, selection).catch(ignoreForbiddenOrNotFound);
   const saved = { ...definition?.environment, ...definition?.settings.variables, ...settings?.variables };
   for (const name of new Set([...Object.keys(saved), ...(source?.variables ?? [])])) {

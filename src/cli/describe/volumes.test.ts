@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { type Responder, wherry } from "../cluster.test_support.ts";
 
-const [volumeName, path] = ["pvc-1", "/var/lib/wherry/storage/pvc-1_default_data"];
+const volumeName = "pvc-1";
+const path = "/var/lib/wherry/storage/pvc-1_default_data";
 const claim = {
   apiVersion: "v1",
   kind: "PersistentVolumeClaim",

@@ -36,7 +36,8 @@ export async function readNodeChecks(cli: Cli, { nodes, servers }: Cluster): Pro
     ? { directory: to, file: await lastArchive(clientOf(api), to).catch(() => undefined) }
     : undefined;
   const serverNames = (servers?.members ?? []).flatMap(({ name, role }) => (role === "witness" ? [] : name));
-  const [checks, unchecked]: [NodeCheck[], NodeReport["unchecked"][number][]] = [[], []];
+  const checks: NodeCheck[] = [];
+  const unchecked: NodeReport["unchecked"][number][] = [];
   const check = async (object: Cluster["nodes"][number]) => {
     const node = object.metadata.name;
     if (!isNodeReady(object)) return void unchecked.push({ node, reason: "it is not ready", mayRespondLater: true });

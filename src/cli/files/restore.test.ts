@@ -5,7 +5,9 @@ import { restoreFiles } from "./restore.ts";
 
 const version = { bytes: 1, modifiedMs: 0 };
 const planned = (path: string) => ({
-  ...{ service: "web", path, needsChoice: false },
+  service: "web",
+  path,
+  needsChoice: false,
   copies: [{ ...version, container: "abc", isInVolume: false, isFromStart: false }],
 });
 const paths = [{ ...planned("/data/shop.db"), existing: version }, planned("/uploads/a.png")];

@@ -63,10 +63,8 @@ export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHo
     daemonsToUpdate.length < hosts.length,
   )) {
     await send(cli, destination, { image, contents, save });
-    const [imageBefore, imageAfter] = [
-      imagesBeforePush.get(destination.host),
-      await inspectImage(destination.host, image),
-    ];
+    const imageBefore = imagesBeforePush.get(destination.host);
+    const imageAfter = await inspectImage(destination.host, image);
     hasImageChanged ||=
       imageBefore === undefined || imageAfter === undefined || !haveSameContent(imageBefore, imageAfter);
   }

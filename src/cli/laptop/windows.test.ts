@@ -68,7 +68,10 @@ describe("paths", () => {
 describe("the edge", () => {
   const windows = (parts = {}) => {
     const { cli, warnings } = cliWith({
-      ...{ disk: realDisk, files: realLocalFiles, workingDirectory: "c:\\", ...parts },
+      disk: realDisk,
+      files: realLocalFiles,
+      workingDirectory: "c:\\",
+      ...parts,
       environment: { USERPROFILE: "C:\\Users\\Ann Lee", Path: "C:\\bin" },
     });
     return { env: onWindows(cli.env), warnings };

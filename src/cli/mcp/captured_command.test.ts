@@ -13,7 +13,8 @@ test("an interruption lets a command finish its writes, and then stops it withou
       return new Response();
     },
   };
-  const [interrupt, lines] = [new AbortController(), [] as string[]];
+  const interrupt = new AbortController();
+  const lines = [] as string[];
   const outer = { clock: realClock, httpClient } as CliEnv;
   const command = async ({ httpClient, terminal, onInterrupt }: CliEnv) => {
     const send = (path: string) => httpClient.fetch(`https://server.test${path}`);

@@ -42,9 +42,14 @@ export async function runCaptured<T>(
     isCodingAgent: true,
     clock: { ...outer.clock, ...lifetime.bindClock(outer.clock) },
     terminal: {
-      ...{ write: writerOf("stdout"), writeError: writerOf("stderr") },
-      ...{ outputIsTerminal: false, inputIsTerminal: false, size: () => undefined },
-      ...{ async *input() {}, onResize: () => () => {}, setRaw: () => {} },
+      write: writerOf("stdout"),
+      writeError: writerOf("stderr"),
+      outputIsTerminal: false,
+      inputIsTerminal: false,
+      size: () => undefined,
+      async *input() {},
+      onResize: () => () => {},
+      setRaw: () => {},
     },
     httpClient: lifetime.bind<CliEnv["httpClient"]>({
       fetch: (url, init = {}) =>

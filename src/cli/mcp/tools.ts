@@ -74,7 +74,9 @@ export const tools: Readonly<Record<string, Tool>> = {
     "log",
     "Return the last lines that an app has printed in the past week, also in crashed or replaced containers.",
     {
-      ...{ app, service, since },
+      app,
+      service,
+      since,
       until: since,
       grep: z.string().optional().describe("Only lines that contain this text"),
       requests: z.boolean().optional().describe("Return the visitors' requests instead"),

@@ -2,7 +2,8 @@ import { expect, test } from "bun:test";
 import { chooseHttpPort } from "./expose_host.ts";
 
 test("chooseHttpPort returns the port for an Ingress, and throws if the choice is ambiguous or invalid", () => {
-  const [database, web] = [{ port: 5432 }, { port: 8080 }];
+  const database = { port: 5432 };
+  const web = { port: 8080 };
   const pick = (ports: Parameters<typeof chooseHttpPort>[1], wanted?: number) =>
     chooseHttpPort("Service web", ports, wanted);
   expect(pick([{ port: 53, protocol: "UDP" }, web])).toBe(8080);

@@ -51,8 +51,15 @@ export class EventStream implements EventSink {
     this.env = {
       ...env,
       terminal: {
-        ...{ write, writeError: write, inputIsTerminal: false, outputIsTerminal: false, errorIsTerminal: false },
-        ...{ input: () => env.terminal.input(), size: () => undefined, onResize: () => () => {}, setRaw: () => {} },
+        write,
+        writeError: write,
+        inputIsTerminal: false,
+        outputIsTerminal: false,
+        errorIsTerminal: false,
+        input: () => env.terminal.input(),
+        size: () => undefined,
+        onResize: () => () => {},
+        setRaw: () => {},
       },
       onInterrupt: (notes, finish) => {
         this.#interruptions.set(notes, finish);

@@ -55,7 +55,8 @@ function rfc3339Nano(atMs: number): string {
 /** Returns the pages with the last `count` lines, oldest first. */
 async function lastPages(api: RestClient, query: LogQuery, count: number): Promise<LogPage[]> {
   const pages: LogPage[] = [];
-  let [left, cursor]: [number, string | undefined] = [count, undefined];
+  let left: number = count;
+  let cursor: string | undefined;
   do {
     const page: LogPage = await searchLogs(api, { ...query, cursor, limit: Math.min(left || 1, maxLogPageLines) });
     pages.unshift({ ...page, lines: page.lines.slice(Math.max(0, page.lines.length - left)), cursor: undefined });
@@ -71,7 +72,8 @@ async function* pagesOf(cli: Cli, query: LogQuery, { tail, isOver }: SearchOutpu
   const next = (cursor?: string) => searchLogs(api, { ...query, cursor, order: "oldest", limit: maxLogPageLines });
   const first = tail === undefined ? [await next()] : await lastPages(api, query, tail);
   yield* first;
-  let [last, isUnreachable] = [first.at(-1), false];
+  let last = first.at(-1);
+  let isUnreachable = false;
   let endMs = (query.untilMs ?? Number.POSITIVE_INFINITY) + followLagMs;
   while (last !== undefined && (last.cursor !== undefined || (query.follows && clock.now() < endMs)))
     try {
@@ -95,7 +97,9 @@ export async function printSearch(
   output: SearchOutput & { readonly hasExactTimes: boolean },
 ): Promise<void> {
   const { isJson, hasTimes, hasExactTimes, labelOf } = output;
-  let [width, lineCount, isComplete] = [0, 0, true];
+  let width = 0;
+  let lineCount = 0;
+  let isComplete = true;
   const format = (line: LogLine) => {
     const { atMs, request, text, ...origin } = line;
     if (isJson) return JSON.stringify({ time: rfc3339Nano(atMs), ...origin, ...(request ?? { text }) });

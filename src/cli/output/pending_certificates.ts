@@ -33,7 +33,8 @@ interface Pending {
 export async function reportPendingCertificates(cli: Cli, namespace: string, urls: readonly string[]): Promise<void> {
   const hosts = urls.flatMap((url) => /^https:\/\/(.*)/.exec(url)?.[1] ?? []);
   if (hosts.length === 0) return;
-  const [{ api }, { clock }] = [await cli.session(), cli.env];
+  const { api } = await cli.session();
+  const { clock } = cli.env;
   const deadlineMs = clock.monotonicMs() + maxWaitMs;
   // The deploy has succeeded, so a failure to read must not fail the command.
   const read = () => findPending(api, namespace, hosts, clock.now()).catch(() => []);

@@ -6,8 +6,13 @@ function commandWith(keys: string[], { isTerminal = true, asksAboutHazards = tru
   const output: string[] = [];
   const write = async (text: string | Uint8Array) => void output.push(String(text));
   const terminal: Terminal = {
-    ...{ write, writeError: write, inputIsTerminal: isTerminal, outputIsTerminal: true },
-    ...{ size: () => undefined, onResize: () => () => {}, setRaw: () => {} },
+    write,
+    writeError: write,
+    inputIsTerminal: isTerminal,
+    outputIsTerminal: true,
+    size: () => undefined,
+    onResize: () => () => {},
+    setRaw: () => {},
     async *input() {
       yield Buffer.from(keys.shift() ?? "");
     },

@@ -66,7 +66,11 @@ const overTheWire = (value: unknown): unknown => JSON.parse(JSON.stringify(value
 
 const url = "https://git.test/shop.git";
 const source: DraftDefinition = {
-  ...{ version: 1, namespace: "shop", user: { name: "ann", groups: [] }, credentials: {}, variables: {} },
+  version: 1,
+  namespace: "shop",
+  user: { name: "ann", groups: [] },
+  credentials: {},
+  variables: {},
   spec: { url, ...defaultSettings, host: "main.test" },
 };
 

@@ -215,10 +215,19 @@ export async function waitAndReportSync(
 
 /** A source has its own names for some failures. */
 const syncFailureCodes: Readonly<Record<FailureReason, ErrorCode>> = {
-  ...{ GitMissing: "SourceFails", Unreachable: "SourceFails", AuthenticationFailed: "SourceFails" },
-  ...{ NotFound: "SourceFails", TooLarge: "SourceFails", RolledBack: "SourceRolledBack", Degraded: "NotReady" },
-  ...{ NeedsApproval: "SourceWaits", Invalid: "Invalid", Forbidden: "Forbidden", ApplyFailed: "ApplyFailed" },
-  ...{ BuildFailed: "BuildFailed", RehearsalFailed: "RehearsalFailed" },
+  GitMissing: "SourceFails",
+  Unreachable: "SourceFails",
+  AuthenticationFailed: "SourceFails",
+  NotFound: "SourceFails",
+  TooLarge: "SourceFails",
+  RolledBack: "SourceRolledBack",
+  Degraded: "NotReady",
+  NeedsApproval: "SourceWaits",
+  Invalid: "Invalid",
+  Forbidden: "Forbidden",
+  ApplyFailed: "ApplyFailed",
+  BuildFailed: "BuildFailed",
+  RehearsalFailed: "RehearsalFailed",
 };
 
 /** Throws if the sync has failed. */

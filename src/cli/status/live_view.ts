@@ -102,7 +102,8 @@ async function problemsText(cli: Cli): Promise<string> {
       readList(api, eventKind, namespace, { fieldSelector: "type=Warning" }),
     ]),
   );
-  const [pods, events] = [lists.flatMap(([one]) => one), lists.flatMap(([, one]) => one)];
+  const pods = lists.flatMap(([one]) => one);
+  const events = lists.flatMap(([, one]) => one);
   const nowMs = cli.env.clock.now();
   const failing = pods.filter(
     (pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs) && !isWaitingToStart(pod, nowMs),

@@ -11,8 +11,10 @@ const member = (name: string, role: string, connected: boolean): Members["member
 });
 
 test("lists unreachable members with their downtime, and labels a witness (a member that only votes)", () => {
-  const [quorumState, now] = [{ tolerates: 0, hasQuorum: true }, Date.parse("2026-01-01T12:00:00Z")];
-  const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
+  const quorumState = { tolerates: 0, hasQuorum: true };
+  const now = Date.parse("2026-01-01T12:00:00Z");
+  const a = member("a", "voter", true);
+  const b = member("b", "voter", true);
   expect(unreachableMembersText({ ...quorumState, members: [a, b, member("w", "witness", true)] }, now)).toBe("");
   expect(unreachableMembersText({ ...quorumState, members: [a, b, member("w", "witness", false)] }, now)).toBe(
     "w (the witness)",
@@ -33,7 +35,8 @@ test("lists unreachable members with their downtime, and labels a witness (a mem
 
 test("lists members whose disk is full, with the directory", () => {
   const quorumState = { tolerates: 0, hasQuorum: true };
-  const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
+  const a = member("a", "voter", true);
+  const b = member("b", "voter", true);
   expect(fullDisksText({ ...quorumState, members: [a, b] })).toBe("");
   expect(fullDisksText({ ...quorumState, members: [a, { ...b, fullDisk: "/data/store" }] })).toStartWith(
     "b (/data/store): free up disk space",
@@ -43,7 +46,8 @@ test("lists members whose disk is full, with the directory", () => {
 test("servers with a full disk do not count as able to write", () => {
   const quorumState = { tolerates: 0, hasQuorum: true };
   const full = (name: string) => ({ ...member(name, "voter", true), fullDisk: "/data/store" });
-  const [a, b] = [member("a", "voter", true), member("b", "voter", true)];
+  const a = member("a", "voter", true);
+  const b = member("b", "voter", true);
   expect(faultToleranceText({ ...quorumState, members: [a, b, full("c")] })).toContain(
     "2 can write: the next failure blocks writes",
   );

@@ -74,7 +74,8 @@ export async function readNamespaceHealth(
   const releaseProblems = releaseFindings(records, namespaces, cli.env.clock.now());
   const own = namespace && (await readObject(api, namespaceKind, undefined, namespace).catch(() => undefined));
   const shown = own ? [own] : namespaces;
-  const [continuousBackups, continuousBackupProblems] = [shown.flatMap(walStatusesOf), walFindings(shown)];
+  const continuousBackups = shown.flatMap(walStatusesOf);
+  const continuousBackupProblems = walFindings(shown);
   const updates = updateReports(shown, records, cli.env.clock.now());
   const updateProblems = updates.flatMap(({ problems }) => problems);
   const sourceProblems = sourceFindings(await listSourcesOrEmpty(cli));

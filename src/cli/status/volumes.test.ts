@@ -5,8 +5,11 @@ import { type VolumeStatus, volumeLines } from "./volumes.ts";
 
 const good = (ageSeconds: number): BackupStatus => ({ result: "good", ageSeconds });
 const volume = (claim: string, backup: BackupStatus, replication?: VolumeStatus["replication"]): VolumeStatus => ({
-  ...{ namespace: "shop", claim, volume: claim },
-  ...{ backup, replication },
+  namespace: "shop",
+  claim,
+  volume: claim,
+  backup,
+  replication,
 });
 const copy = { state: "Protected", standby: "n2", copyAgeSeconds: 4 } as const;
 const healthy = [
@@ -40,7 +43,9 @@ test.each(["Fencing", "Promoting", "Switching"] as const)("a volume that is %s i
 
 test("other data with a good backup shares one line", () => {
   const otherData = [good(5), good(9), { result: "failed" } as const].map((backup, index) => ({
-    ...{ id: `${index}`, kind: "bind-mount" as const, title: `/srv/${index}` },
+    id: `${index}`,
+    kind: "bind-mount" as const,
+    title: `/srv/${index}`,
     backup,
   }));
   expect(otherDataLines({ otherData, backupNotes: [] })).toEqual([

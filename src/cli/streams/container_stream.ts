@@ -8,9 +8,12 @@ import { isRecord } from "../../lib/record.ts";
 export const channelProtocols = ["v5.channel.k8s.io"];
 
 /** The channel numbers. The first byte of each WebSocket message identifies its channel. */
-const [stdinChannel, stdoutChannel, stderrChannel, statusChannel, resizeChannel, halfCloseChannel] = [
-  0, 1, 2, 3, 4, 255,
-];
+const stdinChannel = 0;
+const stdoutChannel = 1;
+const stderrChannel = 2;
+const statusChannel = 3;
+const resizeChannel = 4;
+const halfCloseChannel = 255;
 
 export interface StreamOptions {
   readonly stdin: boolean;

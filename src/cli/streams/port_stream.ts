@@ -4,10 +4,12 @@ import type { RawConnection, WebSocketClientConnection } from "../../env/http.ts
  * The port-forward subprotocols. Only v5 can half-close; with v4, the server sees the end of input only when the
  * connection closes.
  */
-const [v4Protocol, v5Protocol] = ["v4.channel.k8s.io", "v5.channel.k8s.io"];
+const v4Protocol = "v4.channel.k8s.io";
+const v5Protocol = "v5.channel.k8s.io";
 export const portProtocols = [v5Protocol, v4Protocol];
 
-const [dataChannel, errorChannel] = [0, 1];
+const dataChannel = 0;
+const errorChannel = 1;
 
 /** Pipes a local connection to and from a pod's port until both sides close. Throws if the server reports an error. */
 export async function streamPort(local: RawConnection, podConnection: WebSocketClientConnection): Promise<void> {

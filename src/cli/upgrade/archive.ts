@@ -72,7 +72,8 @@ export async function verifyArchive(cli: Cli, file: string, expected: string | u
 
 async function listedChecksum({ env }: Cli, path: string): Promise<string> {
   const nameStart = path.lastIndexOf("/") + 1;
-  const [checksumFile, name] = [`${path.slice(0, nameStart)}SHA256SUMS`, path.slice(nameStart)];
+  const checksumFile = `${path.slice(0, nameStart)}SHA256SUMS`;
+  const name = path.slice(nameStart);
   const text = (await env.disk.exists(checksumFile))
     ? new TextDecoder().decode(await env.disk.readFile(checksumFile))
     : "";

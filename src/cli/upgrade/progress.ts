@@ -60,7 +60,8 @@ export async function followUpgrade(cli: Cli, initialUpgrade: Upgrade): Promise<
   const printed = new Set<string>();
   // `soakSeconds` is how long each node must stay ready with the new version.
   const unreachableTimeoutMs = (2 * initialUpgrade.timeoutSeconds + (initialUpgrade.soakSeconds ?? 0) + 60) * 1000;
-  let [upgrade, lastResponseMs] = [initialUpgrade, clock.monotonicMs()];
+  let upgrade = initialUpgrade;
+  let lastResponseMs = clock.monotonicMs();
   for (;;) {
     for (const line of upgradeLines(upgrade)) {
       if (!printed.has(line)) await cli.print(line);

@@ -66,7 +66,8 @@ export async function prepareVolumeMoves(
   { remainingMs, isDryRun }: Omit<PreparationOptions, "onProgress">,
 ): Promise<VolumeMovePreparation> {
   const cluster = await connectVolumeCluster(cli);
-  const [errors, stayingVolumes]: [string[], string[]] = [[], []];
+  const errors: string[] = [];
+  const stayingVolumes: string[] = [];
   try {
     const { items: volumes } = await cluster.client.listAll(persistentVolumeKind);
     const volumesOnNode = volumes

@@ -123,7 +123,11 @@ export function trashJson(
 ): string {
   const items = deletions.map(
     ({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, recordSummary, entries }) => ({
-      ...{ id, kind, namespace, name, reason },
+      id,
+      kind,
+      namespace,
+      name,
+      reason,
       deletedAt: rfc3339(deletedAtMs),
       expiresAt: rfc3339(expiresAtMs),
       keptBecause,

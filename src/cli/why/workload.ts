@@ -67,7 +67,8 @@ export async function workloadView(
   const revisions: Revision[] = [];
   for (const { number, createdAt, isReused, template: revisionTemplate } of history) {
     if (revisionTemplate.spec === undefined) continue;
-    const [createdMs, previousMs] = [timeMs(createdAt) ?? 0, revisions.at(-1)?.atMs ?? 0];
+    const createdMs = timeMs(createdAt) ?? 0;
+    const previousMs = revisions.at(-1)?.atMs ?? 0;
     // A rollback reuses an old revision, so the revision's creation time is not the time of the rollback. If the
     // rollback is the latest change, its time can be read from `managedFields`. Otherwise the time is unknown.
     const isRollback = isReused === true || createdMs < previousMs;

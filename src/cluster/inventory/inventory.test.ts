@@ -116,7 +116,8 @@ test("a database dump keeps its ID across pod replacements and requires a runnin
 });
 
 test("a copy of data is kept unless a good copy supersedes it or the user requested its deletion", () => {
-  const [good, bad] = [(timeMs: number) => ({ timeMs, isGood: true }), (timeMs: number) => ({ timeMs, isGood: false })];
+  const good = (timeMs: number) => ({ timeMs, isGood: true });
+  const bad = (timeMs: number) => ({ timeMs, isGood: false });
   expect(whyKeep({ target: good(2), remainingCopies: [good(1), bad(3)] })).toBe("last-good-copy");
   expect(whyKeep({ target: good(2), remainingCopies: [good(3)] })).toBeUndefined();
   expect(whyKeep({ target: bad(2), remainingCopies: [] })).toBe("last-good-copy");

@@ -69,7 +69,8 @@ export class CallCredentials {
   /** Returns the value of the Authorization header. */
   sign(server: string, request: SignedRequest, body: Uint8Array): string {
     const nowMs = this.#clock.now() + (this.#offsetsMs.get(server) ?? 0);
-    const [time, digest] = [String(Math.max(0, Math.floor(nowMs))), digestOf(body)];
+    const time = String(Math.max(0, Math.floor(nowMs)));
+    const digest = digestOf(body);
     return `Wherry-RPC ${time}.${digest}.${this.#signature(server, request, time, digest)}`;
   }
 

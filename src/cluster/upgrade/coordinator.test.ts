@@ -10,12 +10,11 @@ import type { NodeRequest, NodeStatus } from "./node_protocol.ts";
 import { upgradeService } from "./service.ts";
 import { isUpgradeRunning, type Upgrade, UpgradeRequest } from "./status.ts";
 
-const [oldVersion, newVersion] = ["0.2.0", "0.3.0"];
+const oldVersion = "0.2.0";
+const newVersion = "0.3.0";
 const archive = { sha256: "a".repeat(64), size: 10, node: "s1" };
-const [armArchive, laterReleaseArchive] = [
-  { ...archive, sha256: "b".repeat(64) },
-  { ...archive, sha256: "c".repeat(64) },
-];
+const armArchive = { ...archive, sha256: "b".repeat(64) };
+const laterReleaseArchive = { ...archive, sha256: "c".repeat(64) };
 const archiveContents = {
   [archive.sha256]: { version: newVersion, architecture: "amd64" },
   [armArchive.sha256]: { version: newVersion, architecture: "arm64" },

@@ -128,7 +128,8 @@ class UpgradeStep {
       });
       return { ...upgrade, ...(backup === undefined ? {} : { backup }), phase: "staging" };
     }
-    const [pendingNode, restartingNode] = [findNodeInState("pending"), findNodeInState("restarting")];
+    const pendingNode = findNodeInState("pending");
+    const restartingNode = findNodeInState("restarting");
     if (pendingNode !== undefined)
       return this.#stage(pendingNode).catch((error: unknown) => this.#skipOrRethrow(pendingNode, error));
     if (restartingNode !== undefined) return this.#restart(restartingNode);

@@ -69,7 +69,8 @@ export async function planUpgrade(
       problems.push(`${node.name}: ${describeStatusError(error)}`);
       continue;
     }
-    const [from, architecture] = [status.version, architectureOf(status)];
+    const from = status.version;
+    const architecture = architectureOf(status);
     if (from === version) {
       // The node already runs the new version, perhaps because an earlier attempt at this upgrade installed it. In that
       // case, keep the `origin` from that attempt, so that the node can still be rolled back.

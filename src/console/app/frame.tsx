@@ -86,7 +86,14 @@ export function Frame({ user }: { readonly user: string }) {
         {isForbidden && mustChoose && <Notice tone="info">{strings.forbidden}</Notice>}
         {isUnreachable && <UnreachableNotice members={members.value} />}
         {!isUnreachable && !isForbidden && <Failure failure={cluster.failure} />}
-        <route.View {...{ routeParams, namespace, cluster, ownApps, members, nowMs }} />
+        <route.View
+          routeParams={routeParams}
+          namespace={namespace}
+          cluster={cluster}
+          ownApps={ownApps}
+          members={members}
+          nowMs={nowMs}
+        />
       </main>
     </>
   );

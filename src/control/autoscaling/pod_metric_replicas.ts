@@ -105,7 +105,9 @@ export function replicasByRatio(
 }
 
 function groupPods({ resource }: PerPodMetricTarget, pods: readonly ObservedPod[], readings: Readings, nowMs: number) {
-  const [unready, missing, ignored]: [ObservedPod[], ObservedPod[], ObservedPod[]] = [[], [], []];
+  const unready: ObservedPod[] = [];
+  const missing: ObservedPod[] = [];
+  const ignored: ObservedPod[] = [];
   let readyCount = 0;
   for (const pod of pods) {
     const reading = readings.get(pod.metadata.name);

@@ -241,7 +241,8 @@ async function setMigrationState(
   const current = await client.get(storageVersionMigrationKind, { name: metadata.name });
   if (current.metadata.uid !== metadata.uid || isFinished(current)) return;
   const next = mutableCopy(current);
-  const [reason, message] = [reasons[state], text.slice(0, 4096)];
+  const reason = reasons[state];
+  const message = text.slice(0, 4096);
   const types = state === "Running" ? [state] : ["Running", state];
   const others = (next.status.conditions ?? []).filter(({ type }) => !types.includes(type));
   const updatedConditions = types.map((type) => {

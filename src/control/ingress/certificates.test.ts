@@ -15,7 +15,8 @@ import { mergeIntoSecret, secretText } from "./secret_data.ts";
 
 setDefaultTimeout(60_000);
 
-const [host, otherHost] = ["shop.example.com", "www.example.com"];
+const host = "shop.example.com";
+const otherHost = "www.example.com";
 const managedMetadata = { labels: { "wherry.io/tls": "auto" } };
 
 /** Starts a cluster and a test CA. Add a host to the returned `failingHosts` set to make its validation fail. */
@@ -215,7 +216,8 @@ test.concurrent("certificates are reissued when the CA changes", async () => {
 test.concurrent("reissues a certificate from an older Wherry release only if the CA does not recognize it", async () => {
   await using fixture = await setUp();
   const { cluster, ca } = fixture;
-  const [known, unknown] = [await certificateFor([host], 1), await certificateFor([otherHost], 1)];
+  const known = await certificateFor([host], 1);
+  const unknown = await certificateFor([otherHost], 1);
   ca.renewalInfo = (id) => (id === certificateId(unknown.certificatePem) ? 404 : new Date("2100-01-01"));
   await cluster.addSecret("known", known, managedMetadata);
   await cluster.addSecret("unknown", unknown, managedMetadata);
@@ -278,7 +280,8 @@ test.concurrent.each([
   const { cluster, ca, failingHosts } = fixture;
   if (status !== undefined) cluster.otherServers.set("203.0.113.9", status);
   failingHosts.add(host);
-  let [address, lookups] = ["203.0.113.9", 0];
+  let address = "203.0.113.9";
+  let lookups = 0;
   const resolveHost = async () => {
     lookups++;
     return [address];

@@ -146,7 +146,8 @@ export class CertificateCluster implements Disposable {
   ): Promise<{ readonly pem: string; readonly names: readonly string[] }> {
     return this.waitUntil(() => {
       const secret = this.secret(name);
-      const [pem, found] = [secretText(secret, "tls.crt"), secret && parseTlsSecret(secret)];
+      const pem = secretText(secret, "tls.crt");
+      const found = secret && parseTlsSecret(secret);
       return pem && pem !== previous && found && "names" in found ? { pem, names: found.names } : undefined;
     });
   }

@@ -63,7 +63,8 @@ test("deletes the leftover Services of Wherry's Gateways if the address pool has
         metadata: { namespace: "default", name },
         spec: { gatewayClassName, listeners: [{ name: "http", port: 80, protocol: "HTTP" }] },
       });
-    const [wherryGateway, foreignGateway] = [await createGateway("own"), await createGateway("foreign", "other")];
+    const wherryGateway = await createGateway("own");
+    const foreignGateway = await createGateway("foreign", "other");
     const userServiceName = gatewayServiceName(await createGateway("unowned"));
     for (const metadata of [
       { name: gatewayServiceName(wherryGateway), ownerReferences: [controllerReference(wherryGateway)] },

@@ -19,7 +19,8 @@ test("a listener is Programmed only if its port is not already in use", () =>
   simulate(1, async (sim) => {
     const cluster = testCluster(sim);
     const { client, clock, informers } = cluster;
-    const [gateways, services] = [informers.of(gatewayKind), informers.of(serviceKind)];
+    const gateways = informers.of(gatewayKind);
+    const services = informers.of(serviceKind);
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
     await client.create(serviceKind, { metadata: { ...kubernetesServiceRef }, spec: { ports: [{ port: 443 }] } });
     const message = "port 8080 is in use by nginx (process 812)";

@@ -46,7 +46,8 @@ export async function wasIssuedAhead(
 
 async function ensureCa(client: Client, pki: Pick<Pki, "createCa">): Promise<KeyPair> {
   const secret = await readSecret(client, caSecretRef);
-  const [certificatePem, privateKeyPem] = [secretText(secret, "tls.crt"), secretText(secret, "tls.key")];
+  const certificatePem = secretText(secret, "tls.crt");
+  const privateKeyPem = secretText(secret, "tls.key");
   const exists = certificatePem !== undefined && privateKeyPem !== undefined;
   const pair = exists ? { certificatePem, privateKeyPem } : await pki.createCa("Wherry internal", caValidityDays);
   if (!exists) {

@@ -17,7 +17,8 @@ const missingNodeGraceMs = 40_000;
  * The ages at which an image pull pod counts as abandoned (see `isAbandonedPull`). The longer TTL applies while the pod
  * is still pulling.
  */
-const [idlePullPodTtlMs, activePullPodTtlMs] = [40_000, 20 * 60_000];
+const idlePullPodTtlMs = 40_000;
+const activePullPodTtlMs = 20 * 60_000;
 /** Long enough for `wherry why` and the alerts to report the eviction. */
 const replacedPodTtlMs = 10 * 60_000;
 const maxTerminatedPods = 12_500;

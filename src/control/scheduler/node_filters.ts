@@ -118,7 +118,8 @@ const resourceFilter: SchedulerPlugin = {
     const { before, after } = change;
     if (before === undefined) return false;
     if (after === undefined) return true;
-    const [previous, current] = [podRequests(before), podRequests(after)];
+    const previous = podRequests(before);
+    const current = podRequests(after);
     return [...podRequests(pod).keys()].some((name) => (current.get(name) ?? 0) < (previous.get(name) ?? 0));
   },
 };

@@ -156,7 +156,8 @@ function splitByBudget(pods: readonly ObservedPod[], budgets: PreemptionContext[
 
 /** Whether `a` is less disruptive than `b`. False on a tie, so that the earlier candidate wins. */
 function isLessDisruptive(a: Candidate, b: Candidate): boolean {
-  const [topVictimA, topVictimB] = [a.victims[0], b.victims[0]];
+  const topVictimA = a.victims[0];
+  const topVictimB = b.victims[0];
   // Add 2^31 to make every priority non-negative. Otherwise an extra victim with a negative priority would lower the
   // sum.
   const prioritySum = ({ victims }: Candidate) => victims.reduce((total, pod) => total + priorityOf(pod) + 2 ** 31, 0);

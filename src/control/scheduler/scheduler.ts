@@ -106,7 +106,8 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       trackPod(pod);
       if (awaitsScheduling(pod) && !jsonEqual(pendingPodFields(pod), pendingPodFields(old)))
         queue.onPodChanged(keyOf(pod));
-      const [before, after] = [ifOccupyingNode(old), ifOccupyingNode(pod)];
+      const before = ifOccupyingNode(old);
+      const after = ifOccupyingNode(pod);
       if (!jsonEqual(before && boundPodFields(before), after && boundPodFields(after)))
         onClusterChange({ kind: "pod", before, after });
     },

@@ -56,7 +56,8 @@ function resourceScore(pod: ObservedPod, { allocatable, scoringRequests }: NodeV
       ? 1
       : Math.min(1, ((scoringRequests.get(name) ?? 0) + (podScoringRequests(pod).get(name) ?? 0)) / capacity);
   };
-  const [cpu, memory] = [usedFraction("cpu"), usedFraction("memory")];
+  const cpu = usedFraction("cpu");
+  const memory = usedFraction("memory");
   return (2 - cpu - memory) * 50 + (1 - Math.abs(cpu - memory) / 2) * 100;
 }
 
@@ -117,7 +118,8 @@ function normalizeImageName(name: string): string {
 /** Gives 100 to the smallest penalty, and 0 to a node that has none because it lacks a topology label. */
 function constraintScores(penalties: readonly (number | undefined)[]): number[] {
   const known = penalties.filter((penalty) => penalty !== undefined);
-  const [min, max] = [Math.min(...known), Math.max(...known)];
+  const min = Math.min(...known);
+  const max = Math.max(...known);
   return penalties.map((penalty) => (penalty === undefined ? 0 : 100 - (100 * (penalty - min)) / (max || 1)));
 }
 

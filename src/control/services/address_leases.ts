@@ -66,7 +66,8 @@ export function planAddressLeases({ addresses, nodes, currentLeases }: AddressLe
 }
 
 function isInNetwork(address: string, cidr: string): boolean {
-  const [host, network] = [parseCidr(`${address}/32`), parseCidr(cidr)];
+  const host = parseCidr(`${address}/32`);
+  const network = parseCidr(cidr);
   return host !== undefined && network !== undefined && isStrictSubnet(host, network);
 }
 

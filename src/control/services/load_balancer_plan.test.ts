@@ -91,7 +91,8 @@ describe("without a pool", () => {
   });
 
   test("a second Service on the same port gets an error that names the first Service", () => {
-    const [first, second] = [service("first"), service("second", { ports: [443, 80] })];
+    const first = service("first");
+    const second = service("second", { ports: [443, 80] });
     const nodeAddresses = "192.0.2.11 192.0.2.12";
     expect(plan([second, first])).toEqual([
       `first ${nodeAddresses}`,
@@ -109,7 +110,8 @@ describe("without a pool", () => {
   });
 
   test("a Service cannot take a port that Ingresses use, but keeps such a port if it already holds it", () => {
-    const [first, second] = [service("first", { currentIp: "192.0.2.11" }), service("second", { ports: [8080, 443] })];
+    const first = service("first", { currentIp: "192.0.2.11" });
+    const second = service("second", { ports: [8080, 443] });
     expect(plan([first, second], { httpPorts: [80, 443] })).toEqual([
       "first 192.0.2.11 192.0.2.12",
       "second PortTaken: port 443/TCP of the nodes is taken by Ingresses or Gateways",
@@ -154,7 +156,8 @@ describe("with a pool", () => {
   const sharingKeyAnnotation = { "metallb.io/allow-shared-ip": "mail" };
 
   test("each Service gets a separate address, and keeps it", () => {
-    const [first, second] = [service("first"), service("second")];
+    const first = service("first");
+    const second = service("second");
     expect(plan([first, second], { pool })).toEqual(["first 192.0.2.100", "second 192.0.2.101"]);
     expect(plan([first, service("second", { currentIp: "192.0.2.100" })], { pool })).toEqual([
       "first 192.0.2.101",

@@ -17,7 +17,8 @@ function parseRange(part: string): AddressRange | undefined {
     return { first: network.value, last: network.value + (1n << BigInt(32 - network.length)) - 1n };
   }
   const [from = "", to = from, ...extra] = part.split("-").map((address) => address.trim());
-  const [first, last] = [parseIpv4Value(from), parseIpv4Value(to)];
+  const first = parseIpv4Value(from);
+  const last = parseIpv4Value(to);
   return first === undefined || last === undefined || first > last || extra.length > 0 ? undefined : { first, last };
 }
 

@@ -18,7 +18,8 @@ export interface LoadBalancerWatch {
 
 /** Watches the objects that determine each Service's address and the node that announces it. */
 export function watchLoadBalancers({ informers, clock }: ControlContext): LoadBalancerWatch {
-  const [services, nodes] = [informers.of(serviceKind), informers.of(nodeKind)];
+  const services = informers.of(serviceKind);
+  const nodes = informers.of(nodeKind);
   const endpointNodes = watchEndpointNodes(informers);
   const queue = new WorkQueue(clock);
   const enqueue = () => queue.add("all");

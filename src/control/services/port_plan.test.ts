@@ -9,7 +9,9 @@ import { hostReportAnnotations } from "../../wherry_api/node/host_report.ts";
 import { AddressPool } from "./load_balancer_pool.ts";
 import { type PortPlanView, planPorts } from "./port_plan.ts";
 
-const [nodeIpA, nodeIpB, nonNodeIp] = ["192.0.2.1", "192.0.2.2", "198.51.100.1"];
+const nodeIpA = "192.0.2.1";
+const nodeIpB = "192.0.2.2";
+const nonNodeIp = "198.51.100.1";
 /** A second address of the host with `nodeIpB`. */
 const secondaryAddress = "203.0.113.2";
 const metadataOf = (namespace: string, name: string, year = 2026) => ({

@@ -78,7 +78,8 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
     // Generate a new key pair for Raft peer connections. The original server may still be running, and the two servers
     // must not share an identity.
     const identity = await loadPeerIdentity(env.pki, "restored", { ...env, dataDir });
-    const [stagingDirectory, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];
+    const stagingDirectory = `${dataDir}/store.restoring`;
+    const directory = `${dataDir}/store`;
     for (const path of [stagingDirectory, `${stagingDirectory}/wal`])
       if (await disk.exists(path))
         for (const name of await disk.list(path)) if (name !== "wal") await disk.remove(`${path}/${name}`);

@@ -34,7 +34,10 @@ export function startProcess([program = "", ...args]: readonly string[], env = p
   const exitCode = once(child, "exit").then(([code]): number | undefined => code ?? undefined);
   const endStdin = () => void child.stdin.end();
   return {
-    ...{ output, exitCode, endStdin, resize: async () => undefined },
+    output,
+    exitCode,
+    endStdin,
+    resize: async () => undefined,
     writeStdin: (bytes) =>
       new Promise((resolve, reject) => child.stdin.write(bytes, (error) => (error ? reject(error) : resolve()))),
     close: endStdin,
@@ -105,14 +108,23 @@ export async function startShop(image: string, exec: (command: readonly string[]
   const disk = { exists: async () => true, readFile: async () => Buffer.from(kubeconfig) };
 
   async function wherry(args: readonly string[], input: Iterable<Uint8Array> | AsyncIterable<Uint8Array> = []) {
-    const [out, err] = [[] as Uint8Array[], [] as Uint8Array[]];
+    const out = [] as Uint8Array[];
+    const err = [] as Uint8Array[];
     const env = {
-      ...{ clock: realClock, disk, random: realRandom, files: realLocalFiles, version: "0.1.0" },
-      ...{ httpClient: clusterHttpClient(), commandRunner: realCommandRunner, workingDirectory: "/" },
+      clock: realClock,
+      disk,
+      random: realRandom,
+      files: realLocalFiles,
+      version: "0.1.0",
+      httpClient: clusterHttpClient(),
+      commandRunner: realCommandRunner,
+      workingDirectory: "/",
       environment: { KUBECONFIG: "/config" },
       runningNodeDataDir: async () => undefined,
       terminal: {
-        ...{ outputIsTerminal: false, inputIsTerminal: false, size: () => undefined },
+        outputIsTerminal: false,
+        inputIsTerminal: false,
+        size: () => undefined,
         write: async (text: string | Uint8Array) => void out.push(Buffer.from(text)),
         writeError: async (text: string | Uint8Array) => void err.push(Buffer.from(text)),
         input: () => Readable.from(input),
@@ -123,7 +135,10 @@ export async function startShop(image: string, exec: (command: readonly string[]
     return { code, bytes, out: bytes.toString(), err: Buffer.concat(err).toString() };
   }
   return {
-    ...{ cluster, node, wherry, kubeconfig },
+    cluster,
+    node,
+    wherry,
+    kubeconfig,
     import: (dump: string | Uint8Array, ...more: string[]) =>
       wherry(["db", "import", "shop", "-", "--yes", ...more], [Buffer.from(dump)]),
     async stop() {

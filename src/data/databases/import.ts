@@ -114,7 +114,8 @@ export async function swapIn(
   const { api, clock, report, signal } = context;
   const { target } = database;
   const app = { type: "compose", name: target.app, namespace: target.namespace } as const;
-  const [engine, loaded] = [database.engine(signal), loadedName(id)];
+  const engine = database.engine(signal);
+  const loaded = loadedName(id);
   const facts = await inspectExisting(engine, target);
   if (!(await engine.isLoaded(loaded)))
     throw new Error("the loaded dump is gone: it has been swapped in already, or another import has dropped it");

@@ -71,7 +71,11 @@ export class MariaDb implements DatabaseEngine {
       own.flatMap(([name, bytes]) => (bytes === undefined ? [] : [[name, Number(bytes)] as const])),
     );
     return {
-      ...{ engine: this.#engine, version, database, hasTables: sizes.has(database), bytes: sizes.get(database) ?? 0 },
+      engine: this.#engine,
+      version,
+      database,
+      hasTables: sizes.has(database),
+      bytes: sizes.get(database) ?? 0,
       ...(!user.startsWith("root@") && { importProblem: noRootProblem }),
       ...(this.#engine === "mysql" && { importProblem: mysqlProblem }),
       databases: own.flatMap((row) => (row.length === 1 ? row : [])),
@@ -142,7 +146,8 @@ export class MariaDb implements DatabaseEngine {
   }
 
   async #swap(loaded: string, database: string, kept: string): Promise<undefined> {
-    const [old, next] = [await readObjects(this.#query, database), await readObjects(this.#query, loaded)];
+    const old = await readObjects(this.#query, database);
+    const next = await readObjects(this.#query, loaded);
     // The load's user is temporary, so the new objects belong to the app's user.
     const [[user = "", host = ""] = ["root", "localhost"]] = await this.#query(
       `SELECT user, host FROM mysql.db WHERE ${literal(database)} LIKE db AND trigger_priv = 'Y' AND host <> '';`,
@@ -178,7 +183,8 @@ export class MariaDb implements DatabaseEngine {
     const rows = mark ? await this.#query(`SELECT side, type, name, script FROM ${loaded}.${mark} ORDER BY n;`) : [];
     const of = (wanted: string): StoredObject[] =>
       rows.flatMap(([side, type = "", name = "", script = ""]) => (side === wanted ? [{ type, name, script }] : []));
-    const [live, kept] = [of("live")[0]?.name, of("kept")[0]?.name];
+    const live = of("live")[0]?.name;
+    const kept = of("kept")[0]?.name;
     const isSwapped = mark === marks.swapped;
     const missing = live === undefined ? [] : await createObjects(this.#query, live, of(isSwapped ? "new" : "old"));
     const isKept = kept !== undefined && (await this.#tables(kept)).length > 0;

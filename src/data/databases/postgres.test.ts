@@ -298,7 +298,8 @@ Ada' $$ LANGUAGE sql;`);
 
   test("TimescaleDB in any database of the server refuses an import", async () => {
     sql("CREATE EXTENSION citext; UPDATE pg_extension SET extname = 'timescaledb' WHERE extname = 'citext'", "source");
-    const [result, facts] = [await shop.import("CREATE TABLE t ();"), await new Postgres(exec, undefined).inspect()];
+    const result = await shop.import("CREATE TABLE t ();");
+    const facts = await new Postgres(exec, undefined).inspect();
     sql("DROP EXTENSION timescaledb", "source");
     expect(facts.extensions).toEqual([{ name: "timescaledb", database: "source" }]);
     expect(result).toMatchObject({ code: 1, err: expect.stringContaining("the database source has TimescaleDB") });

@@ -124,7 +124,8 @@ export class Postgres implements DatabaseEngine {
     const lastOutput = await endOf(this.#run("load", [loaded, `-c role=${role}`], sql)).catch(explainLoadError);
     if (!lastOutput.includes(loaded)) throw new Error("psql did not get the whole dump");
     if (!(await this.#hasTables(loaded))) throw noTablesError();
-    const [before, after] = [await this.#readers(database), await this.#readers(loaded)];
+    const before = await this.#readers(database);
+    const after = await this.#readers(loaded);
     // A dump that names both says what the app may do. As an owner, the app would bypass its grants and row policies.
     const [superuser] = role === loaded && rules.namedRoles.has(appRole) ? rules.owningSuperusers : [];
     const owner = superuser ?? appRole;

@@ -78,7 +78,9 @@ export function postgresRules(server: PostgresServer): PostgresRules {
   let extensionsSql = toBytes(server.extensionsSql);
   let hasTable = false;
   const isSuperuser = new Map(Object.entries(roles).map(([role, flag]) => [toBytes(role), flag]));
-  const [missingRoles, namedRoles, owningSuperusers] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  const missingRoles = new Set<string>();
+  const namedRoles = new Set<string>();
+  const owningSuperusers = new Set<string>();
   const droppedSettings = new Set<string>();
   const databases = new DumpedDatabases();
   let isBeforeObjects = false;

@@ -62,7 +62,8 @@ describe.each([
   });
 
   test("is refused if it is cut anywhere between its opening and its closing comment", async () => {
-    const [start, end] = [dump.indexOf("\n", dump.indexOf("dump")), dump.lastIndexOf("complete")];
+    const start = dump.indexOf("\n", dump.indexOf("dump"));
+    const end = dump.lastIndexOf("complete");
     for (let length = start; length < end; length++)
       await expect(filtered(rules(), dump.slice(0, length))).rejects.toThrow("cut short");
   });

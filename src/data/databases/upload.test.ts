@@ -22,7 +22,8 @@ test("an upload ignores a repeated piece, and declines the next while the load i
 
 test("an upload that is closed or silent is an error, and never a shorter dump", async () => {
   const clock = new ManualClock();
-  const [closed, silent] = [new Upload(clock), new Upload(clock)];
+  const closed = new Upload(clock);
+  const silent = new Upload(clock);
   const reading = Promise.allSettled([closed, silent].map((one) => Array.fromAsync(one.chunks())));
   closed.close();
   clock.advance(600_000);

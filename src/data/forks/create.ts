@@ -88,7 +88,8 @@ export async function createFork(context: ForkContext, request: ForkRequest, out
     .create(namespaceKind, forkNamespace(name, request.namespace, record, labels))
     .catch((error: unknown) => Promise.reject(isAlreadyExists(error) ? nameTakenError(name) : error));
   output({ type: "started", uid: fork.uid });
-  const [work, renewal] = [childAbortController(context.signal), childAbortController(context.signal)];
+  const work = childAbortController(context.signal);
+  const renewal = childAbortController(context.signal);
   const renewing = keepForkAlive(context, fork, renewal.signal).catch((error: unknown) => work.abort(error));
   try {
     const { created, mounts } = await fill(
@@ -162,7 +163,8 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
       : await openEarlierBackup(context, schedule, data, request);
   const archive = opened?.archive;
   const { objects: all, volumes } = archive ? savedNamespace(archive, namespace, random) : live;
-  const [objects, liveObjects] = [objectsOfApp(all, app), objectsOfApp(live.objects, app)];
+  const objects = objectsOfApp(all, app);
+  const liveObjects = objectsOfApp(live.objects, app);
   const title =
     app === undefined ? `app or namespace named ${namespace}` : `app named ${app} in the namespace ${namespace}`;
   if (objects.length === 0)
@@ -291,7 +293,9 @@ async function fill(
       id: item.id,
       path: item.path,
       isConsistent: typeof data === "object" && !item.isReadOnly ? isConsistent(data.snapshot) : undefined,
-      ...{ claim, time, replayed },
+      claim,
+      time,
+      replayed,
       savedBytes: bytes,
       restoredBytes,
       earlierBytes: Math.max(0, ...earlier),

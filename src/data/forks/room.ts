@@ -16,7 +16,8 @@ import { type ForkContext, ForkObstacle, NoRoomForFork, withAdvice } from "./con
 
 const measureTimeoutMs = 10 * 60_000;
 /** A node evicts pods once its free space is below the smaller of these. */
-const [reservedBytes, reservedFraction] = [2 * 2 ** 30, 0.15];
+const reservedBytes = 2 * 2 ** 30;
+const reservedFraction = 0.15;
 
 const bytesOf = (text: unknown): number => {
   const quantity = tryParseQuantity(String(text ?? "0"));
@@ -62,10 +63,8 @@ export async function checkDiskSpace(context: ForkContext, needs: readonly { nod
         );
       });
     const capacity = bytesOf((await client.get(nodeKind, { name })).status.capacity?.["ephemeral-storage"]);
-    const [needed, reserved] = [
-      spaceNeeded(sum(own.map(({ bytes }) => bytes))),
-      Math.min(reservedBytes, capacity * reservedFraction),
-    ];
+    const needed = spaceNeeded(sum(own.map(({ bytes }) => bytes)));
+    const reserved = Math.min(reservedBytes, capacity * reservedFraction);
     if (freeBytes < needed + reserved)
       throw withAdvice(
         new NoRoomForFork(
@@ -101,7 +100,8 @@ export async function checkMemory(
       );
     return new Map(listAt(list, "items").map((item) => [fieldOf(item, "metadata", "name"), bytes(item)]));
   };
-  const [nodeUsage, podUsage] = [await usageOf("nodes"), await usageOf(`namespaces/${namespace}/pods`)];
+  const nodeUsage = await usageOf("nodes");
+  const podUsage = await usageOf(`namespaces/${namespace}/pods`);
   const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);
   const swapRoom = new Map(
     listAt(forecast, "nodes").map((one) => [
@@ -133,7 +133,8 @@ export async function checkMemory(
       requested: sum(present.map((pod) => pod.requested)),
     };
     for (const measured of ["used", "requested"] as const) {
-      const [needed, free] = [sum(copied.map((pod) => pod[measured])), Math.max(0, allocatable - taken[measured])];
+      const needed = sum(copied.map((pod) => pod[measured]));
+      const free = Math.max(0, allocatable - taken[measured]);
       if (needed > free)
         throw withAdvice(
           new NoRoomForFork(

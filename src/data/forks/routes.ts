@@ -78,8 +78,11 @@ function backendOf(objects: readonly AnyObject[], host: string, service?: string
         /^(LoadBalancer|NodePort)$/.test(String(fieldOf(one, "spec", "type"))) ||
         objects.some((workload) => selects(one, workload) && externalPortsOf(workload).length > 0);
       return listAt(one, "spec", "ports").map((each) => ({
-        ...{ service: one.metadata?.name ?? "", isPublished, port: Number(fieldOf(each, "port")) },
-        ...{ name: String(fieldOf(each, "name")), protocol: String(fieldOf(each, "protocol") ?? "TCP") },
+        service: one.metadata?.name ?? "",
+        isPublished,
+        port: Number(fieldOf(each, "port")),
+        name: String(fieldOf(each, "name")),
+        protocol: String(fieldOf(each, "protocol") ?? "TCP"),
         targetPort: fieldOf(each, "targetPort"),
       }));
     });

@@ -80,7 +80,9 @@ export async function backUpForFork(
   };
   const work = async (destination: Destination) => {
     const { name, report } = await takeBackup({
-      ...{ ...context, destination, encryption: withLowWorkFactor(schedule.encryption) },
+      ...context,
+      destination,
+      encryption: withLowWorkFactor(schedule.encryption),
       builtIn: schedule.builtIn,
       owner: { cluster: await clusterTagOf(context), fork },
       volumes: { target, settings, only: new Set(items.map(({ id }) => id)), onProgress },
@@ -112,11 +114,9 @@ export async function chooseEarlierBackup(
   namespace: string,
 ): Promise<string> {
   const { client } = context;
-  const [cluster, password, state] = [
-    await clusterTagOf(context),
-    await findPassword(client, schedule.to),
-    await findBackupState(client, objectRefOf(schedule)),
-  ];
+  const cluster = await clusterTagOf(context);
+  const password = await findPassword(client, schedule.to);
+  const state = await findBackupState(client, objectRefOf(schedule));
   const at = typeof data === "object" && "at" in data ? data.at : undefined;
   const choose = async (destination: Destination) => {
     const listing = await destination.list();
@@ -196,7 +196,12 @@ export async function openForkSource(
   const repository = password === undefined || manifests === undefined ? undefined : { to, s3, password, skipsCache };
   const snapshots = repository === undefined ? [] : await snapshotsIn(context, repository);
   return {
-    ...{ name, path: `${to}/${name}`, repository, bases, archive: opened?.backup, lacksKeyFile: opened?.lacksKeyFile },
+    name,
+    path: `${to}/${name}`,
+    repository,
+    bases,
+    archive: opened?.backup,
+    lacksKeyFile: opened?.lacksKeyFile,
     // Without its archive, a fork takes the app as it is now.
     hasLiveObjects: opened?.backup === undefined,
     backup: { manifest: { created: parseBackupName(name)?.created ?? "" } },

@@ -19,7 +19,8 @@ export async function saveSourceVariables(
     const record = plural === "configmaps" ? parseRecord(anyObject(object)) : undefined;
     if (record?.owner.type !== "source" || record.id.type !== "compose") continue;
     const id = { ...record.id, namespace };
-    const [saved, released] = [await readSettings(api, id), (await readDefinition(api, id))?.settings];
+    const saved = await readSettings(api, id);
+    const released = (await readDefinition(api, id))?.settings;
     if (released === undefined) continue;
     const variables = { ...saved?.variables, ...released.variables };
     const secret = settingsSecret(id.name, { directories: [], ...released, ...saved, variables });

@@ -117,7 +117,9 @@ export function planVolumes(input: VolumeInput): { volumes: PlannedVolume[]; mou
     const { path = "" } = item;
     const gibibytes = Math.ceil((2 * holder.bytes) / 2 ** 30);
     const common = {
-      ...{ path, claim: holder.claim, subPath: entryInClaim + path.slice(holder.item.path?.length) },
+      path,
+      claim: holder.claim,
+      subPath: entryInClaim + path.slice(holder.item.path?.length),
       size: gibibytes > 10 ? `${gibibytes}Gi` : defaultClaimSize,
       isWritable: items.some((other) => !other.isReadOnly && isHostPath(other) && isWithin(path, other.path ?? "")),
     };

@@ -9,13 +9,11 @@ test("compare runs the tool on two temporary directories and returns its exit co
   const directory = mkdtempSync(join(tmpdir(), "wherry-comparer-"));
   process.env.TMPDIR = directory;
   try {
-    const [live, merged] = [
-      new Map([["a", "old\n"]]),
-      new Map([
-        ["a", "new\n"],
-        ["b", "fresh\n"],
-      ]),
-    ];
+    const live = new Map([["a", "old\n"]]);
+    const merged = new Map([
+      ["a", "new\n"],
+      ["b", "fresh\n"],
+    ]);
     const out = join(directory, "out");
     const toolCommand = `sh -c 'cat "$0"/* "$1"/* > ${out}; exit 1'`;
     expect(await realDiffTool.compare(toolCommand, live, merged)).toBe(1);

@@ -32,7 +32,10 @@ export async function startMailServer(identity: TlsIdentity, usesImplicitTls: bo
   });
 
   const serve = (socket: Socket, isEncrypted: boolean, sendGreeting: boolean) => {
-    let [from, signedInAs, text, pending] = ["", "", "", ""];
+    let from = "";
+    let signedInAs = "";
+    let text = "";
+    let pending = "";
     let to: string[] = [];
     let isReadingMessage = false;
     const reply = (line: string) => void socket.write(`${line}\r\n`);

@@ -43,7 +43,9 @@ export class DeliveryRejected extends Error {
 const deliveryTimeoutMs = 20_000;
 const heartbeatBodyTimeoutMs = 2000;
 /** ntfy makes an attachment of more than 4,096 bytes, or rejects it. */
-const [ntfyMaxBytes, discordMaxLength, teamsMaxLength] = [3500, 1900, 10_000];
+const ntfyMaxBytes = 3500;
+const discordMaxLength = 1900;
+const teamsMaxLength = 10_000;
 
 const truncate = (text: string, maxLength: number) =>
   text.length > maxLength ? `${text.slice(0, maxLength)}...` : text;

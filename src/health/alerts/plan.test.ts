@@ -151,7 +151,8 @@ test("quiet hours can span midnight", () => {
 });
 
 test("RequestsFail keeps the key of earlier releases, and either ID ignores it", () => {
-  const [errors, unreachable] = [finding("RequestsFail", "shop/web"), finding("AppUnreachable", "shop/web")];
+  const errors = finding("RequestsFail", "shop/web");
+  const unreachable = finding("AppUnreachable", "shop/web");
   const messages = (findings: Finding[], ignore: string[] = []) =>
     simulateAlerting(5, () => findings, { settings: { ignore } }).messages;
   expect(messages([errors])).toEqual(["3 +AppUnreachable shop/web"]);

@@ -93,7 +93,11 @@ const job = (type: string, minutesAgo: number) => ({
 function cluster(overrides: object) {
   // Safe cast: no other fields are read.
   const objects = {
-    ...{ statefulSets: [], daemonSets: [], jobs: [], cronJobs: [], ingresses: [] },
+    statefulSets: [],
+    daemonSets: [],
+    jobs: [],
+    cronJobs: [],
+    ingresses: [],
     deployments: deployment(1),
     replicaSets: [{ metadata: meta("web-1", ownedBy("Deployment", "web")), spec: { template } }],
     pods: [pod()],
@@ -312,15 +316,13 @@ describe("the findings and the diagnosis agree about an app's health", () => {
       expect(findings.map((finding): string => finding.severity)).toEqual(severity);
       const { health, healthy, causes } = diagnose({
         terms: kubernetesTerms,
-        ...{
-          pastEvents: [],
-          nodes: [],
-          claims: [],
-          storageClasses: [],
-          configObjects: [],
-          lastLogLines: [],
-          usage: [],
-        },
+        pastEvents: [],
+        nodes: [],
+        claims: [],
+        storageClasses: [],
+        configObjects: [],
+        lastLogLines: [],
+        usage: [],
         ...app,
         nowMs,
         subject: app,

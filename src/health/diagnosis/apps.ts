@@ -99,12 +99,11 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: Re
     const grandparent = ownerUidByDependent.get(owner.uid);
     return grandparent !== undefined && workloadUids.has(grandparent) ? grandparent : owner.uid;
   };
-  const [podsByApp, dependentsByApp, jobsByApp] = [
-    Map.groupBy(objects.pods, appUidOf),
-    Map.groupBy(dependents, appUidOf),
-    Map.groupBy(objects.jobs, appUidOf),
-  ];
-  const [podsByNamespace, servicesByNamespace] = [byNamespace(objects.pods), byNamespace(objects.services)];
+  const podsByApp = Map.groupBy(objects.pods, appUidOf);
+  const dependentsByApp = Map.groupBy(dependents, appUidOf);
+  const jobsByApp = Map.groupBy(objects.jobs, appUidOf);
+  const podsByNamespace = byNamespace(objects.pods);
+  const servicesByNamespace = byNamespace(objects.services);
   const ingressesByNamespace = byNamespace(objects.ingresses);
   const portChecks = Map.groupBy(evidence.portChecks ?? [], ({ namespace }) => namespace);
   const domainChecks = Map.groupBy(evidence.domainChecks ?? [], ({ service }) => service?.namespace);
@@ -136,7 +135,8 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: Re
           (route) => route.namespace === namespace && ingresses.some((one) => one.metadata.name === route.name),
         ),
       };
-      const [status, terms] = [appHealth({ ...input, terms: kubernetesTerms }), termsFor(metadata.labels)];
+      const status = appHealth({ ...input, terms: kubernetesTerms });
+      const terms = termsFor(metadata.labels);
       return {
         ...appFields,
         typeName: kind.toLowerCase(),

@@ -19,8 +19,15 @@ const pod = (service: string) => ({
   status: { phase: "Running" },
 });
 const finding = (id: Finding["id"], name: string, fields: Partial<Finding> = {}): Finding => ({
-  ...{ id, about: `shop/${name}`, severity: "medium", risk: "", command: "", autoFixable: false },
-  ...{ finding: `the volume shop/${name}: ${id}`, subjects: { data: `the volume shop/${name}` }, ...fields },
+  id,
+  about: `shop/${name}`,
+  severity: "medium",
+  risk: "",
+  command: "",
+  autoFixable: false,
+  finding: `the volume shop/${name}: ${id}`,
+  subjects: { data: `the volume shop/${name}` },
+  ...fields,
 });
 const down = (name: string) =>
   finding("AppDown", name, { finding: `${name} is down`, severity: "high", isOutage: true });

@@ -43,7 +43,8 @@ export class LinePatterns<Line extends CountedLine> {
     const pattern = neverExplains.test(line.text) || line.text.includes(checkUserAgent) ? "" : patternOf(line.text);
     const known = this.#lines.get(pattern);
     if (known !== undefined) {
-      const [count, lastMs] = [known.count + line.count, Math.max(known.lastMs, line.lastMs)];
+      const count = known.count + line.count;
+      const lastMs = Math.max(known.lastMs, line.lastMs);
       this.#lines.set(pattern, { ...(known.firstMs <= line.firstMs ? known : line), count, lastMs });
     } else if (this.#lines.size < maxPatterns * (errorWords.test(line.text) ? 2 : 1) && !isStackFrame(log, at))
       this.#lines.set(pattern, line);

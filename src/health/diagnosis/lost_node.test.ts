@@ -11,7 +11,9 @@ const node = (name: string, status: string) => ({
   spec: {},
   status: { conditions: [{ type: "Ready", status }] },
 });
-const [n1, n2, lostN2] = [node("n1", "True"), node("n2", "True"), node("n2", "Unknown")];
+const n1 = node("n1", "True");
+const n2 = node("n2", "True");
+const lostN2 = node("n2", "Unknown");
 const pod = (name: string, spec: object, metadata: object = {}, status: object = {}) => ({
   metadata: { name, namespace: "shop", uid: name, creationTimestamp: atMinute(0), ...metadata },
   spec: { containers: [{ name: "app" }], ...spec },
@@ -44,15 +46,16 @@ function diagnoseCluster(overrides: object) {
     claims: [{ metadata: { namespace: "shop", name: "ledger" }, spec: {}, status: { phase: "Bound" } }],
     nodes: [n1, lostN2],
     volumes: [volume("Released")],
-    ...{
-      events: [],
-      pastEvents: [],
-      services: [],
-      storageClasses: [],
-      configObjects: [],
-      lastLogLines: [],
-    },
-    ...{ usage: [], leases: [], certificates: [], pods: [] },
+    events: [],
+    pastEvents: [],
+    services: [],
+    storageClasses: [],
+    configObjects: [],
+    lastLogLines: [],
+    usage: [],
+    leases: [],
+    certificates: [],
+    pods: [],
     ...overrides,
   };
   // Safe casts: no other fields are read.
@@ -88,7 +91,8 @@ test("a stuck pod is not listed as a cause once its Deployment has replaced it",
 });
 
 test("a volume on a lost node is reported as the only cause, for both the Terminating pod and its Pending replacement", () => {
-  const [old, replacement] = [stuckPod("ReplicaSet", specWithPvc), pod("db-1", specWithPvc)];
+  const old = stuckPod("ReplicaSet", specWithPvc);
+  const replacement = pod("db-1", specWithPvc);
   for (const pods of [[old], [replacement], [old, replacement]]) {
     const { causeIds, cause, findings } = diagnoseCluster({ pods, volumes: [volume()] });
     expect(causeIds).toEqual(["VolumeOnLostNode"]);

@@ -14,16 +14,25 @@ import {
 } from "./past.ts";
 
 const outage = (from: number, to: number | undefined, fields: Partial<Incident> = {}): Incident => ({
-  ...{ id: "AppDown", namespace: "shop", name: "web", text: "", isOutage: true },
-  ...{ startMs: from * minuteMs, endMs: to && to * minuteMs, ...fields },
+  id: "AppDown",
+  namespace: "shop",
+  name: "web",
+  text: "",
+  isOutage: true,
+  startMs: from * minuteMs,
+  endMs: to && to * minuteMs,
+  ...fields,
 });
 
 test("uptime counts overlapping outages once, and leaves out the time that was not recorded", () => {
   const unwatched = outage(100, 200, { id: "NotWatched", isOutage: false });
   const incidents = [outage(10, 15), outage(12, 18, { name: "api" }), unwatched, outage(1098, undefined)];
   expect(uptimeOf({ incidents, recordedSinceMs: 0 }, 1100 * minuteMs)).toEqual({
-    ...{ sinceMs: 0, percent: 99, outages: 2 },
-    ...{ downMs: 10 * minuteMs, unknownMs: 100 * minuteMs },
+    sinceMs: 0,
+    percent: 99,
+    outages: 2,
+    downMs: 10 * minuteMs,
+    unknownMs: 100 * minuteMs,
   });
 });
 

@@ -30,7 +30,8 @@ export interface IncidentScope {
 }
 
 export const uptimeDays = 30;
-export const [minuteMs, dayMs] = [60_000, 86_400_000];
+export const minuteMs = 60_000;
+export const dayMs = 86_400_000;
 /** Errors that are at most this far apart are one period. It is also how late a finding can start. */
 export const slackMs = 2 * minuteMs;
 /** A node looks for killed processes and a full disk every ten seconds. */
@@ -134,7 +135,8 @@ function stepsOf(series: readonly Counts[]) {
   const slowFromMs = Math.max(1000, 5 * (durations[Math.floor((durations.length - 1) / 2)] ?? 0));
   return series.flatMap(({ fromMs, stepMinutes, requests, serverErrors, medianMs, p95Ms }) =>
     requests.map((count, step) => {
-      const [startMs, tailMs] = [fromMs + step * stepMinutes * minuteMs, p95Ms[step] ?? 0];
+      const startMs = fromMs + step * stepMinutes * minuteMs;
+      const tailMs = p95Ms[step] ?? 0;
       const tookMs = tailMs < longPollMs ? tailMs : (medianMs[step] ?? 0);
       const slowMs = count >= 5 && tookMs >= slowFromMs ? tookMs : 0;
       const failures = serverErrors[step] ?? 0;
@@ -150,7 +152,8 @@ export function measure(
   incidents: readonly Incident[],
   nowMs: number,
 ): Trouble[] {
-  const [steps, outages] = [stepsOf(series), outagesOf(incidents, nowMs, 0)];
+  const steps = stepsOf(series);
+  const outages = outagesOf(incidents, nowMs, 0);
   return periods.map((period) => {
     const own = steps.filter(({ startMs, endMs }) => startMs < period.endMs && period.startMs < endMs);
     const sum = (name: "requests" | "failures") => own.reduce((total, step) => total + step[name], 0);

@@ -38,7 +38,8 @@ export async function readNewLines(
   period: Trouble,
   incidents: readonly Incident[],
 ): Promise<NewLines> {
-  const [query, sinceMs] = [{ distinct: true, limit: maxLogPageLines }, logStartMs(period)];
+  const query = { distinct: true, limit: maxLogPageLines };
+  const sinceMs = logStartMs(period);
   const during = await search({ ...query, order: "oldest", sinceMs, untilMs: period.endMs });
   const before = during?.lines.length ? await search({ ...query, order: "newest", untilMs: sinceMs }) : undefined;
   const exitsMs = incidents.filter(isExit).map(({ startMs }) => startMs);
@@ -80,7 +81,9 @@ function newLinesOf(
   period: Trouble,
   exitsMs: readonly number[],
 ): Omit<NewLines, "gaps"> {
-  const [services, earlier, sinceMs] = [patternsByService(during), patternsByService(before), logStartMs(period)];
+  const services = patternsByService(during);
+  const earlier = patternsByService(before);
+  const sinceMs = logStartMs(period);
   const ranked = [...services].flatMap(([service, all]) => {
     const patterns = [...all].filter(([pattern]) => pattern !== "");
     const known = earlier.get(service) ?? new Map<string, CountedLine>();

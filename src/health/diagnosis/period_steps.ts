@@ -36,7 +36,10 @@ export function periodSteps(
     ...around
       .filter((one) => one !== period.cause)
       .map((one) => ({
-        ...{ id: one.id, atMs: one.startMs, text: one.text, count: one.count ?? 1 },
+        id: one.id,
+        atMs: one.startMs,
+        text: one.text,
+        count: one.count ?? 1,
         isMajor: one.isOutage || isFault(one) || one.id === incidentIds.release || one.id === incidentIds.notWatched,
       })),
     ...eventSteps(events, workloads, [...around, ...incidents.filter((one) => one.isFirstRelease)], period),

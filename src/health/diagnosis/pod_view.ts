@@ -79,7 +79,8 @@ export function isContainerFailing(status: ReadonlyContainerStatus, nowMs: numbe
 export function wasInterrupted({ status }: Observed<Pod>, container: ReadonlyContainerStatus): boolean {
   const termination = lastTermination(container);
   const sandbox = status.conditions?.find(({ type }) => type === "PodReadyToStartContainers");
-  const [endedMs, sandboxMs] = [timeMs(termination?.finishedAt), timeMs(sandbox?.lastTransitionTime)];
+  const endedMs = timeMs(termination?.finishedAt);
+  const sandboxMs = timeMs(sandbox?.lastTransitionTime);
   if (termination === undefined || endedMs === undefined || sandboxMs === undefined) return false;
   // The condition gets its time when the status is written, and a new pod's first run may have failed by then.
   const ranBefore = (timeMs(termination.startedAt) ?? sandboxMs) < sandboxMs - 5000;

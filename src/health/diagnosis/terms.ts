@@ -2,15 +2,29 @@
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 
 export const kubernetesTerms = {
-  ...{ isForOwner: false, pod: "pod", node: "node", service: "Service", ingress: "Ingress", claim: "PVC" },
-  ...{ job: "Job", rollout: "rollout", requests: "resource requests" },
+  isForOwner: false,
+  pod: "pod",
+  node: "node",
+  service: "Service",
+  ingress: "Ingress",
+  claim: "PVC",
+  job: "Job",
+  rollout: "rollout",
+  requests: "resource requests",
 };
 
 export type Terms = Readonly<typeof kubernetesTerms>;
 
 export const ownerTerms: Terms = {
-  ...{ isForOwner: true, pod: "container", node: "server", service: "service", ingress: "route", claim: "volume" },
-  ...{ job: "command", rollout: "update", requests: "reservations" },
+  isForOwner: true,
+  pod: "container",
+  node: "server",
+  service: "service",
+  ingress: "route",
+  claim: "volume",
+  job: "command",
+  rollout: "update",
+  requests: "reservations",
 };
 
 /** The terms for the user who has deployed an object with these labels. */

@@ -8,8 +8,19 @@ import {
 } from "./history_event.ts";
 
 const entry = (kind: string, name: string, fields: Partial<HistoryEvent> = {}): HistoryEvent => ({
-  ...{ namespace: "shop", kind, name, type: "Warning", reason: "Test", message: "", by: "", uid: name },
-  ...{ firstMs: 0, lastMs: 0, count: 1, before: 0, ...fields },
+  namespace: "shop",
+  kind,
+  name,
+  type: "Warning",
+  reason: "Test",
+  message: "",
+  by: "",
+  uid: name,
+  firstMs: 0,
+  lastMs: 0,
+  count: 1,
+  before: 0,
+  ...fields,
 });
 
 test.each([

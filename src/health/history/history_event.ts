@@ -166,7 +166,8 @@ export function toHistoryEventWithLogLines(event: Observed<Event>): HistoryEvent
 /** Removes the last lines that may be those of a run. The controllers' own events tell which workloads there were. */
 export function withoutRunOutput(entries: readonly HistoryEvent[]): HistoryEvent[] {
   const namesOf = (...kinds: string[]) => entries.flatMap(({ kind, name }) => (kinds.includes(kind) ? name : []));
-  const [workloads, statefulSets] = [namesOf("Job", "DaemonSet", "ReplicaSet"), namesOf("StatefulSet")];
+  const workloads = namesOf("Job", "DaemonSet", "ReplicaSet");
+  const statefulSets = namesOf("StatefulSet");
   const isGenerated = (pod: string) =>
     hasGeneratedName(pod, workloads) || statefulSets.includes(/^(.*)-\d+$/.exec(pod)?.[1] ?? "");
   return entries.map(({ lastLines, ...entry }) =>

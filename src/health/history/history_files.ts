@@ -28,7 +28,8 @@ interface Segment {
  * The current day is compacted once it has more than `maxSegmentsPerDay` files. A day is never compacted if one of its
  * files has a size of `maxCompactionInputBytes` or more, because decompressing that file takes too much memory.
  */
-const [maxSegmentsPerDay, maxCompactionInputBytes] = [24, 256 * 1024];
+const maxSegmentsPerDay = 24;
+const maxCompactionInputBytes = 256 * 1024;
 /** The limit on a file's decompressed size. It is far more than is ever written. */
 const maxDecompressedBytes = 64 * 1024 * 1024;
 /** When the history is trimmed, each namespace retains at least this many uncompressed bytes per day. */
@@ -136,7 +137,8 @@ export class HistoryFiles {
     for (const [day, segments] of days) {
       const sizes = await Promise.all(segments.map(({ file }) => this.#size(file)));
       const smallSegments = segments.filter((_, at) => (sizes[at] ?? 0) < maxCompactionInputBytes);
-      const [first, last] = [smallSegments[0], smallSegments.at(-1)];
+      const first = smallSegments[0];
+      const last = smallSegments.at(-1);
       if (first === undefined || last === undefined || first === last) continue;
       if (day === dayOf(now) && smallSegments.length <= maxSegmentsPerDay) continue;
       // Merge all of a day's files or none. A file that was left out could fall within the merged time range, and would

@@ -2,7 +2,13 @@ import { expect, test } from "bun:test";
 import { periodsWithoutLeader } from "./incident_entries.ts";
 
 const stop = (name: string, startMs: number, endMs: number, isOutage = true) => ({
-  ...{ id: "ServerStop", namespace: "", name, text: "", isOutage, startMs, endMs },
+  id: "ServerStop",
+  namespace: "",
+  name,
+  text: "",
+  isOutage,
+  startMs,
+  endMs,
 });
 const periods = (stops: ReturnType<typeof stop>[], servers: number, hasAgents = false) =>
   periodsWithoutLeader(stops, { servers, hasAgents }).map(({ id, startMs, endMs }) => `${id} ${startMs}-${endMs}`);

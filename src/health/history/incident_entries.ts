@@ -16,12 +16,20 @@ export function incidentEntry(kind: EntryKind, key: string, incident: Incident):
   const { id, namespace, name, text, isOutage, startMs, endMs = startMs, count = 1 } = incident;
   const uid = `${key}@${startMs}`;
   return {
-    ...{ namespace, kind, name, uid, reason: id, message: truncate(text) },
+    namespace,
+    kind,
+    name,
+    uid,
+    reason: id,
+    message: truncate(text),
     // Entries that differ in `part` are never merged as repeats.
     part: uid,
     type: isOutage ? outageType : "Warning",
     by: "wherry",
-    ...{ firstMs: startMs, lastMs: endMs, count, before: 0 },
+    firstMs: startMs,
+    lastMs: endMs,
+    count,
+    before: 0,
   };
 }
 

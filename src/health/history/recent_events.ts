@@ -26,7 +26,8 @@ const pageSize = 500;
 
 /** Stores a record, so that every server adds it to its history. */
 export async function storeHistoryRecord(store: Store, leases: TtlLeases, event: HistoryEvent): Promise<void> {
-  const [key, value] = [keyBytes(historyRecordPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
+  const key = keyBytes(historyRecordPrefix + event.uid);
+  const value = new TextEncoder().encode(JSON.stringify(event));
   const lease = await leases.lease(retentionSeconds);
   await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
 }

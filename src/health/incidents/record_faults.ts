@@ -83,7 +83,8 @@ export async function recordContainerFault(
 }
 
 async function recordEvent(incidents: Faults, client: Client, event: Observed<Event>): Promise<void> {
-  const [{ name = "", kind, fieldPath = "" }, { namespace = "" }] = [event.involvedObject, event.metadata];
+  const { name = "", kind, fieldPath = "" } = event.involvedObject;
+  const { namespace = "" } = event.metadata;
   const endMs = lastSeenMs(event);
   if (event.reason === processKilledReason) {
     const pod = await client.get(podKind, { namespace, name }).catch(ignoreNotFound);

@@ -27,7 +27,9 @@ export async function recordLostQuorum(cluster: Cluster, incidents: IncidentStor
       const names = lostVoters(cluster);
       if (names.length > 0) loss ??= { startMs: clock.now(), names };
     } else if (loss !== undefined) {
-      const [{ startMs, names }, endMs, id] = [loss, clock.now(), incidentIds.notWatched];
+      const { startMs, names } = loss;
+      const endMs = clock.now();
+      const id = incidentIds.notWatched;
       const text = `the cluster had no quorum, because ${names.join(" and ")} did not respond`;
       const entry = incidentEntry("Finding", id, {
         id,

@@ -21,7 +21,8 @@ export const maxHeaderBytes = 2048;
 /** `texts` must not be empty. `start` precedes `body` in the file. */
 export function encodeBlock({ origin, timesUs, texts }: Lines) {
   const deltas = Float64Array.from(timesUs, (atUs, at) => atUs - (timesUs[at - 1] ?? 0));
-  const [times, text] = [zstdCompressSync(deltas), zstdCompressSync(`${texts.join("\n")}\n`)];
+  const times = zstdCompressSync(deltas);
+  const text = zstdCompressSync(`${texts.join("\n")}\n`);
   const header: BlockHeader = {
     origin,
     fromUs: timesUs.reduce((a, b) => Math.min(a, b)),

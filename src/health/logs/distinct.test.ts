@@ -13,8 +13,11 @@ function block(minute: number, lines: readonly string[], service = "web"): Block
   const timesUs = Float64Array.from(lines, (_, at) => (minute * minuteMs + at) * 1000);
   return {
     header: {
-      ...{ origin: { app: "shop", service, pod: `${service}-1` }, timesBytes: 0, textBytes: 0 },
-      ...{ fromUs: timesUs[0] ?? 0, toUs: timesUs.at(-1) ?? 0 },
+      origin: { app: "shop", service, pod: `${service}-1` },
+      timesBytes: 0,
+      textBytes: 0,
+      fromUs: timesUs[0] ?? 0,
+      toUs: timesUs.at(-1) ?? 0,
     },
     position: minute,
     async read(use) {
@@ -27,7 +30,12 @@ function block(minute: number, lines: readonly string[], service = "web"): Block
 async function explain(blocks: readonly Block[], { crashMinute = 0, isEarlierRelease = false, downMs = 0 } = {}) {
   const search: LogSearch = async ({ sinceMs = 0, untilMs = 0, limit = 0, ...query }) => {
     const { lines } = await searchBlocks([{ fromUs: 0, toUs: Number.MAX_SAFE_INTEGER, blocks: () => blocks }], {
-      ...{ ...query, namespace: "shop", sinceUs: sinceMs * 1000, untilUs: untilMs * 1000, limit, starts: [] },
+      ...query,
+      namespace: "shop",
+      sinceUs: sinceMs * 1000,
+      untilUs: untilMs * 1000,
+      limit,
+      starts: [],
       distinct: !isEarlierRelease,
     });
     return { lines: lines.map((one) => ({ ...one, atMs: one.atUs / 1000, node: "n1" })), gaps: [], followCursor: "" };
@@ -94,7 +102,8 @@ test("a chatty log is read only in part, and still yields its cause and not its 
 });
 
 test("ordinary lines that were joined, and an ordinary shutdown, are not new", async () => {
-  const [cache, order] = ["INFO cache refreshed", "INFO stored order 12"];
+  const cache = "INFO cache refreshed";
+  const order = "INFO stored order 12";
   const joined = [cache + order, order + cache, cache.slice(0, 9) + order];
   const shutdown = ["[1] [INFO] Handling signal: term", "[1] [ERROR] Worker (pid:7) was sent SIGTERM!"];
   const blocks = [block(1, [cache, order, "ready"]), block(100, [...joined, ...shutdown, "not ready"])];

@@ -29,11 +29,13 @@ export async function distinctLines(all: readonly DistinctBlock[], query: NodeQu
     let length = 0;
     const read = ({ header: { origin }, sinceUs, ...block }: DistinctBlock, match?: typeof matchErrors) =>
       block.read((content) => {
-        const [log, timesUs] = [content.text.split("\n"), content.timesUs()];
+        const log = content.text.split("\n");
+        const timesUs = content.timesUs();
         for (const at of match?.(content.text) ?? log.keys()) {
           const atUs = timesUs[at] ?? -1;
           if (atUs < sinceUs || atUs >= untilUs) continue;
-          const [text, atMs] = [log[at]?.slice(0, maxLineLength) ?? "", atUs / 1000];
+          const text = log[at]?.slice(0, maxLineLength) ?? "";
+          const atMs = atUs / 1000;
           patterns.add({ origin, text, firstMs: atMs, lastMs: atMs, count: 1 }, log, at);
           // A line costs time, however short it is.
           length += Math.max(100, text.length);

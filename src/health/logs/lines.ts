@@ -77,7 +77,8 @@ export class DockerLines {
       }
       const start = this.#unfinished.get(stream);
       if (start !== undefined) this.#unfinished.delete(stream);
-      const [atUs, text] = [start?.atUs ?? entryUs, (start?.text ?? "") + (isEnd ? log.slice(0, -1) : log)];
+      const atUs = start?.atUs ?? entryUs;
+      const text = (start?.text ?? "") + (isEnd ? log.slice(0, -1) : log);
       const isTooLong = text.length > maxLineLength;
       if (isEnd || isTooLong) {
         lines.timesUs.push(atUs);
@@ -109,7 +110,8 @@ export function readRequestLines(app: string, chunk: string): { lines: Lines[]; 
     const serviceEnd = line.indexOf(" ", timeEnd + 1);
     const atUs = Math.round(Number(line.slice(0, timeEnd)) * 1000);
     if (serviceEnd < 0 || !(atUs > 0)) continue;
-    const [service, text] = [line.slice(timeEnd + 1, serviceEnd), line.slice(serviceEnd + 1)];
+    const service = line.slice(timeEnd + 1, serviceEnd);
+    const text = line.slice(serviceEnd + 1);
     if (service === "!") {
       const [fromMs, cause] = text.split(" ");
       dropped.push({ fromUs: Number(fromMs) * 1000 || atUs, toUs: atUs, ...(cause === "diskFull" && { cause }) });

@@ -25,7 +25,8 @@ export function appAndServiceOf(
   neighbours: () => readonly PodMetadata[],
   namespaceLabels: PodMetadata["labels"],
 ): { readonly app: string; readonly service: string } {
-  const [project, scheduledFor] = [pod.labels?.[composeProjectLabel], pod.labels?.[scheduledForLabel]];
+  const project = pod.labels?.[composeProjectLabel];
+  const scheduledFor = pod.labels?.[scheduledForLabel];
   if (scheduledFor === undefined) return { app: project ?? "", service: project ? container : workloadNameOf(pod) };
   const labels = neighbours().find((one) => one.labels?.[composeServiceLabel] === scheduledFor)?.labels;
   const app = labels?.[composeProjectLabel] ?? namespaceLabels?.[composeProjectLabel] ?? "";

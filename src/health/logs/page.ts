@@ -13,7 +13,8 @@ export function cutPage<Line extends FoundLine>(
   { order, limit }: Pick<NodeQuery, "order" | "limit">,
 ): Line[] {
   const ordered = order === "oldest" ? lines : lines.toReversed();
-  let [count, length] = [0, 0];
+  let count = 0;
+  let length = 0;
   for (const { atUs, text } of ordered) {
     if ((count >= limit || length >= maxPageLength) && atUs !== ordered[count - 1]?.atUs) break;
     count++;

@@ -116,17 +116,21 @@ function lineSelector(all: readonly BlockGroup[], query: NodeQuery) {
   return async (block: Block, content: BlockContent) => {
     const siblings = byContainer.get(containerOf(block)) ?? [];
     const at = siblings.indexOf(block);
-    const [before, after] = [(await edgesOf(siblings[at - 1]))?.last, (await edgesOf(siblings[at + 1]))?.first];
+    const before = (await edgesOf(siblings[at - 1]))?.last;
+    const after = (await edgesOf(siblings[at + 1]))?.first;
     const matches = match(content.text);
     if (matches.length === 0 && before === undefined && after === undefined) return [];
-    const [texts, timesUs] = [content.text.split("\n"), content.timesUs()];
+    const texts = content.text.split("\n");
+    const timesUs = content.timesUs();
     const isMatch = new Set(matches);
     const lines: Pick<RankedLine, "atUs" | "text" | "number" | "isContext">[] = [];
     let number = 0;
     for (const center of [before ?? [], matches, after === undefined ? [] : timesUs.length + after].flat())
       for (number = Math.max(number, center - context); number <= center + context && number < timesUs.length; number++)
         lines.push({
-          ...{ atUs: timesUs[number] ?? 0, text: texts[number] ?? "", number },
+          atUs: timesUs[number] ?? 0,
+          text: texts[number] ?? "",
+          number,
           isContext: isMatch.has(number) ? undefined : true,
         });
     return lines;

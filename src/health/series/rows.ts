@@ -34,7 +34,9 @@ export const Row = z.object({
 });
 export type Row = z.infer<typeof Row>;
 
-export const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
+export const minuteMs = 60_000;
+export const hourMs = 3_600_000;
+export const dayMs = 86_400_000;
 
 const counts = [
   "requests",

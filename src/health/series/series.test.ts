@@ -44,7 +44,8 @@ class TestNode {
   }
 
   start(): void {
-    const [clock, abort] = [this.#clock, new AbortController()];
+    const clock = this.#clock;
+    const abort = new AbortController();
     this.series = new NodeSeries({
       clock,
       log: silentLog,
@@ -77,7 +78,8 @@ class TestNode {
 function setUp() {
   const clock = new VirtualClock();
   const startMs = clock.now();
-  const [a, b] = [new TestNode(clock), new TestNode(clock)];
+  const a = new TestNode(clock);
+  const b = new TestNode(clock);
   const record = { name: "wherry-project.shop", creationTimestamp: new Date(startMs).toISOString() };
   const objects: Record<string, object[]> = {
     Node: ["a", "b"].map((name) => ({

@@ -60,7 +60,8 @@ export class SeriesFiles {
   /** Yields the rows that may be in the selection: at least those of its namespace, app and period. */
   async *read({ namespace, app, fromMs, toMs, stepMs }: SeriesSelection): AsyncGenerator<Row[]> {
     const prefix = `${JSON.stringify(app === undefined ? [namespace] : [namespace, app]).slice(0, -1)},`;
-    const [minutes, hours] = [await this.#days("minutes"), await this.#days("hours")];
+    const minutes = await this.#days("minutes");
+    const hours = await this.#days("hours");
     for (const day of new Set([...hours, ...minutes])) {
       if (Date.parse(day) >= toMs || Date.parse(day) + dayMs <= fromMs) continue;
       const usesHours = hours.includes(day) && (stepMs % hourMs === 0 || !minutes.includes(day));

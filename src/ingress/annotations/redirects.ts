@@ -29,7 +29,8 @@ const redirectStatuses = [301, 302, 303, 307, 308];
 const sameOrigin = "$scheme://$http_host";
 
 export function redirectSettings(annotations: Annotations, context: AnnotationContext): RedirectSettings {
-  const [sslRedirect, isForced] = [annotations.flag("ssl-redirect"), annotations.flag("force-ssl-redirect")];
+  const sslRedirect = annotations.flag("ssl-redirect");
+  const isForced = annotations.flag("force-ssl-redirect");
   const wantsHttps = sslRedirect ?? isWrittenForNginx(context.ingress);
   if (annotations.flag("preserve-trailing-slash") === false)
     annotations.ignore("preserve-trailing-slash", '"false": a redirect always keeps a trailing slash');

@@ -93,7 +93,8 @@ export class RouteAssignments {
     let rejection: { readonly reason: string; readonly message: string } | undefined;
     const noteTaken = (claim: string) =>
       takenHosts.push({ ...this.#owners.refusedRule(claim), message: this.#owners.rejectionMessage(namespace, claim) });
-    let [isAssigned, isShadowed] = [false, false];
+    let isAssigned = false;
+    let isShadowed = false;
     for (const { listener, hosts } of listeners) {
       const parsedRules = this.#parseRules(attached, listener);
       problems.push(...parsedRules.problems);

@@ -97,7 +97,8 @@ function readRules(
       filtersOf(ref.filters ?? [], referrer, objects) ?? [unsupportedFilterResponse];
     const backends = backendsOf(rule.backendRefs ?? [], backendFilters, referrer, objects);
     const { request, backendRequest } = rule.timeouts ?? {};
-    const [requestTimeoutMs, responseTimeoutMs] = [durationMs(request), durationMs(backendRequest)];
+    const requestTimeoutMs = durationMs(request);
+    const responseTimeoutMs = durationMs(backendRequest);
     const ownServices = (rule.backendRefs ?? []).filter((ref) => (ref.namespace ?? namespace) === namespace);
     const commonFields = {
       key: `${kind.toLowerCase()}/${namespace}/${name}/${index}`,

@@ -281,7 +281,8 @@ test.each([true, false])(
     // - With a load balancer address pool, each Gateway is served through its own Service. "shop" gets the port through
     //   `service`, and "team" is not served because it has no Service yet.
     // - Without a pool, Gateways have no Services. `service` is then unrelated to "shop", so "team" gets the port.
-    const [shop, team] = [gatewayOf("shop", [{}]), gatewayOf("team", [{ port: 31000 }, { port: 8088 }])];
+    const shop = gatewayOf("shop", [{}]);
+    const team = gatewayOf("team", [{ port: 31000 }, { port: 8088 }]);
     const service = stored<Service>({ metadata: { name: "any" }, spec: { ports: [{ port: 80, nodePort: 31000 }] } });
     const cluster = clusterOf([]);
     const result = translate({

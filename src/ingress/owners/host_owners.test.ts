@@ -108,7 +108,8 @@ class Cluster {
       httpRoutes,
     };
     const owners = new HostOwners([...ingressClaims(objects), ...gatewayClaims(objects)], this.namespaces);
-    const [ingresses, gatewayResult] = [ingressRoutes(objects, Date.now(), owners), gatewayRoutes(objects, owners)];
+    const ingresses = ingressRoutes(objects, Date.now(), owners);
+    const gatewayResult = gatewayRoutes(objects, owners);
     const state = mergedState(ingresses, gatewayResult, /* hasIngresses */ true);
     return { owners, ingresses, gatewayResult, state, httpHosts: state.listeners[0]?.hosts ?? [] };
   }

@@ -56,7 +56,8 @@ export class RouteCounter {
   /** Adds the routes and returns true, unless they would exceed the limit. */
   tryAdd(rules: readonly { readonly host: string; readonly routes: number }[]): boolean {
     const newHosts = new Set(rules.map(({ host }) => host).filter((host) => !this.#hosts.has(host)));
-    let [exactHostRoutes, wildcardRoutes] = [this.#exactHostRoutes, this.#wildcardRoutes];
+    let exactHostRoutes = this.#exactHostRoutes;
+    let wildcardRoutes = this.#wildcardRoutes;
     for (const { host, routes } of rules) {
       if (host === "" || host.startsWith("*.")) wildcardRoutes += routes;
       else exactHostRoutes += routes;

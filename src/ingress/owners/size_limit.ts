@@ -155,7 +155,8 @@ class Budget {
         // just by adding hosts.
         const chargedNamespace =
           broadKeys.has(route.key) && chargedKeys.has(route.key) ? (owner ?? namespace) : namespace;
-        const [bytes, closedBytes] = [sizes.sizeOf(route), sizes.sizeOf(closedRoute(route))];
+        const bytes = sizes.sizeOf(route);
+        const closedBytes = sizes.sizeOf(closedRoute(route));
         return this.#charge(sourceOfRoute(route), chargedNamespace, bytes, closedBytes, sizes.sharedValuesOf(route));
       });
       for (const { key } of host.routes) chargedKeys.add(key);
@@ -168,7 +169,8 @@ class Budget {
     );
     for (const route of tlsRoutes) {
       const source = sourceByName.get(route.name);
-      const [bytes, closedBytes] = [sizes.sizeOf(route), sizes.sizeOf({ ...route, backends: [] })];
+      const bytes = sizes.sizeOf(route);
+      const closedBytes = sizes.sizeOf({ ...route, backends: [] });
       if (source === undefined) chargeTable(route, this.#owners.ownerOf(route.name), bytes);
       else {
         const item = this.#charge(source, namespaceOfSource(source), bytes, closedBytes, sizes.sharedValuesOf(route));

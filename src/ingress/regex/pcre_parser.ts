@@ -203,7 +203,8 @@ class Parser {
     }
     const first = this.#character();
     if (first.length > 1 || !this.#take(/^-(?=[^\]])/)) return first;
-    const [[from = 0], [to = 0, ...others]] = [first, this.#character()];
+    const [from = 0] = first;
+    const [to = 0, ...others] = this.#character();
     if (to < from || others.length > 0) throw new RegexError("a range in a character class is invalid");
     return allBytes.slice(from, to + 1);
   }
@@ -215,7 +216,8 @@ class Parser {
     const [, backslash, char] = this.#take(/^(?:(\\)|(?!\\))(.)/s) ?? [];
     if (char === undefined) throw new RegexError("it ends with a backslash");
     if (backslash === undefined || !/[A-Za-z0-9]/.test(char)) return [char.charCodeAt(0)];
-    const [control, classPattern] = [controlEscapes[char], classEscapes[char.toLowerCase()]];
+    const control = controlEscapes[char];
+    const classPattern = classEscapes[char.toLowerCase()];
     if (control !== undefined) return [control];
     if (classPattern === undefined) throw new RegexError(`the escape \\${char} is not supported`);
     return char === char.toLowerCase() ? bytesMatching(classPattern) : complement(bytesMatching(classPattern));

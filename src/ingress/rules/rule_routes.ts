@@ -146,7 +146,8 @@ const ownChoice = ({ settings, ingress }: ParsedIngress, { host }: Rule) =>
   settings.redirects.isHttpsExplicit ? undefined : httpsRedirectOf(ingress.metadata.annotations, host);
 
 function needsHttps(parsed: ParsedIngress, rule: Rule, listener: ListenerContext): boolean {
-  const [{ settings, schemes }, { host, path }] = [parsed, rule];
+  const { settings, schemes } = parsed;
+  const { host, path } = rule;
   if (listener.isSecure) return false;
   if (!schemes.http) return true;
   if (isChallengePath(path) || ownChoice(parsed, rule) !== undefined) return false;

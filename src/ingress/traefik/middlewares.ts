@@ -71,7 +71,8 @@ export class MiddlewareTranslator {
 
   /** Looks only in the route's namespace, so the result tells nothing about another one. */
   #find(reference: MiddlewareReference): { readonly name: string; readonly spec: unknown } {
-    const [{ name }, namespace] = [reference, this.#namespace];
+    const { name } = reference;
+    const namespace = this.#namespace;
     if (Object.hasOwn(this.#inlineSpecs, name)) return { name, spec: this.#inlineSpecs[name] };
     if ((reference.namespace || namespace) !== namespace)
       refuse(`${otherNamespaceProblem("Middleware", reference)}; copy it into this one`);

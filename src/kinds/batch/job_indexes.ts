@@ -35,7 +35,8 @@ export function parseIndexes(text: string, completions: number): ParsedIndexes {
 
 /** Returns the first index that appears in both lists, if any. */
 export function firstCommonIndex(a: string, b: string, completions: number): number | undefined {
-  const [left, right] = [parseIndexes(a, completions), parseIndexes(b, completions)];
+  const left = parseIndexes(a, completions);
+  const right = parseIndexes(b, completions);
   if ("problem" in left || "problem" in right) return undefined;
   for (const [first, last] of left.intervals)
     for (const [from, to] of right.intervals) if (first <= to && from <= last) return Math.max(first, from);

@@ -31,7 +31,8 @@ export function validateSpec(spec: Spec): Errors {
     ...checkUserAnnotations(spec.unverifiedUserAnnotations, "spec.unverifiedUserAnnotations"),
   ];
   for (const subject of ["pod", "serviceAccount", "node"] as const) {
-    const [uid, path] = [spec[`${subject}UID`], `spec.${subject}UID`];
+    const uid = spec[`${subject}UID`];
+    const path = `spec.${subject}UID`;
     errors.push(...checkDnsSubdomain(spec[`${subject}Name`], `spec.${subject}Name`));
     if (uid === "") errors.push(invalidValue(path, uid, "must not be empty"));
     if (byteLength(uid) > maxUidLength) errors.push(tooLongValue(path, maxUidLength));

@@ -39,7 +39,8 @@ describe("a quota", () => {
     test(`is rejected with the spec ${JSON.stringify(spec)}`, () => expect(quotaProblems(spec)).toEqual([text]));
 
   test("has immutable scopes", () => {
-    const [before, after] = [{ spec: { scopes: ["Terminating"] } }, { spec: {} }];
+    const before = { spec: { scopes: ["Terminating"] } };
+    const after = { spec: {} };
     expect(problemsOnUpdate(resourceQuotaKind, before, after)).toEqual([
       "spec.scopes: Invalid value: []: field is immutable",
     ]);

@@ -97,10 +97,8 @@ describe("arithmetic on quantities", () => {
   test("is exact, however large or small the amounts are", () => {
     fc.assert(
       fc.property(amount, amount, (a, b) => {
-        const [x, y] = [
-          { nanos: a, format: "DecimalSI" },
-          { nanos: b, format: "DecimalSI" },
-        ] as const;
+        const x = { nanos: a, format: "DecimalSI" } as const;
+        const y = { nanos: b, format: "DecimalSI" } as const;
         expect(addQuantities(x, y).nanos).toBe(a + b);
         expect(subtractQuantities(addQuantities(x, y), y)).toEqual(x);
         expect(compareQuantities(x, y)).toBe(a < b ? -1 : a > b ? 1 : 0);

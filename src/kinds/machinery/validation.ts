@@ -96,7 +96,8 @@ const pathCharacters = "[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+";
 export function checkDomainPrefixedPath(value: string, path: string): Errors {
   if (value === "") return [requiredValue(path)];
   const slash = value.indexOf("/");
-  const [host, pathPart] = [value.slice(0, Math.max(0, slash)), value.slice(slash + 1)];
+  const host = value.slice(0, Math.max(0, slash));
+  const pathPart = value.slice(slash + 1);
   if (slash < 1 || pathPart === "")
     return [invalidValue(path, value, 'must be a domain-prefixed path (such as "acme.io/foo")')];
   const errors = checkDnsSubdomain(host, path);

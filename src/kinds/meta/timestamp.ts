@@ -7,7 +7,12 @@ function parse(text: string): { readonly seconds: number; readonly fraction: str
   const match = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))$/.exec(text);
   if (match === null) throw new TimeError(text, layoutError(text));
   const [, year, month, day, hour, minute, second, fraction = "", sign, zoneHour = "0", zoneMinute = "0"] = match;
-  const [y, mo, d, h, mi, s] = [Number(year), Number(month), Number(day), Number(hour), Number(minute), Number(second)];
+  const y = Number(year);
+  const mo = Number(month);
+  const d = Number(day);
+  const h = Number(hour);
+  const mi = Number(minute);
+  const s = Number(second);
   if (mo < 1 || mo > 12) throw new TimeError(text, "month out of range");
   if (d < 1 || d > daysInMonth(y, mo)) throw new TimeError(text, "day out of range");
   if (h > 23) throw new TimeError(text, "hour out of range");

@@ -307,7 +307,8 @@ function validateRange(
     if (isLessThan(max, defaultValue)) reportInvalid("max", defaultValue, `default is more than max: ${max}`);
   }
   if (step === undefined) return errors;
-  const [minQuantity, stepQuantity] = [parseQuantity(min), parseQuantity(step)];
+  const minQuantity = parseQuantity(min);
+  const stepQuantity = parseQuantity(step);
   if (compareQuantities(addQuantities(minQuantity, stepQuantity), parseQuantity(capacity)) > 0)
     reportInvalid("step", step, `one step ${step} is larger than capacity value: ${capacity}`);
   for (const value of max === undefined ? [defaultValue] : [defaultValue, max])

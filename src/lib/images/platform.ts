@@ -17,7 +17,8 @@ const platformName = ({ os, architecture }: Platform): string => `${os || "linux
 
 /** Whether a Linux node with this architecture runs the image without emulation. */
 export function canRunImage(architecture: string, image: Platform): boolean {
-  const [nodeArchitecture, imageArchitecture] = [goArchitecture(architecture), goArchitecture(image.architecture)];
+  const nodeArchitecture = goArchitecture(architecture);
+  const imageArchitecture = goArchitecture(image.architecture);
   return (
     ["", "linux"].includes(image.os) &&
     ["", nodeArchitecture, compatible32Bit[nodeArchitecture]].includes(imageArchitecture)

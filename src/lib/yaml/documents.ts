@@ -35,7 +35,9 @@ export async function parseYamlDocuments(text: string): Promise<YamlDocument[]> 
 export function separateJsonObjects(text: string): string {
   if (!/^\s*\{/.test(text)) return text;
   const objects: string[] = [];
-  let [start, depth, isInString] = [0, 0, false];
+  let start = 0;
+  let depth = 0;
+  let isInString = false;
   for (let at = 0; at < text.length; at++) {
     const char = text[at];
     if (isInString && char === "\\") at++;

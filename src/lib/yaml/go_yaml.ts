@@ -249,11 +249,14 @@ const isDigit = (char: string | undefined) => char !== undefined && /^\d$/.test(
 
 /** Natural sort order: "disk9" comes before "disk10". Letters sort after all other characters. */
 function naturalOrder(a: string, b: string): number {
-  const [aChars, bChars] = [[...a], [...b]];
+  const aChars = [...a];
+  const bChars = [...b];
   for (let at = 0; at < aChars.length && at < bChars.length; at++) {
-    const [x = "", y = ""] = [aChars[at], bChars[at]];
+    const x = aChars[at] ?? "";
+    const y = bChars[at] ?? "";
     if (x === y) continue;
-    const [xIsLetter, yIsLetter] = [isLetter(x), isLetter(y)];
+    const xIsLetter = isLetter(x);
+    const yIsLetter = isLetter(y);
     if (xIsLetter && yIsLetter) return x < y ? -1 : 1;
     if (xIsLetter || yIsLetter) return yIsLetter ? -1 : 1;
     // The comparison reads each number only from the first digit that differs. For "100" and "12", it would compare 00
@@ -267,7 +270,8 @@ function naturalOrder(a: string, b: string): number {
       while (isDigit(chars[end])) end++;
       return { end, value: Number(leadingDigit + chars.slice(at, end).join("")) };
     };
-    const [left, right] = [numberAt(aChars), numberAt(bChars)];
+    const left = numberAt(aChars);
+    const right = numberAt(bChars);
     return left.value - right.value || left.end - right.end || (x < y ? -1 : 1);
   }
   return aChars.length - bChars.length;

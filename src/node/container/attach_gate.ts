@@ -21,7 +21,8 @@ export class AttachGate {
    * `attachTimeoutMs`, or when `signal` is aborted.
    */
   async wait(podUid: string, container: string, id: string, signal: AbortSignal): Promise<void> {
-    const [key, attached] = [`${podUid}/${container}`, new AbortController()];
+    const key = `${podUid}/${container}`;
+    const attached = new AbortController();
     this.#waitingContainers.set(key, { id, attached });
     await sleep(this.#clock, attachTimeoutMs, AbortSignal.any([signal, attached.signal]));
     this.#waitingContainers.delete(key);

@@ -23,14 +23,19 @@ function buildConfig(
     status: {},
   };
   const baseConfig = containerConfig({
-    ...{ pod, container, attempt: 0, env: [], mounts, devices: [], nodeMemoryBytes: 1, seccompProfileRoot: "" },
-    ...{
-      seccompDefault: true,
-      imageUser: settings.user ?? imageUser,
-      overrides: settings,
-      accounts: { passwd: "", group: "" },
-      hasAppArmor: false,
-    },
+    pod,
+    container,
+    attempt: 0,
+    env: [],
+    mounts,
+    devices: [],
+    nodeMemoryBytes: 1,
+    seccompProfileRoot: "",
+    seccompDefault: true,
+    imageUser: settings.user ?? imageUser,
+    overrides: settings,
+    accounts: { passwd: "", group: "" },
+    hasAppArmor: false,
   });
   const image = { id: "1", tags: [], sizeBytes: 1, user: "" };
   return withComposeSettings(baseConfig, { pod, container, image, isEmptyVolume: () => true });

@@ -37,7 +37,8 @@ test.each<[string, Row, boolean]>([
   const { before = [], after = ["PG_VERSION"], table = "", mark, exit, isTerminating = false } = row;
   await simulate(1, async ({ clock }) => {
     let claim: unknown = { metadata: { uid: "claim-uid", annotations: mark && { [unfinishedSetupAnnotation]: mark } } };
-    let [names, run]: [readonly string[], object] = [before, { state: "running" }];
+    let names: readonly string[] = before;
+    let run: object = { state: "running" };
     const podContext = {
       identity: { namespace: "shop" },
       pod: {

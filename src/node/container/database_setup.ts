@@ -36,7 +36,8 @@ interface Watch extends Data {
   silentAtMs: number[];
 }
 
-const [pollMs, retryMs] = [500, 2000];
+const pollMs = 500;
+const retryMs = 2000;
 /** After a longer time without a look, the server may have listened unseen. */
 const maxBlindMs = 5000;
 /** A server that has only a Unix socket never listens. */

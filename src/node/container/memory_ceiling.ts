@@ -168,7 +168,8 @@ export class MemoryCeiling {
 
   async #save(ceiling: number | undefined): Promise<void> {
     const { client, nodeName: name } = this.#options;
-    const [annotations, saved] = [this.#changes(ceiling), [...this.#unsaved.keys()]];
+    const annotations = this.#changes(ceiling);
+    const saved = [...this.#unsaved.keys()];
     if (annotations !== undefined) {
       const node = await client.patch(nodeKind, { name }, "application/merge-patch+json", {
         metadata: { annotations },

@@ -78,7 +78,8 @@ export class CsiDriver {
     const request = { volumeId, volumePath, stagingTargetPath };
     const { usage } = await this.#call(csiNodeService.getVolumeStats, request, statsTimeoutMs);
     const usageIn = (unit: number) => usage.find((each) => each.unit === unit);
-    const [bytes, inodes] = [usageIn(usageUnits.bytes), usageIn(usageUnits.inodes)];
+    const bytes = usageIn(usageUnits.bytes);
+    const inodes = usageIn(usageUnits.inodes);
     if (bytes === undefined) return undefined;
     return {
       sizeBytes: bytes.total,

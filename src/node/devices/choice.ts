@@ -47,11 +47,9 @@ export function candidatesFor(
   const isOwn = (one: Assignment) => one.podUid === pod.uid && one.container === container;
   const isShareable = (one: Assignment) =>
     one.podUid === pod.uid && neverRunConcurrently(pod.spec, container, one.container);
-  const [alreadyAssigned, shareable, takenByOthers] = [
-    idsOf(isOwn),
-    idsOf(isShareable),
-    idsOf((one) => !isOwn(one) && !isShareable(one)),
-  ];
+  const alreadyAssigned = idsOf(isOwn);
+  const shareable = idsOf(isShareable);
+  const takenByOthers = idsOf((one) => !isOwn(one) && !isShareable(one));
   const usable = healthy.filter((id) => !takenByOthers.has(id));
   return {
     reusable: [
@@ -83,11 +81,9 @@ export function withDevices(config: ContainerConfig, assignments: readonly Assig
   };
   const collect = <T>(itemsOf: (one: Assignment) => readonly T[]) => assignments.flatMap(itemsOf);
   const pathOf = (item: { readonly containerPath: string }) => item.containerPath;
-  const [env, mounts, devices] = [
-    collect((one) => one.env),
-    collect((one) => one.mounts),
-    collect((one) => one.devices),
-  ];
+  const env = collect((one) => one.env);
+  const mounts = collect((one) => one.mounts);
+  const devices = collect((one) => one.devices);
   return {
     ...config,
     env: mergeByKey(config.env, env, ({ name }) => name),

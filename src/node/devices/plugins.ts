@@ -184,7 +184,8 @@ export class DevicePlugins {
   #update(resource: string, plugin: DevicePlugin, devices: readonly Device[]): void {
     const { onCapacityChanged, recordEvent } = this.#options;
     const unhealthyIds = (list: readonly Device[]) => list.filter((one) => !one.isHealthy).map(({ id }) => id);
-    const [unhealthyBefore, unhealthyNow] = [new Set(unhealthyIds(plugin.devices)), unhealthyIds(devices)];
+    const unhealthyBefore = new Set(unhealthyIds(plugin.devices));
+    const unhealthyNow = unhealthyIds(devices);
     const newlyUnhealthy = unhealthyNow.filter((id) => !unhealthyBefore.has(id));
     const isNewlyConnected = plugin.state !== "connected";
     const hasSameCounts = devices.length === plugin.devices.length && unhealthyNow.length === unhealthyBefore.size;

@@ -239,10 +239,8 @@ export function observedImageFromSummary({
 }
 
 export function observedImage(inspected: InspectedImage, reportsImageSources: boolean): ObservedImage {
-  const [contentDigest, sourceRepositories] = [
-    contentDigestOf(inspected),
-    sourceRepositoriesOf(inspected, reportsImageSources),
-  ];
+  const contentDigest = contentDigestOf(inspected);
+  const sourceRepositories = sourceRepositoriesOf(inspected, reportsImageSources);
   const exposedPorts = Object.keys(inspected.Config?.ExposedPorts ?? {})
     .filter((port) => /^\d+(\/tcp)?$/i.test(port))
     .map((port) => Number.parseInt(port, 10))

@@ -347,7 +347,8 @@ export class EvictionManager {
   #trackDiskUsage(candidate: Candidate, signal: Signal): DiskHistory {
     const { runtimeCache, clock } = this.#options;
     const { uid } = candidate.pod.metadata;
-    const [key, bytes] = [`${signal} ${uid}`, diskBytesOf(candidate)];
+    const key = `${signal} ${uid}`;
+    const bytes = diskBytesOf(candidate);
     const isStarting = runtimeCache
       .forPod(uid)
       .containers.some(({ startedAtMs = 0 }) => clock.now() - startedAtMs < startupMs);
@@ -404,7 +405,8 @@ export class EvictionManager {
   async #candidates(signal: Signal, observations: Observations): Promise<Candidate[]> {
     const { runtimeCache, cgroups, podDiskUsage } = this.#options;
     const usage = conditionOf(signal) === "DiskPressure" ? await podDiskUsage.usage(maxDiskUsageAgeMs) : undefined;
-    const [nodeFs, imageFs] = [observations["nodefs.available"], observations["imagefs.available"]];
+    const nodeFs = observations["nodefs.available"];
+    const imageFs = observations["imagefs.available"];
     const isOneDisk = imageFs === undefined || imageFs.capacity === nodeFs?.capacity;
     const isShort = (disk: "nodefs" | "imagefs") => isOneDisk || signal.startsWith(disk);
     return this.#runningPods().map((pod) => {

@@ -93,7 +93,8 @@ export function evictionHelps(candidate: Candidate, shortage: Shortage, history:
   const resource = resourceOf(threshold.signal);
   if (resource === "pids") return true;
   if (resource === "memory") return !threshold.isDefault;
-  const [heldBytes, realBytes] = [diskBytesOf(candidate), realSpaceBytes(shortage)];
+  const heldBytes = diskBytesOf(candidate);
+  const realBytes = realSpaceBytes(shortage);
   if (heldBytes < realBytes) return false;
   const isGrowing = history.grownBytes >= realBytes / 4;
   // No pod can be seen to grow on a disk without room, and no app can store its data there.

@@ -26,7 +26,8 @@ export async function identifyImage(origins: ImageOrigins, image: string, found:
 export async function describeTag(origins: ImageOrigins, image: string, found: ObservedImage): Promise<PulledImage> {
   const { id, volumes = [] } = found;
   origins.markRequested(id);
-  const [exact, isSettled] = [await identifyImage(origins, image, found), await origins.isSettled(image, id)];
+  const exact = await identifyImage(origins, image, found);
+  const isSettled = await origins.isSettled(image, id);
   return { id, volumes: [...volumes], exact, isSettled, ...(found.postgres && { postgres: found.postgres }) };
 }
 

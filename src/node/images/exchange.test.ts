@@ -29,7 +29,8 @@ function createNode(
     readFile: async (path: string) => disk.get(path),
     writeFile: async (path: string, content: Uint8Array) => void disk.set(path, content),
   };
-  const [events, served]: [string[], string[]] = [[], []];
+  const events: string[] = [];
+  const served: string[] = [];
   const offers = async (image: string) =>
     (await Promise.all(peerNodes.map((other) => other.offers(image)))).flat().map(modifyOffer ?? ((offer) => offer));
   let origins = new ImageOrigins(files, "data", runtime, clock);
@@ -44,7 +45,10 @@ function createNode(
       async () => logins,
     );
   return {
-    ...{ docker, events, served, ensureImage },
+    docker,
+    events,
+    served,
+    ensureImage,
     isGcCandidate: (image: string) => origins.wasAddedByPull(docker.image(image)?.id ?? ""),
     policy: (image: string) => origins.policy(docker.image(image) ?? { id: "", tags: [] }, image),
     tryPull: async (...args: Parameters<typeof ensureImage>) =>
@@ -156,7 +160,8 @@ test.each([
 });
 
 test("in a mixed cluster, an image is fetched only from a node with the same architecture", async () => {
-  const [amd64, arm64] = [createNode("n1"), createNode("n2", [], undefined, "arm64")];
+  const amd64 = createNode("n1");
+  const arm64 = createNode("n2", [], undefined, "arm64");
   for (const { docker } of [amd64, arm64]) docker.addImage("built:1");
   arm64.docker.moveTag("built:1");
   const third = createNode("n3", [amd64, arm64], undefined, "arm64");

@@ -50,7 +50,8 @@ async function list(runtime: Runtime, origins: ImageOrigins) {
 }
 
 async function recordPull(name: string, query: URLSearchParams, runtime: Runtime, origins: ImageOrigins) {
-  const [id, image] = [query.get("id"), await inspect(name, runtime)];
+  const id = query.get("id");
+  const image = await inspect(name, runtime);
   if (image === undefined || image.id !== id)
     return new Response(`the name "${name}" does not refer to the image ${id} on this node\n`, { status: 409 });
   // Record the pull as private, because the Docker CLI may have used credentials.

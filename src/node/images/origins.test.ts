@@ -6,7 +6,10 @@ import { handleImagesRequest } from "./images_route.ts";
 import { ImageOrigins } from "./origins.ts";
 
 const image = (tags: readonly string[], overrides: Partial<ObservedImage> = {}): ObservedImage => ({
-  ...{ id: "sha256:1", tags, sizeBytes: 1, user: "" },
+  id: "sha256:1",
+  tags,
+  sizeBytes: 1,
+  user: "",
   ...overrides,
 });
 const openOrigins = (files = new SimPodFiles(), sources?: readonly string[]) =>

@@ -84,10 +84,8 @@ export function planTag(
 }
 
 function differenceProblem({ image, from, alwaysPulls }: WantedImage, pair: ImagePair): string | undefined {
-  const [cause, removal] = [
-    `has another image named ${image} than node ${from}`,
-    `remove this one with "docker rmi ${image}"`,
-  ];
+  const cause = `has another image named ${image} than node ${from}`;
+  const removal = `remove this one with "docker rmi ${image}"`;
   if (!areBothPulled(pair)) return `${cause}. To use that of ${from}, ${removal}`;
   // Such a pod starts with the registry's current image on either node.
   if (alwaysPulls) return undefined;
@@ -111,7 +109,8 @@ const slowFetchMs = 20_000;
 /** Until then, a fetch disarms failover but raises no finding. */
 const overdueFetchMs = slowFetchMs + 60_000;
 const fetchTimeoutMs = 30 * 60_000;
-const [firstRetryMs, longestRetryMs] = [20_000, 10 * 60_000];
+const firstRetryMs = 20_000;
+const longestRetryMs = 10 * 60_000;
 const forgetAfterMs = 3_600_000;
 
 export class ImagePrefetcher {

@@ -61,8 +61,10 @@ function labelMatches(pattern: string, label: string): boolean {
  * "eu.example.com/team/web", but not "a.b.example.com/team".
  */
 function keyMatches(key: string, repository: string): boolean {
-  const [scope, target] = [locationOf(key), locationOf(repository)];
-  const [patterns, labels] = [scope.host.split("."), target.host.split(".")];
+  const scope = locationOf(key);
+  const target = locationOf(repository);
+  const patterns = scope.host.split(".");
+  const labels = target.host.split(".");
   return (
     scope.port === target.port &&
     target.path.startsWith(scope.path) &&

@@ -147,7 +147,8 @@ export class Cgroups {
     for (const name of this.#files.directories(directory)) {
       const [id = ""] = containerIdPattern.exec(name) ?? [];
       if (id !== "") {
-        const [prefix, suffix] = [`${path}/${name.slice(0, name.indexOf(id))}`, name.slice(name.indexOf(id) + 64)];
+        const prefix = `${path}/${name.slice(0, name.indexOf(id))}`;
+        const suffix = name.slice(name.indexOf(id) + 64);
         if (!this.#layouts.some((layout) => layout.prefix === prefix && layout.suffix === suffix))
           this.#layouts.push({ prefix, suffix });
       }

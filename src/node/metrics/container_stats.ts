@@ -143,7 +143,8 @@ function parseBlkioStats(counts: string | undefined, bytes: string | undefined):
     new Map(
       [...(text ?? "").matchAll(/^(\S+ (?:Read|Write)) (\d+)$/gm)].map(([, key = "", value]) => [key, Number(value)]),
     );
-  const [operationCounts, byteCounts] = [parseCounters(counts), parseCounters(bytes)];
+  const operationCounts = parseCounters(counts);
+  const byteCounts = parseCounters(bytes);
   return [...new Set([...operationCounts.keys()].map((key) => key.split(" ")[0] ?? ""))].map((device) => ({
     device,
     reads: operationCounts.get(`${device} Read`) ?? 0,

@@ -5,7 +5,8 @@ import type { ObservedContainer } from "../container/runtime.ts";
 import { type FaultReporterOptions, reportFaults } from "./fault_reporter.ts";
 
 function start(version: 1 | 2 = 2) {
-  const [clock, stop] = [new VirtualClock(), new AbortController()];
+  const clock = new VirtualClock();
+  const stop = new AbortController();
   const host = { kills: 3, availableBytes: 1e9, messages: [] as string[], events: [] as Event[] };
   const pod = { namespace: "shop", name: "web-1", uid: "u" };
   const container = { id: "c", name: "web", pod, state: "running", createdAtMs: 0 } as ObservedContainer;
@@ -15,7 +16,11 @@ function start(version: 1 | 2 = 2) {
   };
   const counterFile = version === 1 ? "memory.oom_control" : "memory.events";
   const options: FaultReporterOptions = {
-    ...{ clock, nodeName: "n1", dataDir: "/data", dockerRootDir: async () => undefined, containers: () => [container] },
+    clock,
+    nodeName: "n1",
+    dataDir: "/data",
+    dockerRootDir: async () => undefined,
+    containers: () => [container],
     client: { create: create as unknown as FaultReporterOptions["client"]["create"] },
     events: { report: (_subject, _type, _reason, message) => host.messages.push(message) },
     cgroups: {

@@ -57,14 +57,19 @@ async function reportFullDisks(options: FaultReporterOptions, signal: AbortSigna
   const { client, clock, nodeName: name } = options;
   let full: { readonly startMs: number; endMs: number; reportedMs?: number } | undefined;
   for (; !signal.aborted; await sleepUntilNextTick(clock, intervalMs, signal)) {
-    const [isFull, nowMs] = [await hasFullDisk(options), clock.now()];
+    const isFull = await hasFullDisk(options);
+    const nowMs = clock.now();
     if (isFull) full = { startMs: nowMs, ...full, endMs: nowMs };
     if (full === undefined || (isFull && nowMs - (full.reportedMs ?? 0) < repeatMs)) continue;
     const event = {
       metadata: { namespace: "default", generateName: `${name}.` },
       involvedObject: { kind: "Node", name },
-      ...{ type: "Warning", reason: diskFullReason, message: `the disk of the node ${name} was full`, count: 1 },
-      ...{ firstTimestamp: rfc3339(full.startMs), lastTimestamp: rfc3339(full.endMs) },
+      type: "Warning",
+      reason: diskFullReason,
+      message: `the disk of the node ${name} was full`,
+      count: 1,
+      firstTimestamp: rfc3339(full.startMs),
+      lastTimestamp: rfc3339(full.endMs),
       source: { component: "kubelet", host: name },
     };
     if (await client.create(eventKind, event).catch(() => false))

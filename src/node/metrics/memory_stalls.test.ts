@@ -13,7 +13,9 @@ interface Phase {
 function isStallingAfter(phases: readonly Phase[]): boolean {
   const files = new Map<string, string>();
   const stalls = new MemoryStalls({ read: (path) => files.get(path), directories: () => [] });
-  let [atMs, micros, faults] = [0, 9e9, 9e9];
+  let atMs = 0;
+  let micros = 9e9;
+  let faults = 9e9;
   for (const { minutes, stalledPercent, faultsPerSecond = 0, availablePercent = 5, isBuilding = false } of phases)
     for (let minute = 0; minute < minutes; minute++) {
       atMs += 60_000;

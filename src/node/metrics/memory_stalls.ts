@@ -4,7 +4,8 @@ import { hostMemory } from "./host_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 
 const minStalledFraction = 0.1;
-const [windowSamples, minStalledSamples] = [15, 10];
+const windowSamples = 15;
+const minStalledSamples = 10;
 /** The wait that is assumed for a major fault, on a kernel without pressure stall information. */
 const majorFaultMs = 0.2;
 

@@ -59,7 +59,8 @@ export class MinuteSamples {
   }
 
   #grow(): void {
-    const [cpu, kibibytes] = [this.#cpuMillis, this.#memoryKib];
+    const cpu = this.#cpuMillis;
+    const kibibytes = this.#memoryKib;
     const size = Math.min(cpu.length * 2, retentionMinutes);
     this.#cpuMillis = new Uint16Array(size).fill(noSample);
     this.#memoryKib = new Uint32Array(size);

@@ -13,8 +13,10 @@ export function* processMetrics(files: KernelFiles): Generator<MetricFamily> {
     .slice(text.lastIndexOf(")") + 2)
     .split(" ")
     .map(Number);
-  const [userTicks = 0, systemTicks = 0] = [fields[11], fields[12]];
-  const [startedTicks = 0, virtualBytes = 0] = [fields[19], fields[20]];
+  const userTicks = fields[11] ?? 0;
+  const systemTicks = fields[12] ?? 0;
+  const startedTicks = fields[19] ?? 0;
+  const virtualBytes = fields[20] ?? 0;
   // Use VmRSS, because /proc/self/stat reports pages and the page size varies on arm64.
   const residentKib = /^VmRSS:\s+(\d+) kB$/m.exec(files.read("/proc/self/status") ?? "")?.[1];
   const family = (name: string, type: MetricFamily["type"], help: string, value: number): MetricFamily => ({

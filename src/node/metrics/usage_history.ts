@@ -137,10 +137,8 @@ function summarize(
   firstMinute: number,
   lastMinute: number,
 ): PastUsage | undefined {
-  const [cpu, memory] = [
-    { sum: 0, highest: 0 },
-    { sum: 0, highest: 0 },
-  ];
+  const cpu = { sum: 0, highest: 0 };
+  const memory = { sum: 0, highest: 0 };
   let minutes = 0;
   for (let minute = Math.max(0, firstMinute); minute <= lastMinute; minute++) {
     const samples = sampleBuffers.flatMap((each) => each.at(minute) ?? []);

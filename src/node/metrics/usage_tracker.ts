@@ -124,7 +124,8 @@ export class UsageTracker {
       const rate = this.#cpuRate(id, cpuMicros, startedAtMs);
       return rate && rate.cpuNanoCores / 1e6;
     };
-    const [cpuMicros = 0, memoryBytes = 0] = [hostCpuMicros(files), hostWorkingSetBytes(files)];
+    const cpuMicros = hostCpuMicros(files) ?? 0;
+    const memoryBytes = hostWorkingSetBytes(files) ?? 0;
     const hostMillicores = millicoresOf(hostKey, cpuMicros);
     const node =
       hostMillicores === undefined || memoryBytes === 0 ? undefined : { cpuMillis: hostMillicores, memoryBytes };

@@ -27,7 +27,8 @@ export function parseClientConnections(output: string): ClientConnection[] {
     const [state, unread, unsent, local = "", peer = ""] = line.trim().split(/\s+/);
     // ss omits a counter that is 0.
     const counter = (name: string) => Number(new RegExp(`\\b${name}:(\\d+)`).exec(line)?.[1] ?? 0);
-    const [sentAgoMs, receivedAgoMs] = [counter("lastsnd"), counter("lastrcv")];
+    const sentAgoMs = counter("lastsnd");
+    const receivedAgoMs = counter("lastrcv");
     const awaitsResponse = counter("bytes_received") > 0 && (counter("bytes_sent") === 0 || receivedAgoMs < sentAgoMs);
     const hasWork = awaitsResponse || unread !== "0" || unsent !== "0";
     const isBusy = hasWork || sentAgoMs < quietMs;

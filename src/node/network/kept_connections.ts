@@ -2,7 +2,8 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import type { PodNetwork } from "./pod_network_link.ts";
 
 /** A slow response counts as finished only after a second of silence. */
-const [pollMs, maxWaitMs] = [100, 1500];
+const pollMs = 100;
+const maxWaitMs = 1500;
 
 /**
  * Closes the connections that `clients` keep open to a pod, so that they connect again. Visitors must be held. A recent

@@ -42,7 +42,9 @@ const iptablesTables = new Set(["filter", "mangle", "security", "raw", "nat"]);
  */
 export function firewallChains(listing: string): FirewallChain[] {
   const chains: FirewallChain[] = [];
-  let [family, table, name] = ["", "", ""];
+  let family = "";
+  let table = "";
+  let name = "";
   for (const line of listing.split("\n")) {
     [, family = family, table = table] = /^table (\S+) (\S+) \{/.exec(line) ?? [];
     [, name = name] = /^\s+chain (\S+) \{/.exec(line) ?? [];

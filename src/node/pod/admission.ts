@@ -109,7 +109,8 @@ function resourceShortage(input: AdmissionInput): AdmissionRejection | undefined
   };
   const storageOf = (spec: DeepReadonly<PodSpec>) => requestOf(spec, "ephemeral-storage");
   const sum = (amountOf: (one: AdmittedPod) => number) => otherPods.reduce((total, one) => total + amountOf(one), 0);
-  const [cpu, memory] = [requests.get("cpu"), requests.get("memory")];
+  const cpu = requests.get("cpu");
+  const memory = requests.get("memory");
   const amounts: readonly (readonly [name: string, requested: number, used: number, capacity: number])[] = [
     ["pods", 1, otherPods.length, allocatable.pods],
     ["cpu", cpu ? milliValue(cpu) : 0, sum(({ allocation }) => allocation.cpuMillis), allocatable.cpuMillis],

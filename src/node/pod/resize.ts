@@ -104,7 +104,8 @@ function withResources(pod: Observed<Pod>, applied: (name: string) => Resources 
 /** The sum of the pod's requests, including its overhead. */
 export function podAllocation(spec: DeepReadonly<PodSpec>): PodAllocation {
   const requests = podResourcesWithOverhead(spec, "requests");
-  const [cpu, memory] = [requests.get("cpu"), requests.get("memory")];
+  const cpu = requests.get("cpu");
+  const memory = requests.get("memory");
   return { cpuMillis: cpu ? milliValue(cpu) : 0, memoryBytes: memory ? integerValue(memory) : 0 };
 }
 
@@ -117,7 +118,8 @@ function whyResizeDoesNotFit(
     ["memory", "memoryBytes"],
     ["cpu", "cpuMillis"],
   ] as const) {
-    const [requested, capacity] = [desired[field], allocatable[field]];
+    const requested = desired[field];
+    const capacity = allocatable[field];
     if (requested <= capacity) continue;
     const message = `Node didn't have enough capacity: ${name}, requested: ${requested}, capacity: ${capacity}`;
     return { reason: "Infeasible", message };
@@ -126,7 +128,9 @@ function whyResizeDoesNotFit(
     ["cpu", "cpuMillis"],
     ["memory", "memoryBytes"],
   ] as const) {
-    const [requested, used, capacity] = [desired[field], otherPodsAllocated[field], allocatable[field]];
+    const requested = desired[field];
+    const used = otherPodsAllocated[field];
+    const capacity = allocatable[field];
     // A request that does not exceed the pod's current allocation always fits, even if the node is now overcommitted.
     if (requested <= podAllocated[field] || requested <= capacity - used) continue;
     const amounts = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;

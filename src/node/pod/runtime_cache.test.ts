@@ -55,7 +55,9 @@ test("an exit is seen promptly, even if Docker sends the event before its contai
 
 test("containers are rarely listed while nothing changes, but an exit without an event and a runtime outage are still detected", async () => {
   await simulate(1, async ({ clock, log, signal }) => {
-    let [listCount, isUp, isReachable] = [0, true, false];
+    let listCount = 0;
+    let isUp = true;
+    let isReachable = false;
     let state: "running" | "exited" = "running";
     const ping = async () => {
       if (!isUp) throw new Error("no response");
@@ -121,7 +123,8 @@ test("refreshes requested during a list call are batched into one call, and afte
   await simulate(1, async ({ clock, log }) => {
     const podFilters: unknown[] = [];
     const changed: string[] = [];
-    let [running, isDown] = [["a", "b", "c", "d"], false];
+    let running = ["a", "b", "c", "d"];
+    let isDown = false;
     const list = async (podUids?: readonly string[]) => {
       podFilters.push(podUids);
       if (isDown) throw new Error("unreachable");

@@ -53,7 +53,8 @@ test.each([0.5, 3, 6, 12])(
   async (seconds) => {
     const clock = new VirtualClock();
     const startQueue = new StartQueue(clock, maxConcurrentSteps(1));
-    const [sliceMs, dockerTimeoutMs] = [500, 180_000];
+    const sliceMs = 500;
+    const dockerTimeoutMs = 180_000;
     let running = 0;
     let maxRunning = 0;
     const step = async () => {

@@ -99,7 +99,8 @@ test("each implemented field changes what the kubelet does", async () => {
     if (entry.kind !== "implemented") continue;
     const { path, base, value } = entry;
     if (canSkipPath(path, seen)) continue;
-    const [withoutField, withField] = [await run(path, base), await run(path, base, { [path]: value })];
+    const withoutField = await run(path, base);
+    const withField = await run(path, base, { [path]: value });
     if (!withField.started) problems.push(`${path}: the container did not start: ${withField.warnings}`);
     else if (withField.trace === withoutField.trace) problems.push(`${path} is ignored`);
   }

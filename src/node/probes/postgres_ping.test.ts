@@ -18,8 +18,10 @@ type Step = readonly [reply: keyof typeof replies, programPasses: boolean, after
 async function attempts(...steps: Step[]): Promise<string[]> {
   const done: string[] = [];
   await simulate(1, async ({ clock, random }) => {
-    let [reply, ok]: Step = ["password", true];
-    let [actions, openCount] = [[] as string[], 0];
+    let reply: Step[0] = "password";
+    let ok: Step[1] = true;
+    let actions = [] as string[];
+    let openCount = 0;
     const dialer = new SimDialer();
     dialer.connect = async () => {
       actions.push("ping");

@@ -27,8 +27,16 @@ test("a frozen container is not ready, and can fail its liveness probe only afte
     const probe = { tcpSocket: { port: 80 }, periodSeconds: 1, failureThreshold: 2 };
     const spec = { name: "main", livenessProbe: probe, readinessProbe: probe };
     const container: ObservedContainer = {
-      ...{ id: "1", sandboxId: "0", pod: { namespace: "shop", name: "db", uid: "u" }, name: "main", attempt: 0 },
-      ...{ state: "running", image: "db", imageId: "db", createdAtMs: clock.now(), labels: {} },
+      id: "1",
+      sandboxId: "0",
+      pod: { namespace: "shop", name: "db", uid: "u" },
+      name: "main",
+      attempt: 0,
+      state: "running",
+      image: "db",
+      imageId: "db",
+      createdAtMs: clock.now(),
+      labels: {},
     };
     prober.sync([{ spec, container }], "10.42.0.2");
     await clock.advance(2000);
@@ -56,14 +64,26 @@ test("a port probe does not make a container wait for the long interval of its i
         http: { fetch: () => Promise.reject(new Error("unused")) },
         dialer: new SimDialer(() => true),
       },
-      ...{ lastFrozenMs: () => undefined, onAttempt() {}, onStateChanged() {}, onWarning() {}, onFailure() {} },
+      lastFrozenMs: () => undefined,
+      onAttempt() {},
+      onStateChanged() {},
+      onWarning() {},
+      onFailure() {},
       lastKnownState: () => ({ ready: false, started: false }),
     });
     const spec = { name: "main", startupProbe: { tcpSocket: { port: 80 }, periodSeconds: 1 } };
     const labels = { "io.wherry.health-check": JSON.stringify({ command: ["check"], periodSeconds: 300 }) };
     const container: ObservedContainer = {
-      ...{ id: "1", sandboxId: "0", pod: { namespace: "shop", name: "web", uid: "u" }, name: "main", attempt: 0 },
-      ...{ state: "running", image: "web", imageId: "web", createdAtMs: startedAtMs, labels },
+      id: "1",
+      sandboxId: "0",
+      pod: { namespace: "shop", name: "web", uid: "u" },
+      name: "main",
+      attempt: 0,
+      state: "running",
+      image: "web",
+      imageId: "web",
+      createdAtMs: startedAtMs,
+      labels,
     };
     prober.sync([{ spec, container }], "10.42.0.2");
     await clock.advance(10_000);
@@ -89,13 +109,25 @@ test.each([
         http: { fetch: () => Promise.reject(new Error("unused")) },
         dialer: new SimDialer(() => clock.now() - createdAtMs > listensAtMs),
       },
-      ...{ ...options, onAttempt() {}, onStateChanged() {}, onWarning() {}, onFailure() {} },
+      ...options,
+      onAttempt() {},
+      onStateChanged() {},
+      onWarning() {},
+      onFailure() {},
       lastKnownState: () => ({ ready: false, started: false }),
     });
     const spec = { name: "main", startupProbe: { tcpSocket: { port: 80 }, periodSeconds: 5, failureThreshold: 4 } };
     const container: ObservedContainer = {
-      ...{ id: "1", sandboxId: "0", pod: { namespace: "shop", name: "web", uid: "u" }, name: "main", attempt: 0 },
-      ...{ state: "running", image: "web", imageId: "web", createdAtMs, labels: {} },
+      id: "1",
+      sandboxId: "0",
+      pod: { namespace: "shop", name: "web", uid: "u" },
+      name: "main",
+      attempt: 0,
+      state: "running",
+      image: "web",
+      imageId: "web",
+      createdAtMs,
+      labels: {},
     };
     prober.sync([{ spec, container }], "10.42.0.2");
     await clock.advance(listensAtMs + 200);

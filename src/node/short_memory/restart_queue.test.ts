@@ -7,7 +7,8 @@ import { TestNode } from "../kubelet.test_support.ts";
 
 const slots = simHostInfo.cpus + 2;
 const namesOf = (prefix: string, count: number) => Array.from({ length: count }, (_, index) => `${prefix}${index}`);
-const [apps, databases] = [namesOf("app", 2 * slots), namesOf("db", 2)];
+const apps = namesOf("app", 2 * slots);
+const databases = namesOf("db", 2);
 
 /** The apps are ready only if their URL answers, and are created before the databases. */
 async function rebootedNode({ isShort = true, isProbed = true, stopsWherry = true } = {}) {

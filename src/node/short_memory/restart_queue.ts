@@ -69,7 +69,10 @@ export class RestartQueue {
     if (!takesTurn) for (const entry of neighbours) entry.isUrgent = true;
     if (!takesTurn || !isMemoryShort() || isRuntimeDown()) return { state: "over" };
     const entry: Entry = {
-      ...{ uid, namespace, starter, priority: spec.priority ?? 0 },
+      uid,
+      namespace,
+      starter,
+      priority: spec.priority ?? 0,
       isDatabase: hasRun && spec.containers.some(({ image }) => lookUpImage(image).isDatabase),
       state: "waiting",
       sinceMs: clock.monotonicMs(),

@@ -27,7 +27,8 @@ export function declaredMetadata(
   };
 
   const oldTaints = node.spec?.taints ?? [];
-  const [previouslyDeclared, flagTaints] = [declaredTaintsOf(node), settings.taints.map(taintText)];
+  const previouslyDeclared = declaredTaintsOf(node);
+  const flagTaints = settings.taints.map(taintText);
   const keptTaints = oldTaints.filter(
     (taint) => !previouslyDeclared.includes(taintText(taint)) || flagTaints.includes(taintText(taint)),
   );

@@ -19,7 +19,8 @@ async function setUp() {
   const api = new FakeApi(clock, new SeededRandom(1));
   const client = new Client(api);
   const options = { client, clock, random: new SeededRandom(2), log: silent };
-  const [firewall, stop] = [new SimForkFirewall(), new AbortController()];
+  const firewall = new SimForkFirewall();
+  const stop = new AbortController();
   const namespaces = new Informer(namespaceKind, options);
   const isolation = new ForkIsolation({
     ...options,
@@ -32,7 +33,11 @@ async function setUp() {
   });
   await client.create(namespaceKind, { metadata: { name: "shop" } });
   return {
-    ...{ clock, api, client, firewall, isolation },
+    clock,
+    api,
+    client,
+    firewall,
+    isolation,
     async start() {
       void Promise.all([namespaces.run(stop.signal), isolation.run(stop.signal)]);
       await clock.advance(1000);
@@ -78,7 +83,8 @@ test("nothing is watched and no rule exists before the first fork or after the l
 test.each(["the kernel", "the API"])("if %s fails, a fork's pod waits and other pods do not", async (fault) => {
   await using node = await setUp();
   await node.createFork();
-  const [forked, other] = [await node.createPod("copy", "web"), await node.createPod("shop", "web")];
+  const forked = await node.createPod("copy", "web");
+  const other = await node.createPod("shop", "web");
   if (fault === "the kernel") node.firewall.applyError = "nft says no";
   else
     node.api.intercept = () => {

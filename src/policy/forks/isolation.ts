@@ -162,7 +162,8 @@ export class ForkIsolation {
   async #resolveHostnames(signal: AbortSignal): Promise<void> {
     const { clock, log, firewall, clusterDns, namespaces } = this.#options;
     const resolve = async (name: string) => {
-      const [known, found] = [this.#resolved.get(name), await firewall.resolve(name, clusterDns)];
+      const known = this.#resolved.get(name);
+      const found = await firewall.resolve(name, clusterDns);
       if (known === undefined && found.length === 0) log.warn("a host that a fork may reach has no address", { name });
       const added = found.filter((address) => !known?.includes(address));
       return [name, [...(known ?? []), ...added].slice(-maxAddressesPerName)] as const;

@@ -69,7 +69,8 @@ const hasOpenedStream = ({ received }: RawConnection, id: number) =>
   received.includes(Buffer.concat([Uint8Array.of(1, 4), uint32(id)]));
 
 test("endpoints are tried in order, and again after the connection is lost", async () => {
-  const [first, second] = [await serve(), await serve()];
+  const first = await serve();
+  const second = await serve();
   const deadUrl = (await rawServer(({ socket }) => socket.destroy())).url;
   const channel = open({ endpoints: [deadUrl, first.url, second.url] });
   expect(text(await channel.unary("/t.T/Echo", bytes("a")))).toBe("a");

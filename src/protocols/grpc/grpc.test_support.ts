@@ -38,7 +38,8 @@ let cached: Promise<TestPki> | undefined;
 /** Returns the test certificates, which are created once and shared by all tests in a file. */
 export function testPki(): Promise<TestPki> {
   cached ??= (async () => {
-    const [trustedCa, untrustedCa] = [await pki.createCa("ours", 1), await pki.createCa("foreign", 1)];
+    const trustedCa = await pki.createCa("ours", 1);
+    const untrustedCa = await pki.createCa("foreign", 1);
     const server = await pki.issue(trustedCa, {
       commonName: "etcd",
       dnsNames: ["localhost", "etcd.example"],
@@ -47,7 +48,8 @@ export function testPki(): Promise<TestPki> {
       validDays: 1,
     });
     const request = { commonName: "client", usages: ["client" as const], validDays: 1 };
-    const [client, untrustedClient] = [await pki.issue(trustedCa, request), await pki.issue(untrustedCa, request)];
+    const client = await pki.issue(trustedCa, request);
+    const untrustedClient = await pki.issue(untrustedCa, request);
     const authority = trustedCa.certificatePem;
     return {
       server: { certificate: server.certificatePem, key: server.privateKeyPem, clientCa: authority },

@@ -245,7 +245,8 @@ describe("our channel", () => {
     );
 
   async function startEtcd(isSecure: boolean): Promise<string> {
-    const [clientPort, peerPort] = [await freePort(), await freePort()];
+    const clientPort = await freePort();
+    const peerPort = await freePort();
     const data = mkdtempSync(join(directory, "etcd-"));
     const scheme = isSecure ? "https" : "http";
     const url = `${scheme}://127.0.0.1:${clientPort}`;

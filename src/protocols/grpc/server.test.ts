@@ -225,7 +225,8 @@ describe("a silent client", () => {
 
   test("has ten seconds to complete the handshake", async () => {
     const { server } = await serve({ clock: fastClock(100) });
-    const [silent, partialPreface] = [rawExchange(server.port), rawExchange(server.port, preface.subarray(0, 10))];
+    const silent = rawExchange(server.port);
+    const partialPreface = rawExchange(server.port, preface.subarray(0, 10));
     expect((await silent).length).toBe(0);
     // The client that sent a partial preface received the server's SETTINGS and then GOAWAY.
     expect((await partialPreface).includes("no SETTINGS")).toBe(true);

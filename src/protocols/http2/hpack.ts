@@ -214,7 +214,8 @@ export function encodeHeaderList(list: readonly string[]): Uint8Array {
   const bytes = Buffer.allocUnsafe(maxBytes);
   let at = 0;
   for (let item = 0; item < list.length; item += 2) {
-    const [name, value] = [list[item] ?? "", list[item + 1] ?? ""];
+    const name = list[item] ?? "";
+    const value = list[item + 1] ?? "";
     const entry = staticIndex.get(name);
     const exactIndex = entry?.values.get(value);
     if (exactIndex !== undefined) {

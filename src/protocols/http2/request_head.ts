@@ -29,7 +29,8 @@ export function readRequestHead(headers: HeaderList): RequestHead | undefined {
   let scheme: string | undefined;
   let at = 0;
   for (; headers[at]?.startsWith(":"); at += 2) {
-    const [name, value] = [headers[at], headers[at + 1] ?? ""];
+    const name = headers[at];
+    const value = headers[at + 1] ?? "";
     if (name === ":method" && method === undefined) method = value;
     else if (name === ":path" && path === undefined) path = value;
     else if (name === ":authority" && authority === undefined) authority = value;

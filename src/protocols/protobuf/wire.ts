@@ -237,7 +237,8 @@ export class WireWriter {
     this.at -= size;
     const { bytes } = this;
     let at = this.at;
-    let [restLow, restHigh] = [low, high];
+    let restLow = low;
+    let restHigh = high;
     for (let left = size - 1; left > 0; left--) {
       bytes[at++] = (restLow & 0x7f) | 0x80;
       restLow = ((restLow >>> 7) | (restHigh << 25)) >>> 0;

@@ -17,7 +17,8 @@ const maxTextBytes = 107;
 const binaryFixedBytes = 16;
 /** The maximum size of a version 2 header. It leaves ample space for the extensions that load balancers add. */
 const maxBinaryBytes = 8192;
-const [localCommand, proxyCommand] = [0x20, 0x21];
+const localCommand = 0x20;
+const proxyCommand = 0x21;
 /**
  * The size of one address, keyed by the header's protocol byte: 17 (0x11) is TCP over IPv4, and 33 (0x21) is TCP over
  * IPv6.

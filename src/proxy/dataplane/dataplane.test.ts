@@ -182,7 +182,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
   test("a removed endpoint gets no new connections even if updating nftables fails", async () => {
     const { proxy, network } = createDataplane();
-    const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
+    const a = await startEchoBackend("a");
+    const b = await startEchoBackend("b");
     await proxy.apply(stateOf(service(1, [a, b])));
     network.failure = new Error("nft: no space");
     await expect(proxy.apply(stateOf(service(1, [b]), service(2, [a])))).rejects.toThrow(
@@ -306,7 +307,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
   test("does not acknowledge an endpoint's removal until 100 ms after the endpoint was last picked", async () => {
     const clock = new VirtualClock();
     const { proxy, network } = createDataplane({ clock });
-    const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
+    const a = await startEchoBackend("a");
+    const b = await startEchoBackend("b");
     await proxy.apply(stateOf(service(1, [a])));
     await roundTrip(await connect(network.privatePortOf("10.43.0.1 . tcp . 80")), "x");
     await clock.advance(30);
@@ -357,7 +359,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
     test("least-connections picks the endpoint with the fewest connections", async () => {
       const { proxy, network } = createDataplane();
-      const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
+      const a = await startEchoBackend("a");
+      const b = await startEchoBackend("b");
       await proxy.apply(stateOf(serviceWithRelay([a, b], { balance: "leastConnections" })));
       const port = network.privatePortOf("10.43.0.1 . tcp . 80");
       const existing = [];
@@ -408,7 +411,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
       const endpoints = [await startEchoBackend("a")];
       const port = () => network.privatePortOf("tcp . 30080");
       await proxy.apply(stateOf({ ...serviceWithRelay(endpoints, undefined), frontend }));
-      const [previousPort, existing] = [port(), await connect(port())];
+      const previousPort = port();
+      const existing = await connect(port());
       expect(await roundTrip(existing, "1")).toBe("a 1");
       await proxy.apply(stateOf({ ...serviceWithRelay(endpoints, {}), frontend }));
       expect(port()).not.toBe(previousPort);
@@ -418,7 +422,8 @@ describe.each(["without a worker thread", "with a worker thread"])("the data pla
 
     test("acknowledges the removal of a recently picked endpoint after 100 ms", async () => {
       const { proxy, network } = createDataplane();
-      const [a, b] = [await startEchoBackend("a"), await startEchoBackend("b")];
+      const a = await startEchoBackend("a");
+      const b = await startEchoBackend("b");
       await proxy.apply(stateOf(serviceWithRelay([a], {})));
       const beforeMs = realClock.monotonicMs();
       await roundTrip(await connect(network.privatePortOf("10.43.0.1 . tcp . 80")), "x");

@@ -453,7 +453,8 @@ export class Dataplane {
     if (this.#dns !== undefined) return;
     const start = (udpPort: number, tcpPort: number) =>
       startDnsServer({ tcp, udp, clock, resolver, address: this.#address, ports: { udp: udpPort, tcp: tcpPort } });
-    const [udpKey, tcpKey] = [`dns:${dnsPort}/UDP`, `dns:${dnsPort}/TCP`];
+    const udpKey = `dns:${dnsPort}/UDP`;
+    const tcpKey = `dns:${dnsPort}/TCP`;
     this.#dns = await start(ports.get(udpKey) ?? 0, ports.get(tcpKey) ?? 0).catch(() => start(0, 0));
     ports.set(udpKey, this.#dns.udpPort);
     ports.set(tcpKey, this.#dns.tcpPort);

@@ -24,7 +24,9 @@ const hasConntrack = spawnSync("conntrack", ["--version"]).status === 0;
 
 const tag = process.pid.toString(36);
 /** The names of three network namespaces: the node, a pod and a client outside the cluster. */
-const [host, pod, outside] = [`wpxh${tag}`, `wpxp${tag}`, `wpxo${tag}`];
+const host = `wpxh${tag}`;
+const pod = `wpxp${tag}`;
+const outside = `wpxo${tag}`;
 const netTool = join(import.meta.dirname, "testdata/net_tool.ts");
 const proxyMain = join(import.meta.dirname, "testdata/proxy_main.ts");
 const deno = join(import.meta.dirname, `../../../node_modules/@deno/linux-${process.arch}-glibc/deno`);
@@ -322,10 +324,8 @@ describeEachForwardingPath(
       expect(request(host, "tcp", "10.43.0.9", 80)).toBe("other hello");
       expect(await persistentClient.send("still")).toBe("web still");
       const changedTable = nft(host, "list table ip wherry-proxy-10.43.0.0-16");
-      const [before, after] = [
-        "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8080",
-        "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8081",
-      ];
+      const before = "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8080";
+      const after = "10.43.0.9 . tcp . 80 . 0 : 10.42.0.5 . 8081";
       expect(changedTable).toBe(usesKernel ? table.replace(before, after) : table);
       // Adding endpoints must not re-create the table, because that takes a second with thousands of Services. A
       // re-created table would have a new handle.

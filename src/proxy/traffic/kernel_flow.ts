@@ -23,10 +23,13 @@ export interface KernelFlow {
 export type ReadFlows = () => AsyncIterable<readonly KernelFlow[]>;
 
 // Netlink attribute types (CTA_*).
-const [originalTupleAttribute, replyTupleAttribute, originalCountersAttribute, replyCountersAttribute, idAttribute] = [
-  1, 2, 9, 10, 12,
-];
-const [addressesAttribute, protocolAttribute] = [1, 2];
+const originalTupleAttribute = 1;
+const replyTupleAttribute = 2;
+const originalCountersAttribute = 9;
+const replyCountersAttribute = 10;
+const idAttribute = 12;
+const addressesAttribute = 1;
+const protocolAttribute = 2;
 const headerBytes = 4;
 const udpProtocol = 17;
 
@@ -73,7 +76,8 @@ function readByteCounter(view: DataView, countersAttribute: number): number {
 
 /** Returns the offset of a nested attribute's value. `path` lists the attribute types, outermost first. */
 function attributeOffset(view: DataView, path: readonly number[]): number | undefined {
-  let [at, end] = [headerBytes, view.byteLength];
+  let at = headerBytes;
+  let end = view.byteLength;
   for (const wanted of path) {
     for (;;) {
       if (at + 4 > end) return undefined;

@@ -124,7 +124,11 @@ function withClusterSettings(config: Config, settings: AgentSettings): Config {
   const { clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns } = settings;
   return {
     ...config,
-    ...{ clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns },
+    clusterCidr,
+    serviceCidr,
+    nodePortRange,
+    clusterDomain,
+    clusterDns,
     ingress: { ...config.ingress, clusterNetworks: [clusterCidr, serviceCidr] },
     disable: settings.ingress ? config.disable : [...config.disable, "ingress"],
   };

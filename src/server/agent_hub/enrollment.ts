@@ -95,7 +95,8 @@ export class Enrollment {
       if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) throw busyError();
       return record;
     }
-    const [id, joinedAt] = [nameSuffix(random, 20), rfc3339(clock.now())];
+    const id = nameSuffix(random, 20);
+    const joinedAt = rfc3339(clock.now());
     const recordWith = (podCidr: string): AgentRecord => ({
       version: 1,
       name,

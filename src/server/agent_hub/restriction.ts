@@ -220,7 +220,8 @@ export class AgentRestriction implements AdmissionPlugin {
    * and the leader promotes all of them. An agent therefore must not be able to list another node's volumes there.
    */
   async #groupProblem(agent: string, volume: Volume | undefined, old: Volume): Promise<Problem> {
-    const [before, after] = [replicaRecordOf(old), volume && replicaRecordOf(volume)];
+    const before = replicaRecordOf(old);
+    const after = volume && replicaRecordOf(volume);
     if (before === undefined || after === undefined) return undefined;
     // Allow the group and the followers to be missing, because agents of an earlier release drop those fields.
     if (after.group !== undefined && !equalJson(after.group, before.group))
@@ -292,7 +293,8 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
     const mayDelete = isStoredOn(agent, old) || (deletableHostPath(old) !== undefined && isReleased);
     return mayDelete && old.status.phase !== "Bound" ? undefined : "can only delete unbound volumes on its own disk";
   }
-  const [before, after] = [replicaRecordOf(old), replicaRecordOf(volume)];
+  const before = replicaRecordOf(old);
+  const after = replicaRecordOf(volume);
   if (!isStoredOn(agent, old) && !isConflictReport(agent, before, after))
     return "can only change the volumes on its own disk";
   // Agents must not set `requested`, which asks for a promotion or a move. The leader acts on that field without

@@ -28,7 +28,8 @@ interface Delivery {
   status: "pending" | "delivered" | "failed";
 }
 
-const [minBackoffMs, maxBackoffMs] = [30_000, 600_000];
+const minBackoffMs = 30_000;
+const maxBackoffMs = 600_000;
 /**
  * A target's failure counts as persistent once its deliveries have failed for this long. The alert loop then stops
  * sending heartbeats to the user's external monitor, so that the monitor raises an alarm instead.

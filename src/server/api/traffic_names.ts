@@ -35,7 +35,8 @@ export function resolveTrafficFlows(
   const redact = (peer: TrafficPeer): TrafficPeer =>
     "name" in peer && !isVisible(peer.namespace) ? { kind: "hidden" } : peer;
   const add = (peers: Pick<TrafficFlow, "from" | "to">, counts: Omit<TrafficFlow, "from" | "to">) => {
-    const [from, to] = [redact(peers.from), redact(peers.to)];
+    const from = redact(peers.from);
+    const to = redact(peers.to);
     if (!("name" in from || "name" in to)) return;
     const key = JSON.stringify([from, to]);
     const existingFlow = flowsByPeers.get(key);

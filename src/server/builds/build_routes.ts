@@ -103,7 +103,8 @@ export async function serveContextUpload(options: BuildRouteOptions, request: Re
   const namespace = authorizedNamespace(options, request, identity);
   const piece = await readJson(request, ContextPiece, bodyOptions);
   const { searchParams } = new URL(request.url);
-  const [id, node] = [searchParams.get("id"), searchParams.get("node")];
+  const id = searchParams.get("id");
+  const node = searchParams.get("node");
   if (!id || !node) throw badRequest('the parameters "id" and "node" of the upload event are required');
   // `collectTransferGarbage` counts transferred bytes, and runs the JavaScript garbage collector once enough have
   // accumulated. Skip it if the build runs on this node, because the node's RPC handler counts the same bytes.

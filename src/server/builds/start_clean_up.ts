@@ -15,7 +15,8 @@ import type { CleanUpOptions } from "./clean_up.ts";
 /** The wait after a change, in which the old pods stop and further changes are combined. */
 const settleMs = 20_000;
 /** The wait before a repeat doubles up to the maximum, which is also the interval without any change. */
-const [firstRetryMs, maxWaitMs] = [30_000, 3_600_000];
+const firstRetryMs = 30_000;
+const maxWaitMs = 3_600_000;
 
 /** `records` are the apps' deployment records. */
 export async function runBuildCleanUp(
@@ -39,7 +40,8 @@ export async function runBuildCleanUp(
   const onChange = () => {
     for (const { wake } of loops) wake();
   };
-  const [namespaces, nodes] = [new Informer(namespaceKind, options), new Informer(nodeKind, options)];
+  const namespaces = new Informer(namespaceKind, options);
+  const nodes = new Informer(nodeKind, options);
   namespaces.on({ delete: onChange });
   nodes.on({ update: (node, old) => void (isNodeReady(node) && !isNodeReady(old) && onChange()) });
   records.on({ add: onChange, update: onChange, delete: onChange });

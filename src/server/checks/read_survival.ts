@@ -41,7 +41,8 @@ export interface SurvivalOptions extends ClusterCheckOptions {
 }
 
 /** `wherry status` waits for both. */
-const [lookupTimeoutMs, imagesTimeoutMs] = [2000, 5000];
+const lookupTimeoutMs = 2000;
+const imagesTimeoutMs = 5000;
 
 export async function readSurvival(options: SurvivalOptions): Promise<SurvivalReport> {
   const { client, clock, floatingAddress } = options;
@@ -57,8 +58,15 @@ export async function readSurvival(options: SurvivalOptions): Promise<SurvivalRe
   ]);
   const { pods = [], deployments = [], statefulSets = [], daemonSets = [], jobs = [], cronJobs = [] } = input;
   const objects = {
-    ...{ pods, deployments, statefulSets, daemonSets, jobs, cronJobs },
-    ...{ replicaSets: replicaSets.items, services: services.items, ingresses: [] },
+    pods,
+    deployments,
+    statefulSets,
+    daemonSets,
+    jobs,
+    cronJobs,
+    replicaSets: replicaSets.items,
+    services: services.items,
+    ingresses: [],
   };
   const workloads = outsideForks(clusterApps(objects, clock.now(), { domainChecks }), input.namespaces);
   const toCheck = hasLostMember(membership) ? [] : workloads.filter(isService);
@@ -70,7 +78,11 @@ export async function readSurvival(options: SurvivalOptions): Promise<SurvivalRe
   const withFailover = appsWithFailover({ deployments, claims: input.claims ?? [], volumes: input.volumes ?? [] });
   return withPlacementChecker({ client, clock }, (placement) =>
     judgeSurvival({
-      ...{ membership, workloads, floatingAddress, records, lacksImageElsewhere },
+      membership,
+      workloads,
+      floatingAddress,
+      records,
+      lacksImageElsewhere,
       nodes: allNodes.items.filter(isNodeReady),
       items: takeInventory(input),
       movesWithApp: (pod) => withFailover.has(appKeyOf(pod) ?? "") && isMovableComposePod(pod),

@@ -54,7 +54,8 @@ export function capacitySettingsOf(
     for (const text of values[flag]) {
       const flagError = (why: string) => new ConfigError(`${flag} "${text}": ${why}`);
       const [, name = "", amount = ""] = /^\s*([^=]*)=(.*)$/.exec(text) ?? [];
-      const [field, quantity] = [fieldByResourceName.get(name), tryParseQuantity(amount.trim())];
+      const field = fieldByResourceName.get(name);
+      const quantity = tryParseQuantity(amount.trim());
       if (field === undefined) throw flagError("must be cpu=AMOUNT, memory=AMOUNT or ephemeral-storage=AMOUNT");
       if (quantity === undefined || milliValue(quantity) < 0)
         throw flagError("the amount must be a quantity that is not negative, such as 100m or 200Mi");

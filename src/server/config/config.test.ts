@@ -161,10 +161,8 @@ describe("readConfig", () => {
     const flags = ["--oidc-issuer-url=https://id.example.com", "--oidc-client-id=wherry", "--oidc-groups-claim=groups"];
     expect(read(flags).oidc).toMatchObject({ usernameClaim: "sub", groupsClaim: "groups", groupsPrefix: "" });
     expect(read([]).oidc).toBeUndefined();
-    const [secretFileFlag, secretEnvironment] = [
-      "--oidc-client-secret-file=/etc/secret",
-      { WHERRY_OIDC_CLIENT_SECRET: "hunter2" },
-    ];
+    const secretFileFlag = "--oidc-client-secret-file=/etc/secret";
+    const secretEnvironment = { WHERRY_OIDC_CLIENT_SECRET: "hunter2" };
     expect(read([...flags, secretFileFlag]).oidcClientSecret).toEqual({ file: "/etc/secret" });
     expect(read(flags, secretEnvironment).oidcClientSecret).toEqual({ value: "hunter2" });
     expect(() => read([...flags, secretFileFlag], secretEnvironment)).toThrow("set only one of them");

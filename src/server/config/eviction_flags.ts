@@ -97,8 +97,10 @@ const FlagValues = z.object(evictionFlagShapes);
 /** Converts the flag values into eviction settings. Throws ConfigError if they are invalid. */
 export function evictionSettingsOf(values: z.infer<typeof FlagValues>): EvictionSettings {
   const defaults = defaultEvictionSettings.images;
-  const [high, low] = [values["image-gc-high-threshold"], values["image-gc-low-threshold"]];
-  const [highPercent, lowPercent] = [high ?? defaults.highPercent, low ?? defaults.lowPercent];
+  const high = values["image-gc-high-threshold"];
+  const low = values["image-gc-low-threshold"];
+  const highPercent = high ?? defaults.highPercent;
+  const lowPercent = low ?? defaults.lowPercent;
   if (lowPercent >= highPercent)
     throw new ConfigError(
       `image-gc-low-threshold ${lowPercent} must be less than image-gc-high-threshold ${highPercent}`,

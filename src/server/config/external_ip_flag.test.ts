@@ -21,10 +21,8 @@ test(
       await complete(client.create(serviceKind, { metadata, spec: { type: "LoadBalancer", ports: [{ port: 8080 }] } }));
       await complete(client.create(ingressKind, { metadata, spec: { defaultBackend } }));
       await sim.clock.advance(20_000);
-      const [service, ingress] = [
-        await complete(client.get(serviceKind, metadata)),
-        await complete(client.get(ingressKind, metadata)),
-      ];
+      const service = await complete(client.get(serviceKind, metadata));
+      const ingress = await complete(client.get(ingressKind, metadata));
       for (const { status } of [service, ingress]) expect(status?.loadBalancer?.ingress?.[0]?.ip).toBe("203.0.113.7");
       expect(challengeNodes((await complete(client.list(nodeKind))).items)).toMatchObject([
         { address: "192.0.2.7", allAddresses: expect.arrayContaining(["203.0.113.7", "2001:db8::7"]) },

@@ -119,7 +119,8 @@ export function networkSettingsOf(
   values: z.infer<typeof FlagValues>,
   sourceOf: (name: string) => string,
 ): NetworkSettings {
-  const [clusterCidr, serviceCidr] = [values["cluster-cidr"], values["service-cidr"]];
+  const clusterCidr = values["cluster-cidr"];
+  const serviceCidr = values["service-cidr"];
   if (cidrsOverlap(clusterCidr, serviceCidr)) {
     const bothRanges = `cluster-cidr ${clusterCidr} and service-cidr ${serviceCidr}`;
     throw new ConfigError(

@@ -42,7 +42,8 @@ type Point = readonly [minute: number, availableBytes: number];
 function growthPerDay(points: readonly Point[]): number {
   const mean = (getValue: (point: Point) => number) =>
     points.reduce((sum, point) => sum + getValue(point), 0) / points.length;
-  const [meanMinute, meanBytes] = [mean(([minute]) => minute), mean(([, available]) => available)];
+  const meanMinute = mean(([minute]) => minute);
+  const meanBytes = mean(([, available]) => available);
   const slope =
     mean(([minute, available]) => (minute - meanMinute) * (meanBytes - available)) /
     mean(([minute]) => (minute - meanMinute) ** 2);

@@ -6,7 +6,8 @@ import { VirtualClock } from "../../sim/clock.ts";
 import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { NodeStatsRecorder } from "./node_stats.ts";
 
-const [minuteMs, gigabyte] = [60_000, 1e9];
+const minuteMs = 60_000;
+const gigabyte = 1e9;
 
 function setUpNode() {
   const clock = new VirtualClock();

@@ -155,7 +155,10 @@ export class NodeStatsRecorder {
     const { MemTotal: totalBytes, MemAvailable = 0, SwapTotal = 0, SwapFree = 0 } = hostMemory(kernelFiles);
     if (totalBytes === undefined) return undefined;
     return {
-      ...{ totalBytes, availableBytes: MemAvailable, swapBytes: SwapTotal, freeSwapBytes: SwapFree },
+      totalBytes,
+      availableBytes: MemAvailable,
+      swapBytes: SwapTotal,
+      freeSwapBytes: SwapFree,
       swapRoomBytes: swapRoomBytes(thresholds, kernelFiles),
       thresholdBytes: highestThreshold(thresholds, "memory.available", totalBytes),
       isStalling: this.#stalls.isStalling,

@@ -49,7 +49,8 @@ export async function openDatabase(
     const why = serviceCommand("why", { name: app, namespace }, container);
     throw new StatusError(409, "Conflict", `${app} runs no database named ${container}. To see why, run: ${why}`);
   }
-  const [{ name, uid }, node = ""] = [pod.metadata, pod.spec.nodeName];
+  const { name, uid } = pod.metadata;
+  const node = pod.spec.nodeName ?? "";
   if (engine === "redis") throw badRequest(`${container} is Redis, which has only "wherry db shell"`);
   const open = async (command: readonly string[], stdin: boolean) => {
     const streams = { container, command, stdin, stdout: true, stderr: true, tty: false };

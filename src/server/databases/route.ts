@@ -107,7 +107,8 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     const { id } = parametersOf(request, Import);
     const database = await openForImport(request, caller);
     const { namespace, app, service } = database.target;
-    const [key, serviceKey] = [`${id} ${caller.identity.name}`, `${namespace}/${app}/${service}`];
+    const key = `${id} ${caller.identity.name}`;
+    const serviceKey = `${namespace}/${app}/${service}`;
     if (uploads.has(key) || loadingServices.has(serviceKey))
       throw new StatusError(409, "Conflict", busyError().message);
     if (loadingServices.size >= maxLoads)

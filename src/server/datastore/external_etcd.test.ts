@@ -57,7 +57,11 @@ async function connectServer(config: Config, log: Log = silentLog) {
   if (datastore === undefined) throw new Error("no datastore");
   await realDisk.makeDirectory(dataDir);
   const env = {
-    ...{ disk: realDisk, clock: realClock, random: realRandom, log, pki },
+    disk: realDisk,
+    clock: realClock,
+    random: realRandom,
+    log,
+    pki,
     openEtcdStore: async (options: EtcdStoreOptions): Promise<Store> => {
       openedStoreOptions.push(options);
       // Ignore `close`, because the test closes the shared store itself.
@@ -114,7 +118,8 @@ test("rejects a server whose settings or credentials differ from those in etcd",
 });
 
 test("a data directory that belongs to another store cannot be used with an empty etcd", async () => {
-  const [withEmbeddedStore, withClusterUid] = [configOf("a"), configOf("b")];
+  const withEmbeddedStore = configOf("a");
+  const withClusterUid = configOf("b");
   await realDisk.makeDirectory(join(withEmbeddedStore.dataDir, "store"));
   await expect(connectServer(withEmbeddedStore)).rejects.toThrow("contains an embedded store");
   await connectServer(configOf("c"));
@@ -141,7 +146,8 @@ test("the error for corrupt credentials names the etcd key, but does not reveal 
 });
 
 test("servers discover each other, and detect when one stops", async () => {
-  const [a, b] = [await connectServer(configOf("a")), await connectServer(configOf("b"))];
+  const a = await connectServer(configOf("a"));
+  const b = await connectServer(configOf("b"));
   const stopB = new AbortController();
   expect(a.servers.isReachable("b")).toBeUndefined();
   const aRunning = a.maintainMembership(shutdown.signal);

@@ -156,7 +156,9 @@ export class DrillService {
     const { env, kubelets } = this.#options;
     return {
       ...forkContext(api, env, signal, this.#destinations),
-      ...{ kubelets, timeoutMs: unattendedTimeoutMs, print: () => undefined },
+      kubelets,
+      timeoutMs: unattendedTimeoutMs,
+      print: () => undefined,
     };
   }
 }

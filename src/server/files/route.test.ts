@@ -40,13 +40,28 @@ afterEach(() => Promise.all(cleanups.splice(0).map((cleanup) => cleanup())));
 
 /** Each file's content is its path. */
 const file = (path: string, kind?: WrittenFile["kind"]): WrittenFile => ({
-  ...{ path, kind, bytes: Buffer.byteLength(path), modifiedMs: 0, mode: 0o4777, uid: 0, gid: 0 },
+  path,
+  kind,
+  bytes: Buffer.byteLength(path),
+  modifiedMs: 0,
+  mode: 0o4777,
+  uid: 0,
+  gid: 0,
   digest: createHash("sha256").update(path).digest("hex"),
 });
 const uploads = { path: "/app/uploads", isDatabase: false, isBesideCode: false, kinds: [], count: 1, bytes: 9 };
 const set = (files: WrittenFile[], more: Partial<FileSet> = {}): FileSet => ({
-  ...{ id: "0123456789ab", node: "n1", namespace: "shop", app: "shop", service: "web", state: "saved" },
-  ...{ startedMs: Date.now() + 3_600_000, places: [uploads], gaps: [], files, ...more },
+  id: "0123456789ab",
+  node: "n1",
+  namespace: "shop",
+  app: "shop",
+  service: "web",
+  state: "saved",
+  startedMs: Date.now() + 3_600_000,
+  places: [uploads],
+  gaps: [],
+  files,
+  ...more,
 });
 
 async function start(...sets: FileSet[]) {
@@ -103,14 +118,16 @@ async function start(...sets: FileSet[]) {
     client: new Client(inProcessTransport(core, componentIdentity("system:wherry", "system:masters"), "test")),
     nodeRpc: nodeRpc as unknown as NodeRpcClient,
     env: { clock: realClock, random: realRandom, log: silentLog },
-    ...{ retentionMs: 1000, stopSignal: new AbortController().signal },
+    retentionMs: 1000,
+    stopSignal: new AbortController().signal,
   });
   const routes = withCallerClient([route], (identity) => identityClient(handler, identity));
   const server = testServer({ core, kinds, routes, authenticate: async () => admin });
   const handler: typeof server.handler = server.handler;
   const fetch = (url: string, init?: RequestInit) => handler.fetch(new Request(url, init), { address: "192.0.2.1" });
   const kubeconfig = join(directory, "config");
-  const [contexts, users] = [[{ name: "a", context: { cluster: "a", user: "a" } }], [{ name: "a", user: {} }]];
+  const contexts = [{ name: "a", context: { cluster: "a", user: "a" } }];
+  const users = [{ name: "a", user: {} }];
   const clusters = [{ name: "a", cluster: { server: "http://test" } }];
   writeFileSync(kubeconfig, JSON.stringify({ "current-context": "a", contexts, clusters, users }));
 
@@ -120,8 +137,14 @@ async function start(...sets: FileSet[]) {
       text += Buffer.from(more).toString();
     };
     const env = {
-      ...{ clock: realClock, disk: realDisk, random: realRandom, version: "0.1.0", workingDirectory: directory },
-      ...{ httpClient: { fetch }, environment: { KUBECONFIG: kubeconfig }, runningNodeDataDir: async () => undefined },
+      clock: realClock,
+      disk: realDisk,
+      random: realRandom,
+      version: "0.1.0",
+      workingDirectory: directory,
+      httpClient: { fetch },
+      environment: { KUBECONFIG: kubeconfig },
+      runningNodeDataDir: async () => undefined,
       terminal: { outputIsTerminal: false, inputIsTerminal: false, size: () => undefined, write, writeError: write },
     };
     return { code: await runCommandLine(["files", ...args], env as unknown as CliEnv), text };

@@ -151,6 +151,7 @@ export async function summarize(
   return {
     apps: (await Promise.all(apps.map((app) => describeApp(client, app, sets, details)))).flat(),
     unsupported: [...new Map(unsupported.map((one) => [one.node, one])).values()],
-    ...{ silentNodes, retentionMs },
+    silentNodes,
+    retentionMs,
   };
 }

@@ -22,7 +22,10 @@ export function forkContext(
   const withDecryptionLock = <T>(work: () => Promise<T>) => work();
   const backups = { ...cluster, disk, destinations, createArchive, stopSignal: signal, withDecryptionLock };
   return {
-    ...{ ...cluster, api, signal, createArchive },
+    ...cluster,
+    api,
+    signal,
+    createArchive,
     withDestination: (schedule, work, timeoutMs) => destinations.runWithTimeout(schedule, work, timeoutMs),
     openArchive: (schedule, backup) =>
       openBackupOf(backups, schedule, { backup }).catch((error: unknown) => {

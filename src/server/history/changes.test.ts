@@ -13,7 +13,8 @@ test(
       const [n1, n2] = await startThreeServers(sim);
       if (n1 === undefined || n2 === undefined) throw new Error("expected three servers");
       const complete = <T>(work: Promise<T>) => clock.complete(work, 10_000);
-      const [web, labels] = [{ namespace: "default", name: "web" }, { app: "web" }];
+      const web = { namespace: "default", name: "web" };
+      const labels = { app: "web" };
       const template = { metadata: { labels }, spec: { containers: [{ name: "app", image: "nginx:1" }] } };
       await complete(
         n1.client.create(deploymentKind, { metadata: web, spec: { selector: { matchLabels: labels }, template } }),

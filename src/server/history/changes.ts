@@ -31,7 +31,8 @@ export function createChangeRecorder(store: Store, { clock, log }: Pick<Env, "cl
     const { namespace = "", name, uid, generation } = updated.metadata;
     const fields = generation === old.metadata.generation ? [] : changedPaths(old.spec, updated.spec, "");
     if (fields.length === 0) return;
-    const [from, to] = [fieldOf(old, "spec", "replicas"), fieldOf(updated, "spec", "replicas")];
+    const from = fieldOf(old, "spec", "replicas");
+    const to = fieldOf(updated, "spec", "replicas");
     // Repeats of a message are merged, so only a stop and a start have a number.
     const replicas = to === 0 ? "replicas to 0" : from === 0 ? "replicas from 0" : "replicas";
     const shownFields = fields
@@ -69,7 +70,8 @@ const isSystemComponent = (user: string) => user.startsWith("system:") && !user.
 /** Returns the paths at which two values differ. If all entries of a list have a name, they are compared by name. */
 function changedPaths(before: unknown, after: unknown, path: string): string[] {
   if (equalJson(before, after)) return [];
-  const [from, to] = [childrenByPathSegment(before), childrenByPathSegment(after)];
+  const from = childrenByPathSegment(before);
+  const to = childrenByPathSegment(after);
   if (from === undefined || to === undefined) return [path];
   const segments = [...new Set([...to.keys(), ...from.keys()])];
   const paths = segments.flatMap((segment) => changedPaths(from.get(segment), to.get(segment), path + segment));

@@ -44,7 +44,8 @@ const readTimeoutMs = 10_000;
 /** Watches the node's pods and records their container crashes, until `signal` is aborted. */
 export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): Promise<void> {
   const { clock, log, pods, store } = options;
-  const [leases, incidents] = [new TtlLeases(store, clock), new IncidentStore(store, clock)];
+  const leases = new TtlLeases(store, clock);
+  const incidents = new IncidentStore(store, clock);
   let queue: Promise<void> = Promise.resolve();
   const onPodChange = (pod: Observed<Pod>, previousPod?: Observed<Pod>) => {
     for (const crash of newCrashes(pod, previousPod, clock.now() - retentionSeconds * 1000))

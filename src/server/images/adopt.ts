@@ -51,7 +51,8 @@ export async function adoptImages(api: RestClient, nodeRpc: NodeRpcClient, names
       if (exact !== undefined) added.push(exact);
     }
     await annotate(api, workload, added);
-    const [pods, adopted] = [podsOf(objects, workload), [...added, ...annotatedImages(workload.object)]];
+    const pods = podsOf(objects, workload);
+    const adopted = [...added, ...annotatedImages(workload.object)];
     for (const pod of objects.filter(({ object }) => pods.includes(object)))
       await annotate(
         api,
@@ -82,7 +83,8 @@ function lastRunOf(objects: readonly LiveObject[], workload: LiveObject, image: 
 async function annotate(api: RestClient, { kind, namespace, name, object }: LiveObject, added: readonly ExactImage[]) {
   if (added.length === 0) return;
   const text = JSON.stringify([...added, ...annotatedImages(object)].slice(0, maxEntries));
-  const [annotations, { uid, resourceVersion }] = [{ [exactImagesAnnotation]: text }, object.metadata ?? {}];
+  const annotations = { [exactImagesAnnotation]: text };
+  const { uid, resourceVersion } = object.metadata ?? {};
   // A CronJob's template can change without a restart, but a deploy may be writing it too.
   const body =
     kind.kind === "CronJob"

@@ -18,8 +18,10 @@ import type { SpreadOptions } from "./spread.ts";
 type Options = SpreadOptions & { readonly api: RestClient; readonly clock: Clock; readonly random: Random };
 
 /** The wait after a failure doubles up to the maximum, which is also the interval without any change. */
-const [firstRetryMs, maxWaitMs] = [2000, 600_000];
-const [adoptBatchMs, spreadBatchMs] = [50, 1000];
+const firstRetryMs = 2000;
+const maxWaitMs = 600_000;
+const adoptBatchMs = 50;
+const spreadBatchMs = 1000;
 
 /** `records` are the apps' deployment records. */
 export async function keepImages(options: Options, records: Informer<ConfigMap>, signal: AbortSignal): Promise<void> {

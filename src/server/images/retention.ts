@@ -55,7 +55,8 @@ export class PulledImageRetention {
   /** Returns false if it should be repeated, because a node did not answer or keeps an image that has no release. */
   async removeUnneeded(signal: AbortSignal): Promise<boolean> {
     const { client, nodeRpc, clock } = this.#options;
-    const [startedAtMs, limits] = [clock.monotonicMs(), { timeoutMs, signal }];
+    const startedAtMs = clock.monotonicMs();
+    const limits = { timeoutMs, signal };
     for (const [name, atMs] of this.#releasedAtMs) if (startedAtMs - atMs > memoryMs) this.#releasedAtMs.delete(name);
     const nodes = (await client.listAll(nodeKind)).items.filter(isNodeReady).map(({ metadata }) => metadata.name);
     const found: (NodeImage & { readonly node: string; readonly mayBeAwaited: boolean })[] = [];

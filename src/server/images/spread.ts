@@ -21,7 +21,8 @@ export interface SpreadOptions {
   serverNames(): readonly string[];
 }
 
-const [findTimeoutMs, copyTimeoutMs] = [30_000, 30 * 60_000];
+const findTimeoutMs = 30_000;
+const copyTimeoutMs = 30 * 60_000;
 
 /** The images of apps. A plain workload's tag means whatever its registry has. */
 export const isSpreadImage = ({ name, exact }: UsedImage) => exact !== undefined || builtImagesIn(name)[0] === name;

@@ -19,8 +19,10 @@ async function cluster(stack: DisposableStack) {
     nodes
       .node(name)
       .handle(searchLogsOperation, async (query) => ({ ...(await node.search(query)), untilUs: Date.now() * 1000 }));
-  const [first, second] = [stack.use(new TestNode()), stack.use(new TestNode())];
-  const [a, b] = [await first.container("a"), await second.container("b")];
+  const first = stack.use(new TestNode());
+  const second = stack.use(new TestNode());
+  const a = await first.container("a");
+  const b = await second.container("b");
   for (const n of numbers(0, 30).map(Number)) (n % 3 ? a : b).write([[(startMs + n * 1000) * 1000, `${n}\n`]]);
   first.archive();
   start("n1", first);

@@ -97,7 +97,8 @@ async function readStarts(client: Client, namespace: string) {
     client.list(configMapKind, { ...cachedRead, namespace, labelSelector: recordLabel }),
   ]);
   const starts = configMaps.items.flatMap((configMap): AppStart[] => {
-    const [record, atUs] = [parseRecord(configMap), createdAtUs(configMap.metadata)];
+    const record = parseRecord(configMap);
+    const atUs = createdAtUs(configMap.metadata);
     if (record?.id.type === "compose") return [{ app: objectName(record.id.name), atUs }];
     const own = (record?.objects ?? []).filter((one) => one.namespace === namespace && !one.isAdopted);
     return [...new Set(own.map(({ name }) => name))].map((service) => ({ app: "", service, atUs }));

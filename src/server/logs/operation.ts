@@ -3,16 +3,26 @@ import { z } from "zod";
 import type { Operation } from "../../cluster/rpc/operation.ts";
 import type { NodePage, NodeQuery } from "../../health/logs/node_logs.ts";
 
-const [text, number] = [z.string().optional(), z.number().optional()];
+const text = z.string().optional();
+const number = z.number().optional();
 
 export const searchLogsOperation: Operation<NodeQuery, NodePage> = {
   name: "search-logs",
   allowed: "servers",
   isAlwaysAvailable: true,
   request: z.object({
-    ...{ namespace: z.string(), app: text, services: z.array(z.string()).optional(), pod: text, container: text },
-    ...{ grep: text, regex: text, status: text, context: number },
-    ...{ sinceUs: z.number(), untilUs: z.number(), limit: z.number() },
+    namespace: z.string(),
+    app: text,
+    services: z.array(z.string()).optional(),
+    pod: text,
+    container: text,
+    grep: text,
+    regex: text,
+    status: text,
+    context: number,
+    sinceUs: z.number(),
+    untilUs: z.number(),
+    limit: z.number(),
     stream: z.enum(["output", "requests"]).optional(),
     order: z.enum(["newest", "oldest"]).optional(),
     groups: z.boolean().optional(),
@@ -25,22 +35,36 @@ export const searchLogsOperation: Operation<NodeQuery, NodePage> = {
   result: z.object({
     lines: z.array(
       z.object({
-        ...{ atUs: z.number(), app: z.string(), service: z.string(), pod: text, container: text },
-        ...{ text: z.string(), isContext: z.boolean().optional(), isRun: z.boolean().optional() },
+        atUs: z.number(),
+        app: z.string(),
+        service: z.string(),
+        pod: text,
+        container: text,
+        text: z.string(),
+        isContext: z.boolean().optional(),
+        isRun: z.boolean().optional(),
         repeats: z.object({ count: z.number(), lastMs: z.number() }).optional(),
       }),
     ),
     groups: z.array(
       z.object({
-        ...{ status: z.number(), method: z.string(), host: z.string(), path: z.string() },
-        ...{ count: z.number(), firstMs: z.number(), lastMs: z.number(), totalMs: number },
+        status: z.number(),
+        method: z.string(),
+        host: z.string(),
+        path: z.string(),
+        count: z.number(),
+        firstMs: z.number(),
+        lastMs: z.number(),
+        totalMs: number,
       }),
     ),
     gaps: z.array(
       z.object({
         reason: z.enum(["expired", "limit", "overrun", "unreadable"]),
         cause: z.enum(["diskFull", "torn", "compressed"]).optional().catch(undefined),
-        ...{ fromMs: number, toMs: number, message: z.string() },
+        fromMs: number,
+        toMs: number,
+        message: z.string(),
       }),
     ),
     hasMore: z.boolean(),

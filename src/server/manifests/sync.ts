@@ -65,7 +65,8 @@ export class ManifestsSync {
     let isSettled = true;
     for (const unit of units) {
       const { path } = unit;
-      const [state, digest] = [previous.get(path), this.#digestOf(unit.fingerprint)];
+      const state = previous.get(path);
+      const digest = this.#digestOf(unit.fingerprint);
       if (state?.digest === digest) {
         this.#states.set(path, state);
         if (state.dueAtMs <= clock.monotonicMs()) due.set(state, unit);
@@ -140,7 +141,8 @@ export class ManifestsSync {
   #record(state: UnitState, outcome: ApplyOutcome): void {
     const { clock, log } = this.#options;
     const { path, digest } = state;
-    const [error, warning] = [shorten(outcome.error), shorten(outcome.warning)];
+    const error = shorten(outcome.error);
+    const warning = shorten(outcome.warning);
     if (error === undefined) {
       log.info("applied a manifest", { path, objects: state.objects?.length ?? 0 });
       state.objects = undefined;

@@ -34,7 +34,8 @@ export async function createJoinToken(
   // format. This throws if a node runs such a release.
   if (role !== undefined) await markFormatInUse(client, "role-bound-tokens");
   const characters = (length: number) => randomTokenCharacters(length, (count) => random.bytes(count));
-  const [id, secret] = [characters(6), characters(16)];
+  const id = characters(6);
+  const secret = characters(16);
   const expiresAt = rfc3339(clock.now() + ttlSeconds * 1000);
   await client.create(secretKind, bootstrapTokenSecret(id, secret, expiresAt, description, role));
   return { token: formatJoinToken({ caSha256: caHash(ca.certificatePem), id, secret }), expiresAt };

@@ -138,7 +138,8 @@ export async function logLeaderChanges(
   { clock, log }: Pick<Env, "clock" | "log">,
   signal: AbortSignal,
 ): Promise<void> {
-  let [loggedLeader, previousLeader] = ["", ""];
+  let loggedLeader = "";
+  let previousLeader = "";
   while (!signal.aborted) {
     const { leaderId, term } = store.status();
     const members = store.members();

@@ -8,7 +8,8 @@ import { bootstrapTokenSecret, formatJoinToken } from "../../wherry_api/cluster/
 import { readConfig } from "../config/read_config.ts";
 import { prepareJoin } from "./prepare_join.ts";
 
-const [id, secret] = ["abcdef", "0123456789abcdef"];
+const id = "abcdef";
+const secret = "0123456789abcdef";
 const stored = bootstrapTokenSecret(id, secret, "2999-01-01T00:00:00Z", "");
 const data = Object.fromEntries(Object.entries(stored.stringData ?? {}).map(([key, value]) => [key, btoa(value)]));
 const settings = { "pod-network": "wireguard", "api-address": "10.0.0.9", "acme-eab-hmac-key": "k", "node-name": "a" };

@@ -17,8 +17,13 @@ test("a node reports the connections of an app's pods, and for two minutes those
   const handle: OperationHandlers["handle"] = ({ name }, handler) => void handlers.set(name, handler as never);
   const destinationIp = ipv4ToNumber("192.0.2.1");
   const flows = [2, 2, 3, 4].map((port, id) => ({
-    ...{ id, port, isUdp: port === 3, bytes: 0 },
-    ...{ sourceIp: ipv4ToNumber(`10.42.0.${port}`), destinationIp, replySourceIp: destinationIp },
+    id,
+    port,
+    isUdp: port === 3,
+    bytes: 0,
+    sourceIp: ipv4ToNumber(`10.42.0.${port}`),
+    destinationIp,
+    replySourceIp: destinationIp,
   }));
   serveConnections(
     { handle },

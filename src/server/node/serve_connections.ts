@@ -28,7 +28,8 @@ export function serveConnections(
     const found = new Map<string, Connection>();
     for await (const batch of readFlows?.() ?? [])
       for (const flow of batch.filter(({ sourceIp }) => owners.get(sourceIp) === namespace)) {
-        const [address, endpoint] = [formatIpv4(flow.destinationIp), formatIpv4(flow.replySourceIp)];
+        const address = formatIpv4(flow.destinationIp);
+        const endpoint = formatIpv4(flow.replySourceIp);
         const port = `${flow.port}/${flow.isUdp ? "UDP" : "TCP"}`;
         found.set(`${address} ${port} ${endpoint}`, { address, port, endpoint });
       }

@@ -54,7 +54,8 @@ test("a backup from each earlier release can be restored and backed up again", a
   try {
     await mkdir(join(directory, "backups"));
     for (const file of await readdir(oldBackups)) {
-      const [first, second] = [join(directory, `${file}-1`), join(directory, `${file}-2`)];
+      const first = join(directory, `${file}-1`);
+      const second = join(directory, `${file}-2`);
       expect(await wherry(["restore", join(oldBackups, file), "--data-dir", first])).toContain(
         "Restored the backup of",
       );

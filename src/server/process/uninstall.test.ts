@@ -38,7 +38,8 @@ test("a data directory that is a mount point is left in place, without an error 
 
 test("a volume that is still in use is unmounted first, so that its files are not deleted (needs root)", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  const [storage, volume] = [join(dataDir, "storage"), join(dataDir, "kubelet")];
+  const storage = join(dataDir, "storage");
+  const volume = join(dataDir, "kubelet");
   for (const directory of [storage, volume]) mkdirSync(directory);
   writeFileSync(join(storage, "file"), "kept");
   recordRole(dataDir, "server");
@@ -133,7 +134,8 @@ test("saved data that was not restored is kept as ordinary files, which only roo
 
 test.each(["default-local-storage-path", "volume-pool-path"])("the data in --%s is kept and reported", async (flag) => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  const [dataDir, disk] = [join(tempDir, "data"), join(tempDir, "disk")];
+  const dataDir = join(tempDir, "data");
+  const disk = join(tempDir, "disk");
   // Use the witness role, because uninstalling a witness does not touch the host's network.
   for (const path of [join(dataDir, "witness"), join(disk, "volume")]) mkdirSync(path, { recursive: true });
   writeFileSync(join(dataDir, "installation.json"), JSON.stringify({ role: "witness", settings: { [flag]: disk } }));
@@ -150,7 +152,8 @@ test.each(["default-local-storage-path", "volume-pool-path"])("the data in --%s 
 test("uninstall keeps mounted volumes and storage disks when the data directory is a symbolic link (needs root)", async () => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   const dataDir = join(tempDir, "link");
-  const [disk, mounted] = [join(tempDir, "data/storage/disk"), join(tempDir, "data/kubelet/pods/1/volume")];
+  const disk = join(tempDir, "data/storage/disk");
+  const mounted = join(tempDir, "data/kubelet/pods/1/volume");
   for (const path of [disk, mounted, join(tempDir, "data/witness")]) mkdirSync(path, { recursive: true });
   symlinkSync(join(tempDir, "data"), dataDir);
   recordRole(dataDir, "witness");
@@ -261,7 +264,8 @@ test("files that were in the directory before the node was created are kept", as
 
 test("the target of a symbolic link is kept and reported", async () => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
-  const [dataDir, target] = [join(tempDir, "data"), join(tempDir, "keys")];
+  const dataDir = join(tempDir, "data");
+  const target = join(tempDir, "keys");
   for (const path of [join(dataDir, "witness"), target]) mkdirSync(path, { recursive: true });
   writeFileSync(join(target, "peer.key"), "");
   symlinkSync(target, join(dataDir, "pki"));

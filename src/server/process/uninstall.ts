@@ -196,7 +196,8 @@ export async function removeNode(
 
 /** Uploads and databases that an app wrote outside its volumes may have no other copy. */
 async function keepSavedData(dataDir: string, print: (line: string) => Promise<void>): Promise<void> {
-  const [from, to] = [join(dataDir, "saved-files"), join(dataDir, savedDataName)];
+  const from = join(dataDir, "saved-files");
+  const to = join(dataDir, savedDataName);
   const { log } = realEnv({ logLevel: "warn", logFormat: "text" });
   const count = await exportSavedData(from, to, log).catch((error: unknown) => {
     throw new Error(

@@ -81,7 +81,8 @@ async function wherry(server: string, ...args: readonly string[]) {
     stdout: "pipe",
     stderr: "pipe",
   });
-  const [out, error] = [await new Response(child.stdout).text(), await new Response(child.stderr).text()];
+  const out = await new Response(child.stdout).text();
+  const error = await new Response(child.stderr).text();
   return { code: await child.exited, out, error };
 }
 

@@ -4,7 +4,8 @@ import type { Member } from "../../store/cluster.ts";
 import { bootstrapTokenSecret, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { type ClusterServiceOptions, createClusterService } from "../members/membership.ts";
 
-const [id, secret] = ["abcdef", "0123456789abcdef"];
+const id = "abcdef";
+const secret = "0123456789abcdef";
 const token = formatJoinToken({ caSha256: "0".repeat(64), id, secret });
 const tokenSecret = bootstrapTokenSecret(id, secret, "2999-01-01T00:00:00Z", "");
 const data = Object.fromEntries(Object.entries(tokenSecret.stringData ?? {}).map(([key, value]) => [key, btoa(value)]));

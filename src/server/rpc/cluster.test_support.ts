@@ -111,7 +111,9 @@ export class TestNodes {
     const tunnel = this.#startAgent(agent);
     const shutdown = new AbortController();
     const env: RpcEnv = {
-      ...{ clock, httpClient, httpRelay },
+      clock,
+      httpClient,
+      httpRelay,
       pki: {
         issue: async (_, { organizations = [] }) => ({ certificatePem: organizations.join(), privateKeyPem: "" }),
       },

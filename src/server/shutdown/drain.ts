@@ -93,7 +93,8 @@ class Drain {
 
   async #advanceApp(app: string, pods: readonly Observed<Pod>[], view: DrainView, elapsedMs: number): Promise<void> {
     if (!this.#steps.has(app)) {
-      const [obstacle, jobs] = [view.whyCannotMove(pods), pods.filter(isOfJob)];
+      const obstacle = view.whyCannotMove(pods);
+      const jobs = pods.filter(isOfJob);
       if ((obstacle !== undefined || jobs.length > 0) && elapsedMs < limitsMs.untilMovable) return;
       if (obstacle !== undefined) {
         const { log } = this.#options;

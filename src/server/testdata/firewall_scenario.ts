@@ -56,7 +56,8 @@ function checkReachability(pid: number, open: readonly Target[], closed: readonl
 function setUpFirewall(): string | undefined {
   if (backend === "firewalld") return undefined;
   if (backend.startsWith("iptables")) {
-    const [v4, v6] = [`${backend} -w`, `${backend.replace("ip", "ip6")} -w`];
+    const v4 = `${backend} -w`;
+    const v6 = `${backend.replace("ip", "ip6")} -w`;
     const [podsAcceptArgs, proxyAcceptArgs] = ['"wherry pods"', "wherry-proxy"].map(
       (text) => `-m comment --comment ${text} -j ACCEPT`,
     );
@@ -123,7 +124,8 @@ try {
   const allowOutsideHostCommand = setUpFirewall();
 
   const cidrs = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16" };
-  const [privateAddress, podCidr] = ["169.254.43.1", "10.42.0.0/24"];
+  const privateAddress = "169.254.43.1";
+  const podCidr = "10.42.0.0/24";
   const podNetwork = createPodNetwork(log, privateAddress, "/nowhere/wireguard.key");
   await podNetwork.prepareNode({ podCidr, ...cidrs });
   await podNetwork.attach("uid-1", podPid, "10.42.0.2/24");
@@ -242,11 +244,9 @@ try {
     };
     await restoreAll();
     assert.deepEqual(await restoreAll(), [], "the rules are stable");
-    const [local, remote, outside]: [Target, Target, Target] = [
-      ["192.0.2.2", 30080],
-      ["192.0.2.2", 30081],
-      ["192.0.2.1", 8080],
-    ];
+    const local: Target = ["192.0.2.2", 30080];
+    const remote: Target = ["192.0.2.2", 30081];
+    const outside: Target = ["192.0.2.1", 8080];
     const clusterTargets: Target[] = [
       ["10.43.0.8", 80],
       ["10.42.1.5", 8080],

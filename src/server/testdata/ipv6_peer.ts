@@ -22,7 +22,11 @@ const { symbols: libc } = dlopen("libc.so.6", {
   sendto: { args: ["i32", "ptr", "u64", "i32", "ptr", "u32"], returns: "i64" },
   if_nametoindex: { args: ["ptr"], returns: "u32" },
 });
-const [afInet6, sockRaw, icmpv6, ipprotoIpv6, multicastHops] = [10, 3, 58, 41, 18];
+const afInet6 = 10;
+const sockRaw = 3;
+const icmpv6 = 58;
+const ipprotoIpv6 = 41;
+const multicastHops = 18;
 const fromHex = (text: string) => Buffer.from(text.replaceAll(" ", ""), "hex");
 
 for await (const _ of createInterface({ input: process.stdin })) {

@@ -138,7 +138,12 @@ try {
 
   sh(host, "ip6tables -F INPUT; ip6tables -A INPUT -p ipv6-icmp -j ACCEPT; ip6tables -P INPUT DROP");
   const proxy = new Dataplane({
-    ...{ tcp: bunTcp, udp: bunUdp, clock, log, maxConnections: 100, maxFlows: 100 },
+    tcp: bunTcp,
+    udp: bunUdp,
+    clock,
+    log,
+    maxConnections: 100,
+    maxFlows: 100,
     network: new LinuxNetwork(),
     ports: new PrivatePorts(),
     resolver: new Resolver({
@@ -149,7 +154,10 @@ try {
     loadHttp: () => assert.fail(),
   });
   const port = (number: number, fields: Partial<Ipv6Port> = {}): Ipv6Port => ({
-    ...{ protocol: "TCP", port: number, allowLists: [], keptAddresses: [] },
+    protocol: "TCP",
+    port: number,
+    allowLists: [],
+    keptAddresses: [],
     endpoints: [{ address: "10.42.0.2", port: 8080 }],
     ...fields,
   });

@@ -52,7 +52,9 @@ export async function updateNextApp(options: UpdaterOptions, namespaces: readonl
   const admit = async (namespace: string) => {
     const apiGroup = roleBindingKind.group;
     const body = {
-      ...{ apiVersion: roleBindingKind.apiVersion, kind: roleBindingKind.kind, metadata: { name: bindingName } },
+      apiVersion: roleBindingKind.apiVersion,
+      kind: roleBindingKind.kind,
+      metadata: { name: bindingName },
       roleRef: { apiGroup, kind: "ClusterRole", name: "edit" },
       subjects: [{ apiGroup, kind: "User", name: identity.name }],
     };

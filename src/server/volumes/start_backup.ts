@@ -29,7 +29,18 @@ export function registerBackupHandlers(context: VolumeContext, { beginBase, with
     await Promise.all([pods.synced, freezerRecovery]);
     const { nodeName, dataDir } = config;
     return new NodeBackup({
-      ...{ nodeName, dataDir, client, clock, disk, files, runtime, imageOrigins, restic, freezer, pool, beginBase },
+      nodeName,
+      dataDir,
+      client,
+      clock,
+      disk,
+      files,
+      runtime,
+      imageOrigins,
+      restic,
+      freezer,
+      pool,
+      beginBase,
       withAdvice,
       isMemoryShort: context.isMemoryShort,
       pods: () => pods.list(),

@@ -46,7 +46,9 @@ export function conversionRoute(
   { clock, random }: ServerEnv,
 ): CallerRoute {
   const context: CheckContext = {
-    ...{ client, nodeRpc, clock },
+    client,
+    nodeRpc,
+    clock,
     serverNames: () => [nodeName, ...servers.otherNames()].sort(),
     toleratesServerFailure: () => toleratesServerFailure(cluster),
   };

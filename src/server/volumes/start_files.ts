@@ -71,7 +71,9 @@ export function startFiles(
   const common = { ...env, log, layers, nodeName, retentionMs, onLost, directory: `${config.dataDir}/saved-files` };
   const sets = new SavedSets({ ...common, thresholds: config.node.eviction.thresholds });
   const containers: AppContainers = new AppContainers({
-    ...{ ...common, sets, signal },
+    ...common,
+    sets,
+    signal,
     synced: Promise.all([pods.synced, namespaces.synced]),
     podOf: ({ namespace, name, uid }) => [pods.get(namespace, name)].find((pod) => pod?.metadata.uid === uid),
     isKept: (id) => fills.keeps(id),

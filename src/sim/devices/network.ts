@@ -101,7 +101,8 @@ export class SimulatedNetwork implements PeerFabric {
 
   find(address: string, from: PeerHost) {
     const colon = address.lastIndexOf(":");
-    const [ip, port] = [address.slice(0, colon), Number(address.slice(colon + 1))];
+    const ip = address.slice(0, colon);
+    const port = Number(address.slice(colon + 1));
     for (const peerHost of this.#hosts.values())
       if (peerHost.addresses.includes(ip) || (ip === "127.0.0.1" && peerHost === from))
         return { peerHost, listener: () => peerHost.listener(port) };

@@ -71,7 +71,8 @@ export class ConnectionEnd {
   }
 
   static pair(fabric: NetworkFabric, one: ConnectionOwner, other: ConnectionOwner): [ConnectionEnd, ConnectionEnd] {
-    const [a, b] = [new ConnectionEnd(fabric, one), new ConnectionEnd(fabric, other)];
+    const a = new ConnectionEnd(fabric, one);
+    const b = new ConnectionEnd(fabric, other);
     a.#other = b;
     b.#other = a;
     return [a, b];

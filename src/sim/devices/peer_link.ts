@@ -232,7 +232,8 @@ export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
   #rejectionReason(peer: SimulatedPeerNetwork): string | undefined {
     if (!peer.#hasPrivateKey || !this.#hasPrivateKey) return "the key is not proved";
     if (!this.#handler.admits(peer.publicKey) || !peer.#handler.admits(this.publicKey)) return notAdmittedReason;
-    const [ours, theirs] = [this.#options.clusterId(), peer.#options.clusterId()];
+    const ours = this.#options.clusterId();
+    const theirs = peer.#options.clusterId();
     if (ours !== undefined && theirs !== undefined && ours !== theirs)
       return `it belongs to cluster ${theirs}, not ${ours}`;
     return undefined;

@@ -96,7 +96,8 @@ export class SimulatedPki implements Pki {
   }
 
   async isIssuedBy(certificatePem: string, caPem: string): Promise<boolean> {
-    const [certificate, ca] = [await this.inspect(certificatePem), await this.inspect(caPem)];
+    const certificate = await this.inspect(certificatePem);
+    const ca = await this.inspect(caPem);
     return certificate.notBefore >= ca.notBefore;
   }
 

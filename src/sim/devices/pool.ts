@@ -169,7 +169,8 @@ export class SimPool implements Pool {
   async adjustQuota(): Promise<void> {}
 
   async usage(volume: string): Promise<VolumeUsage> {
-    const [usedBytes, limitBytes] = [sizeOf(this.#contents(this.#requireDataPath(volume))), this.#limitBytesOf(volume)];
+    const usedBytes = sizeOf(this.#contents(this.#requireDataPath(volume)));
+    const limitBytes = this.#limitBytesOf(volume);
     return { usedBytes, limitBytes, availableBytes: this.isFull ? 0 : Math.max(0, limitBytes - usedBytes) };
   }
 
@@ -219,7 +220,8 @@ export class SimPool implements Pool {
   async renameSnapshot(volume: string, name: string, newName: string): Promise<void> {
     this.#requireSnapshot(volume, name);
     this.#checkSnapshotNameUnused(volume, newName);
-    const [from, to] = [this.#snapshotDirectory(volume, name), this.#snapshotDirectory(volume, newName)];
+    const from = this.#snapshotDirectory(volume, name);
+    const to = this.#snapshotDirectory(volume, newName);
     const info = JSON.stringify({ ...JSON.parse(this.#files.text(`${from}/info`) ?? "{}"), name: newName });
     this.#replaceDirectory(this.snapshotPath(volume, newName), this.#contents(this.snapshotPath(volume, name)));
     this.#writeFile(`${to}/info`, info);
@@ -467,7 +469,8 @@ export class SimPool implements Pool {
   }
 
   #snapshotBeforeReplacing(volume: string, keepAs: string): void {
-    const [data, kept] = [this.read(volume), this.read(volume, keepAs)];
+    const data = this.read(volume);
+    const kept = this.read(volume, keepAs);
     if (data === undefined) return;
     if (this.nestedSubvolumesByVolume.get(volume)?.length)
       throw new PoolError("Nested", `volume ${volume} contains nested subvolumes`);

@@ -184,7 +184,8 @@ class Queue<T> {
 }
 
 function streamOf(program: (io: Io) => Promise<void>): RuntimeStream {
-  const [input, output] = [new Queue<string>(), new Queue<LogChunk>()];
+  const input = new Queue<string>();
+  const output = new Queue<LogChunk>();
   const print: Io["print"] = (text, stream = "stdout") => output.put({ stream, bytes: Buffer.from(text) });
   const exitCode = program({ print, read: () => input.take() }).then(() => {
     output.end();

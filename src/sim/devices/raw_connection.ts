@@ -62,7 +62,8 @@ class Direction {
 
 /** The two ends of a simulated TCP connection. */
 export function connectionPair(clock: Clock, isReachable: () => boolean = () => true): [RawConnection, RawConnection] {
-  const [clientToServer, serverToClient] = [new Direction(clock, isReachable), new Direction(clock, isReachable)];
+  const clientToServer = new Direction(clock, isReachable);
+  const serverToClient = new Direction(clock, isReachable);
   const createEndpoint = (outgoing: Direction, incoming: Direction): RawConnection => ({
     input: incoming.read(),
     write: async (bytes) => outgoing.send(bytes),

@@ -17,7 +17,8 @@ const instantClock: Clock = {
 };
 
 describe("the simulated restic", () => {
-  const [files, random] = [new SimPodFiles(), new SeededRandom(1)];
+  const files = new SimPodFiles();
+  const random = new SeededRandom(1);
   const restic = new SimRestic({ clock: instantClock, random, files, disk: new SimulatedDisk({ random }) });
   resticContract(() => ({
     restic,

@@ -362,7 +362,8 @@ export class SimRuntime implements ContainerRuntime {
 
   async imageStatus(image: string): Promise<ObservedImage | undefined> {
     await this.#docker.simulateCall("image", 1, 2);
-    const [found, volume] = [this.#docker.image(image), this.#docker.volumePathOf(image)];
+    const found = this.#docker.image(image);
+    const volume = this.#docker.volumePathOf(image);
     return found && volume ? { ...found, volumes: [volume] } : found;
   }
 

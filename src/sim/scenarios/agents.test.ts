@@ -148,7 +148,8 @@ test("agents can join concurrently and run pods", async () => {
 test("an agent reads only what its pods and its proxy need, and writes only its own objects", async () => {
   await simulate(2, async (sim) => {
     const { server, complete, admin, runPod, join, outcome, requestAsAgent, until } = await oneServer(sim);
-    const [ingressAgent, agentWithoutIngress] = [await join(1), await join(2, { flags: ["--disable", "ingress"] })];
+    const ingressAgent = await join(1);
+    const agentWithoutIngress = await join(2, { flags: ["--disable", "ingress"] });
     for (const name of ["own", "other", "tls"])
       await complete(admin().create(secretKind, { metadata: { namespace, name }, stringData: { key: name } }));
     await runPod("own", "a1", { volumes: [{ name: "s", secret: { secretName: "own" } }] });
@@ -271,10 +272,8 @@ test("a join is rejected if the token, name or data directory is wrong", async (
       });
       return outcome(node.start());
     };
-    const [witnessTokenFlags, agentTokenFlags] = [
-      await createTokenFlags("witnes", "witness"),
-      await createTokenFlags("agent1", "agent"),
-    ];
+    const witnessTokenFlags = await createTokenFlags("witnes", "witness");
+    const agentTokenFlags = await createTokenFlags("agent1", "agent");
     expect(await start("x", ...witnessTokenFlags)).toContain("the token is for the role witness, not server");
     expect(await start("x", ...agentTokenFlags)).toContain("the token is for the role agent, not server");
     expect(await start("x", "--agent", ...witnessTokenFlags)).toContain("the token is for the role witness, not agent");
@@ -493,7 +492,8 @@ test("an agent can host a replicated volume, but cannot access a volume on anoth
   await simulate(8, async (sim) => {
     const { complete, admin, runPod, join, until, requestAsAgent, outcome } = await oneServer(sim);
     // `holder` is the node with the volume's primary copy. `standby` is the node with the replica.
-    const [holder, otherAgent] = [await join(1), await join(2)];
+    const holder = await join(1);
+    const otherAgent = await join(2);
     const resources = { requests: { storage: "1Gi" } };
     const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce"], resources };
     const claim = await complete(

@@ -495,7 +495,9 @@ test("the same seed gives the same control plane run, down to every request", as
       await controlPlane.waitForRollout("nginx:1");
       return controlPlane.pods.list("default").map(({ metadata }) => metadata.uid);
     });
-  const [first, second, other] = [await run(8), await run(8), await run(9)];
+  const first = await run(8);
+  const second = await run(8);
+  const other = await run(9);
   expect(second.hash).toBe(first.hash);
   expect(second.value).toEqual(first.value);
   expect(other.hash).not.toBe(first.hash);

@@ -120,10 +120,8 @@ scenario(
       shop.deploy({ "a.yaml": objects.join("\n---\n") }, { name, prune: true });
     await deploy("books", configMap("ledger", "bank"));
     await deploy("app", configMap("a"), configMap("b", "bank"), configMap("old", "bank"));
-    const [record, otherRecord] = [
-      await shop.deploymentRecord("default", "manifests.app"),
-      await shop.deploymentRecord("default", "manifests.books"),
-    ];
+    const record = await shop.deploymentRecord("default", "manifests.app");
+    const otherRecord = await shop.deploymentRecord("default", "manifests.books");
     await shop.mustRun("delete configmap wherry-manifests.books -n default");
     const data = { "record.json": JSON.stringify({ ...record, objects: [...record.objects, ...otherRecord.objects] }) };
     await shop.mustRun(`patch configmap wherry-manifests.app -n default -p ${JSON.stringify({ data })}`);
@@ -240,7 +238,8 @@ scenario(
 );
 
 scenario("ports with the same number can be added and removed independently", async (shop, cluster) => {
-  const [a, b] = ["127.0.0.1:8080:80", "127.0.0.1:8081:80"];
+  const a = "127.0.0.1:8080:80";
+  const b = "127.0.0.1:8081:80";
   const read = (target: string, path: string) => shop.mustRun(`get ${target} -n shop -o jsonpath={${path}}`);
   for (const [ports, hostPorts, protocols] of [
     [[a, "53:53"], "8080", "TCP"],

@@ -25,7 +25,8 @@ for (const [kind, extraFields] of [
       await shop.mustRun("compose up -d");
       // The first stop is interrupted after 10 s, while the pod is still shutting down.
       await cluster.wherry(projectDir, ["compose", "stop"], 10_000);
-      const [before, startMs] = [await readAnnotations(), cluster.nowMs()];
+      const before = await readAnnotations();
+      const startMs = cluster.nowMs();
       expect(await runningServices(shop)).toEqual(["db"]);
       await stop();
       expect([await runningServices(shop), cluster.nowMs() - startMs < 30_000]).toEqual([[], isShortened]);

@@ -12,7 +12,9 @@ const podOf = (container: object, extraSpec: object = {}) => ({
 });
 const deployment = (container: object = {}) =>
   JSON.stringify({
-    ...{ apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "app" } },
+    apiVersion: "apps/v1",
+    kind: "Deployment",
+    metadata: { name: "app" },
     spec: {
       selector: { matchLabels: { app: "app" } },
       template: podOf({ env: [{ name: "PROJECT", value: "shop" }], ...container }),
@@ -73,9 +75,12 @@ for (const [state, recordName, files] of [
 scenario("a source reports a Job that fails and is deleted between two polls", async (shop, cluster) => {
   const job = (code: string) =>
     JSON.stringify({
-      ...{ apiVersion: "batch/v1", kind: "Job", metadata: { name: "migrate" } },
+      apiVersion: "batch/v1",
+      kind: "Job",
+      metadata: { name: "migrate" },
       spec: {
-        ...{ ttlSecondsAfterFinished: 0, backoffLimit: 0 },
+        ttlSecondsAfterFinished: 0,
+        backoffLimit: 0,
         template: podOf({ args: ["sim", "sleep", "20000", "exit", code] }, { restartPolicy: "Never" }),
       },
     });

@@ -17,11 +17,17 @@ await loadLazyModules();
 const setScheduleCommand = "backup schedule @daily --to /mnt/backups";
 const rejectionMessage = "scheduled backups do not run with an external etcd";
 const schedule: BackupSchedule = {
-  ...{ version: 1, configuredAt: "2026-01-01T00:00:00Z", schedule: "@daily", to: "/mnt/backups" },
-  ...{ keep: 3, encryption: { passphrase: "correct horse" } },
+  version: 1,
+  configuredAt: "2026-01-01T00:00:00Z",
+  schedule: "@daily",
+  to: "/mnt/backups",
+  keep: 3,
+  encryption: { passphrase: "correct horse" },
 };
 const secret = JSON.stringify({
-  ...{ apiVersion: "v1", kind: "Secret", metadata: scheduleObjectRef },
+  apiVersion: "v1",
+  kind: "Secret",
+  metadata: scheduleObjectRef,
   stringData: { [scheduleKey]: serializeSchedule(schedule) },
 });
 

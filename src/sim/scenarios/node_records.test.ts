@@ -280,7 +280,8 @@ describe("node names", () => {
       const witnessHost = network.addHost("witness", "192.0.2.66");
       const disk = new SimulatedDisk({ random: sim.random.fork(), clock });
       const identity = await complete(new SimulatedPki(clock, "witness").createPeerIdentity("w"));
-      const [publicKey, peerAddresses] = [identity.publicKeySha256, ["192.0.2.66:2380"]];
+      const publicKey = identity.publicKeySha256;
+      const peerAddresses = ["192.0.2.66:2380"];
       const listen = { address: "0.0.0.0", port: 2380 };
       const memberNameAfterStartAs = async (name: string, membership?: AssignedMembership) => {
         const self = { name, peerAddresses, clientUrls: ["https://192.0.2.66:6443"] };
@@ -363,7 +364,8 @@ describe("--token", () => {
   test("a node that has already joined still starts with a wrong --token, and records a warning", () =>
     simulate(31, async (sim) => {
       const { startAgent, createNode, joinFlags, joinToken, startNode, http, complete } = await startCluster(sim, 1);
-      const [worker, second] = [await startAgent(1), await startNode(createNode(...joinFlags))];
+      const worker = await startAgent(1);
+      const second = await startNode(createNode(...joinFlags));
       const foreignToken = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
       for (const node of [worker, second])
         for (const token of ["0123456789abcdef", foreignToken, undefined]) {
@@ -378,7 +380,8 @@ describe("--token", () => {
   test("an agent fails to start if --server points to a different cluster", () =>
     simulate(11, async (sim) => {
       const { startAgent, createNode, joinToken, startNode, okOrErrorMessage } = await startCluster(sim, 1);
-      const [worker, other] = [await startAgent(1), await startNode(createNode())];
+      const worker = await startAgent(1);
+      const other = await startNode(createNode());
       const server = `https://${other.address}:6443`;
       const foreignToken = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
       for (const [node, token] of [
@@ -396,7 +399,8 @@ describe("--token", () => {
 test("an agent cannot publish an address that is already in use", () =>
   simulate(32, async (sim) => {
     const { n1, startAgent, admin, complete, okOrErrorMessage } = await startCluster(sim, 1);
-    const [worker, other] = [await startAgent(1), await startAgent(2)];
+    const worker = await startAgent(1);
+    const other = await startAgent(2);
     const publishAddress = (address: string, type = "InternalIP", client = worker.server.client, name = "a1") =>
       okOrErrorMessage(
         client.patch(

@@ -38,7 +38,12 @@ async function boot(sim: Simulation) {
   const api = httpConnection({
     access: { server: "https://boat:6443", token } as never,
     httpClient: { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) },
-    ...{ clock, webSocketClient: unused, httpRelay: unused, userAgent: "test", requestTimeoutMs: 0, warn() {} },
+    clock,
+    webSocketClient: unused,
+    httpRelay: unused,
+    userAgent: "test",
+    requestTimeoutMs: 0,
+    warn() {},
   });
   const nodeRpc = createNodeRpcClient(
     ({ nodeName, operation, body, signal }) =>

@@ -99,13 +99,22 @@ function createHost(sim: Simulation, name: string, snapshots: readonly Snapshot[
     const unused = undefined as never;
     const api = httpConnection({
       access: { server: "https://boat:6443", token: await token() } as never,
-      ...{ httpClient, clock, webSocketClient: unused, httpRelay: unused },
-      ...{ userAgent: "test", requestTimeoutMs: 0, warn() {} },
+      httpClient,
+      clock,
+      webSocketClient: unused,
+      httpRelay: unused,
+      userAgent: "test",
+      requestTimeoutMs: 0,
+      warn() {},
     });
     return { api, namespace };
   };
   const env = {
-    ...{ clock, random: sim.random.fork(), disk: node.disk, pki: new SimulatedPki(clock), environment: {} },
+    clock,
+    random: sim.random.fork(),
+    disk: node.disk,
+    pki: new SimulatedPki(clock),
+    environment: {},
     terminal: { writeError: write },
     restic,
     restoreFiles,
@@ -179,7 +188,9 @@ async function startBackedUpShop(sim: Simulation, nodeNames: readonly string[]) 
     client.create(statefulSetKind, {
       metadata: { namespace, name: "db" },
       spec: {
-        ...{ replicas: nodeNames.length, podManagementPolicy: "Parallel", selector: { matchLabels: labels } },
+        replicas: nodeNames.length,
+        podManagementPolicy: "Parallel",
+        selector: { matchLabels: labels },
         template: { metadata: { labels }, spec: { containers } },
         volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claimSpec }],
       },

@@ -17,7 +17,9 @@ await loadLazyModules();
 
 const accessModes = ["ReadWriteOnce"];
 const claim = (name: string, annotations = {}) => ({
-  ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name, annotations } },
+  apiVersion: "v1",
+  kind: "PersistentVolumeClaim",
+  metadata: { name, annotations },
   spec: { accessModes, resources: { requests: { storage: "1Gi" } } },
 });
 const template = (volumes: readonly { name: string }[]) => ({
@@ -30,7 +32,9 @@ const template = (volumes: readonly { name: string }[]) => ({
   },
 });
 const workload = (kind: string, volumes: readonly { name: string }[]) => ({
-  ...{ apiVersion: "apps/v1", kind, metadata: { name: "db" } },
+  apiVersion: "apps/v1",
+  kind,
+  metadata: { name: "db" },
   spec: { selector: { matchLabels: { app: "db" } }, template: template(volumes) },
 });
 const statefulSetWithClaims = (...claims: string[]) =>
@@ -590,7 +594,9 @@ test("a restore reports when undoing it needs --allow-mixed", () =>
   }));
 
 const barePod = (volume: { name: string }, annotations = {}) => ({
-  ...{ apiVersion: "v1", kind: "Pod", metadata: { name: "other", annotations } },
+  apiVersion: "v1",
+  kind: "Pod",
+  metadata: { name: "other", annotations },
   spec: { ...template([volume]).spec, restartPolicy: "OnFailure" },
 });
 const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "other" } };

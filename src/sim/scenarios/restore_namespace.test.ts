@@ -44,8 +44,13 @@ async function boot(sim: Simulation) {
   const unused = undefined as never;
   const api = httpConnection({
     access: { server: "https://boat:6443", token } as never,
-    ...{ httpClient, clock, webSocketClient: unused, httpRelay: unused },
-    ...{ userAgent: "test", requestTimeoutMs: 0, warn() {} },
+    httpClient,
+    clock,
+    webSocketClient: unused,
+    httpRelay: unused,
+    userAgent: "test",
+    requestTimeoutMs: 0,
+    warn() {},
   });
   await complete(client.create(namespaceKind, { metadata: { name: namespace } }));
   for (const reclaimPolicy of ["Retain", "Delete"])

@@ -21,7 +21,8 @@ const dataDir = "/var/lib/wherry";
 const onAgent = { nodeSelector: { "kubernetes.io/hostname": "a1" } };
 
 const claim = (name: string) => ({
-  ...{ apiVersion: "v1", kind: "PersistentVolumeClaim" },
+  apiVersion: "v1",
+  kind: "PersistentVolumeClaim",
   metadata: { name, annotations: { "volume.kubernetes.io/selected-node": "a1" } },
   spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
 });
@@ -29,7 +30,9 @@ const claim = (name: string) => ({
 const podSpec = (name: string, extraSpec = {}) => ({
   containers: [
     {
-      ...{ name, image: "nginx:1", command: ["sim", "ignore-sigterm", "sleep", "99999999"] },
+      name,
+      image: "nginx:1",
+      command: ["sim", "ignore-sigterm", "sleep", "99999999"],
       volumeMounts: [{ name: "data", mountPath: "/data" }],
     },
   ],
@@ -39,7 +42,9 @@ const podSpec = (name: string, extraSpec = {}) => ({
 const app = (name: string, extraSpec = {}, kind = "StatefulSet") => [
   claim(name),
   {
-    ...{ apiVersion: "apps/v1", kind, metadata: { name } },
+    apiVersion: "apps/v1",
+    kind,
+    metadata: { name },
     spec: {
       ...(kind === "StatefulSet" && { updateStrategy: { type: "RollingUpdate" } }),
       selector: { matchLabels: { name } },
@@ -48,7 +53,9 @@ const app = (name: string, extraSpec = {}, kind = "StatefulSet") => [
   },
 ];
 const pod = (name: string, extraSpec = {}, annotations = {}) => ({
-  ...{ apiVersion: "v1", kind: "Pod", metadata: { name, annotations } },
+  apiVersion: "v1",
+  kind: "Pod",
+  metadata: { name, annotations },
   spec: podSpec(name, extraSpec),
 });
 
@@ -364,8 +371,11 @@ test("moving a replicated volume to an agent fails with an explanation", () =>
     const { spec, ...localClaim } = claim("db");
     const replicated = { ...localClaim, metadata: { name: "db" }, spec: { ...spec, storageClassName: "pool" } };
     const pool = {
-      ...{ apiVersion: "storage.k8s.io/v1", kind: "StorageClass", metadata: { name: "pool" } },
-      ...{ provisioner: "replicated.wherry.io", volumeBindingMode: "WaitForFirstConsumer" },
+      apiVersion: "storage.k8s.io/v1",
+      kind: "StorageClass",
+      metadata: { name: "pool" },
+      provisioner: "replicated.wherry.io",
+      volumeBindingMode: "WaitForFirstConsumer",
     };
     const onServer = app("db", { nodeSelector: { "kubernetes.io/hostname": "n1" } }).slice(1);
     const { run } = await startAndBackUp(sim, [pool, replicated, ...onServer]);

@@ -395,7 +395,10 @@ test("the server can finish a restore whose plan file was written by an older Wh
     const plan = JSON.parse(Buffer.from(await sim.clock.complete(node.disk.readFile(planFile), 1000)).toString());
     const { source, repository, nodeMap, images } = plan;
     const volumes = plan.volumes.map(({ volume, oldNode, snapshot, warnings }: Record<string, unknown>) => ({
-      ...{ volume, oldNode, snapshot, warnings },
+      volume,
+      oldNode,
+      snapshot,
+      warnings,
     }));
     const legacyPlan = JSON.stringify({ version: 1, source, repository, nodeMap, volumes, images });
     await sim.clock.complete(node.disk.writeFileAtomic(planFile, Buffer.from(legacyPlan)), 1000);

@@ -78,7 +78,12 @@ async function startCluster(sim: Simulation, serverCount = 1, flags: readonly st
   const api = httpConnection({
     access: { server: "https://n1:6443", token } as never,
     httpClient: { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) },
-    ...{ clock, webSocketClient: unused, httpRelay: unused, userAgent: "test", requestTimeoutMs: 0, warn() {} },
+    clock,
+    webSocketClient: unused,
+    httpRelay: unused,
+    userAgent: "test",
+    requestTimeoutMs: 0,
+    warn() {},
   });
   for (let number = 2; number <= serverCount; number++) {
     await start(
@@ -115,7 +120,18 @@ async function startCluster(sim: Simulation, serverCount = 1, flags: readonly st
   };
   const deletions = async () => (await runToCompletion(listDeletions(context))).deletions;
   return {
-    ...{ node, nodes, client, clock, api, context, output, runToCompletion, start, until, waitForPodFile, deletions },
+    node,
+    nodes,
+    client,
+    clock,
+    api,
+    context,
+    output,
+    runToCompletion,
+    start,
+    until,
+    waitForPodFile,
+    deletions,
     async install(text: string, set = statefulSet(serverCount)) {
       await runToCompletion(client.create(namespaceKind, { metadata: { name: namespace, labels } }));
       await runToCompletion(client.create(statefulSetKind, set));
@@ -285,13 +301,16 @@ test("an undelete brings back the data that a backup restore overwrote", () =>
     const [volume] = (await runToCompletion(client.list(persistentVolumeKind))).items;
     if (volume === undefined) throw new Error("a volume was expected");
     const trash = new NodeTrash({
-      ...{ clock: sim.clock, random: sim.random, log: sim.log, disk: node.disk, diskStats: node.diskStats },
-      ...{
-        directories: node.storageDirectories,
-        dataDir: node.config.dataDir,
-        baseDirectory: node.config.localStoragePath,
-      },
-      ...{ retentionMs: 1, thresholds: [] },
+      clock: sim.clock,
+      random: sim.random,
+      log: sim.log,
+      disk: node.disk,
+      diskStats: node.diskStats,
+      directories: node.storageDirectories,
+      dataDir: node.config.dataDir,
+      baseDirectory: node.config.localStoragePath,
+      retentionMs: 1,
+      thresholds: [],
     });
     await runToCompletion(trash.put({ path: volume.spec.local?.path ?? "", reason: "restored", volume }));
     await (await waitForPodFile(0)).write("restored");

@@ -55,7 +55,8 @@ async function createFixture(sim: Simulation, nodes: SimulatedNode[], ledger: Le
   await until("armed", () => record().armed === expectArmed);
   await sleep(clock, 12_000);
   const nodeNamed = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
-  const [holder, standby] = [nodeNamed(record().holder), nodeNamed(record().standby)];
+  const holder = nodeNamed(record().holder);
+  const standby = nodeNamed(record().standby);
   const third = nodes.find((node) => node !== holder && node !== standby) as SimulatedNode;
   const token = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
   const nodeRpc = createNodeRpcClient(async ({ nodeName, operation, body, signal }) => {
@@ -69,7 +70,16 @@ async function createFixture(sim: Simulation, nodes: SimulatedNode[], ledger: Le
   const cluster = { client: third.client, nodeRpc, clock };
   const volume = () => third.client.get(persistentVolumeKind, { name: ledger.volume });
   return {
-    ...{ sim, nodes, ledger, record, until, holder, standby, third, cluster, volume },
+    sim,
+    nodes,
+    ledger,
+    record,
+    until,
+    holder,
+    standby,
+    third,
+    cluster,
+    volume,
     wait: (ms: number) => sleep(clock, ms),
     untilWritingOn: (node: SimulatedNode) => until(`writing on ${node.name}`, () => ledger.writers().includes(node)),
     setCordoned: (node: SimulatedNode, unschedulable: boolean) =>
@@ -313,7 +323,8 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
     ] as const;
     for (const [role, method] of steps) {
       const { epoch } = record();
-      const [drained, victim] = [nodeNamed(record().holder), nodeNamed(record()[role])];
+      const drained = nodeNamed(record().holder);
+      const victim = nodeNamed(record()[role]);
       powerOffAfter(victim, method);
       await wait(1000);
       await setCordoned(drained, true);

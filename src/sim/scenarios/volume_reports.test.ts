@@ -93,7 +93,9 @@ test("`status` promises an automatic failover only if failover is enabled for al
 
 test("a drain evicts a pod without moving its volume if all other servers already run a ready pod of that StatefulSet", () =>
   runDatabaseScenario({}, async ({ holder, standby, third, wherry, until, records, untilRunningOn }) => {
-    const [namespace, name, labels] = ["queue", "q", { app: "q" }];
+    const namespace = "queue";
+    const name = "q";
+    const labels = { app: "q" };
     await third.client.create(namespaceKind, { metadata: { name: namespace } });
     const antiAffinityTerms = [{ topologyKey: "kubernetes.io/hostname", labelSelector: { matchLabels: labels } }];
     const spec = {

@@ -216,7 +216,8 @@ for (const seed of [1, 2, 3])
       let compactRevision = 0;
       let rejectedCount = 0;
       const runOnBoth = async (context: unknown, work: (store: Store) => Promise<unknown>) => {
-        const [etcdOutcome, embeddedOutcome] = [await outcomeOf(work(etcdStore)), await outcomeOf(work(embeddedStore))];
+        const etcdOutcome = await outcomeOf(work(etcdStore));
+        const embeddedOutcome = await outcomeOf(work(embeddedStore));
         expect({ context, outcome: embeddedOutcome }).toEqual({ context, outcome: etcdOutcome });
         if (typeof etcdOutcome === "string") rejectedCount++;
         requests.revision = embeddedStore.status().revision;
@@ -259,7 +260,8 @@ for (const seed of [1, 2, 3])
         compare: [],
         success: [{ type: "put", key: bytes("z"), value: bytes("") }],
       } as const;
-      const [{ revision }] = [await etcdStore.txn(finalTxn), await embeddedStore.txn(finalTxn)];
+      const { revision } = await etcdStore.txn(finalTxn);
+      await embeddedStore.txn(finalTxn);
       expect(await watchHistory(embeddedStore, from, revision)).toEqual(await watchHistory(etcdStore, from, revision));
     },
   );

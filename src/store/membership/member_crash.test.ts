@@ -124,7 +124,8 @@ async function cutPowerAtEveryOperation(runScenario: (cutAtOperation: number) =>
 
 describe("A power cut at any disk operation", () => {
   test("does not prevent a new member from joining the cluster", async () => {
-    let [withoutStoreCount, withStoreCount] = [0, 0];
+    let withoutStoreCount = 0;
+    let withStoreCount = 0;
     const operationCount = await cutPowerAtEveryOperation(async (cutAtOperation) => {
       const cluster = await clusterOf(2, cutAtOperation);
       await fill(cluster, cluster.leader(), keyCount);
@@ -214,7 +215,9 @@ describe("Bit rot in members.json", () => {
   });
 
   test("never makes a member bootstrap a new cluster", async () => {
-    let [failedCount, waitingCount, rejoinedCount] = [0, 0, 0];
+    let failedCount = 0;
+    let waitingCount = 0;
+    let rejoinedCount = 0;
     const path = `${directory}/members.json`;
     for (let offset = 0; ; offset += 23) {
       const cluster = await clusterOf(3, offset + 1);

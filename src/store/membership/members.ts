@@ -188,6 +188,7 @@ export function readMember(reader: ByteReader): Member {
   const id = reader.u64();
   const role = roles[reader.u8()];
   if (role === undefined) throw new RangeError(`member ${id} has a role that this release does not support`);
-  const [name, publicKey] = [readText(reader), readText(reader)];
+  const name = readText(reader);
+  const publicKey = readText(reader);
   return { id, role, name, publicKey, peerAddresses: readTexts(reader), clientUrls: readTexts(reader) };
 }

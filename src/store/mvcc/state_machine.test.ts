@@ -172,7 +172,8 @@ describe("A snapshot", () => {
   });
 
   test("is identical on all members at the same index, except for its header", () => {
-    const [machineA, machineB] = [new TestStateMachine(), new TestStateMachine()];
+    const machineA = new TestStateMachine();
+    const machineB = new TestStateMachine();
     for (const machine of [machineA, machineB]) fill(machine, [300]);
     const [first, ...firstBody] = machineA.snapshot(1n);
     const [other, ...otherBody] = machineB.snapshot(2n);

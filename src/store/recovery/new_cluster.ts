@@ -32,7 +32,8 @@ export async function createClusterFromState(
   state: SnapshotState,
   latestVersions: Iterable<Version>,
 ): Promise<{ readonly revision: number }> {
-  const [clusterId, id] = [randomId(options.random), randomId(options.random)];
+  const clusterId = randomId(options.random);
+  const id = randomId(options.random);
   const member: Member = { ...self, id, role: "voter" };
   const revision = state.revision + revisionBumpAfterLoss;
   const initialState: SnapshotState = {

@@ -35,7 +35,10 @@ test("applying a large backlog yields to the event loop every 1,000 entries or 1
   await store.close();
 
   const { apply } = StateMachine.prototype;
-  let [entriesThisTick, bytesThisTick, peakEntries, peakBytes] = [0, 0, 0, 0];
+  let entriesThisTick = 0;
+  let bytesThisTick = 0;
+  let peakEntries = 0;
+  let peakBytes = 0;
   StateMachine.prototype.apply = function (this: StateMachine, entry) {
     entriesThisTick++;
     bytesThisTick += entry.data.length;

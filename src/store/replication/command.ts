@@ -137,7 +137,8 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
 
 /** Returns the kind of an encoded proposal. Throws RangeError for a format or kind from a newer release. */
 export function kindOfProposal(bytes: Uint8Array): CommandKind {
-  const [version, kindIndex] = [bytes[0], bytes[1]];
+  const version = bytes[0];
+  const kindIndex = bytes[1];
   if (version !== commandFormatVersion)
     throw new RangeError(
       `an entry has format version ${version}, but this release reads version ${commandFormatVersion}`,
@@ -165,7 +166,8 @@ function readCommand(reader: ByteReader, type: (typeof kinds)[number]): Command 
     case "leaseGrant":
       return { type, id: reader.i64(), ttlSeconds: reader.varint() };
     case "leaseRevoke": {
-      const [id, term] = [reader.i64(), reader.varint()];
+      const id = reader.i64();
+      const term = reader.varint();
       return { type, id, ...(term > 0 ? { term } : {}) };
     }
     case "leaseCheckpoint": {

@@ -237,7 +237,8 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
     case "raft":
       return { kind, message: readMessage(reader) };
     case "proposals": {
-      const [term, session] = [reader.varint(), reader.u64()];
+      const term = reader.varint();
+      const session = reader.u64();
       const proposals = reader.list(() => ({
         number: reader.varint(),
         isMembershipChange: reader.u8() !== 0,
@@ -246,7 +247,8 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
       return { kind, term, session, proposals };
     }
     case "proposalRefused": {
-      const [number, term] = [reader.varint(), reader.varint()];
+      const number = reader.varint();
+      const term = reader.varint();
       const error = reader.u8() === 0 ? undefined : readError(reader);
       return { kind, number, term, error, session: reader.remaining === 0 ? undefined : reader.u64() };
     }

@@ -14,7 +14,8 @@ type Frame = Extract<PeerFrame, { readonly kind: `snapshot${string}` }>;
 
 const directory = "/data";
 const index = 40;
-const [senderId, receiverId] = [1n, 2n];
+const senderId = 1n;
+const receiverId = 2n;
 const snapshot = { index, term: 3, conf: { ...noConf, voters: [senderId, receiverId] } };
 const message: Install = { type: "installSnapshot", from: senderId, to: receiverId, term: 3, snapshot };
 

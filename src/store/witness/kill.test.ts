@@ -193,11 +193,9 @@ test("no acknowledged write is lost when each data member is killed in turn", as
     cleanup.push(() => memberProcess.kill());
     return memberProcess;
   };
-  const [a, b, witness] = [
-    await createMember("a", "store"),
-    await createMember("b", "store"),
-    await createMember("w", "witness"),
-  ];
+  const a = await createMember("a", "store");
+  const b = await createMember("b", "store");
+  const witness = await createMember("w", "witness");
   const addToCluster = async ({ options: { name, port, identity, role } }: MemberProcess) =>
     AssignedMembershipJson.parse(
       await a.request("memberAdded", {
@@ -217,7 +215,8 @@ test("no acknowledged write is lost when each data member is killed in turn", as
    * witness's file stops changing.
    */
   const untilWitnessIdle = async () => {
-    const [mtimeBefore, acknowledgedBefore] = [witnessFileMtime(), acknowledged.size];
+    const mtimeBefore = witnessFileMtime();
+    const acknowledgedBefore = acknowledged.size;
     await until(
       () => acknowledged.size > acknowledgedBefore + 300 && Date.now() - witnessFileMtime() > 1000,
       "the witness to become idle",

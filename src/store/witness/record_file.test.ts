@@ -110,7 +110,9 @@ describe("A witness's record on a disk", () => {
   test("is updated with two small writes and one sync, without growing", async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(1) });
     const file = await createUpdatedFile(disk);
-    const [writtenBefore, syncsBefore, usedBefore] = [disk.bytesWritten, disk.syncCount, disk.usedBytes()];
+    const writtenBefore = disk.bytesWritten;
+    const syncsBefore = disk.syncCount;
+    const usedBefore = disk.usedBytes();
     await file.swap((await file.read()).version, recordAt(4, 40));
     expect(disk.bytesWritten - writtenBefore).toBe(130);
     expect(disk.syncCount - syncsBefore).toBe(1);

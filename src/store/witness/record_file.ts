@@ -64,11 +64,15 @@ function encodeCopy({ clusterId, memberId, sequence, record }: RecordCopy): Uint
 function decodeCopy(bytes: Uint8Array): RecordCopy | undefined {
   if (bytes.length < copyBytes) return undefined;
   const reader = new ByteReader(bytes);
-  const [storedMagic, version] = [reader.u32(), reader.u8()];
-  const [clusterId, memberId] = [reader.u64(), reader.u64()];
-  const [sequence, term] = [Number(reader.u64()), Number(reader.u64())];
+  const storedMagic = reader.u32();
+  const version = reader.u8();
+  const clusterId = reader.u64();
+  const memberId = reader.u64();
+  const sequence = Number(reader.u64());
+  const term = Number(reader.u64());
   const vote = reader.u64();
-  const [lastTerm, lastIndex] = [Number(reader.u64()), Number(reader.u64())];
+  const lastTerm = Number(reader.u64());
+  const lastIndex = Number(reader.u64());
   if (reader.u32() !== crc32(bytes.subarray(0, copyBytes - 4)) || storedMagic !== magic) return undefined;
   if (version !== formatVersion)
     throw new StoreError(

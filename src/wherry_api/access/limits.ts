@@ -107,7 +107,9 @@ export function limitsPolicy(limits: Limits): NetworkPolicy {
   const podSelector = isPending ? { matchLabels: { [accessLabel]: "pending" } } : {};
   return {
     metadata: {
-      ...{ namespace, name: limitsPolicyName, labels: { [accessLabel]: "limits" } },
+      namespace,
+      name: limitsPolicyName,
+      labels: { [accessLabel]: "limits" },
       annotations: { [limitsAnnotation]: JSON.stringify(stored) },
     },
     spec: { podSelector, policyTypes: ["Egress"], egress: [{ to: peers }] },

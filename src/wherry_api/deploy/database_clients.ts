@@ -19,7 +19,8 @@ export function runningDatabases(pods: readonly Observed<Pod>[]): RunningDatabas
   const found = pods.flatMap((pod) => {
     const statuses = [...(pod.status.initContainerStatuses ?? []), ...(pod.status.containerStatuses ?? [])];
     return [...(pod.spec.initContainers ?? []), ...pod.spec.containers].flatMap((container) => {
-      const [service, { engine, isServer = false, isOneShot }] = [container.name, describeLive(pod, container)];
+      const service = container.name;
+      const { engine, isServer = false, isOneShot } = describeLive(pod, container);
       const isRunning = statuses.some(({ name, state }) => name === service && state?.running !== undefined);
       const isService = !isOneShot && pod.metadata.deletionTimestamp === undefined;
       return engine !== undefined && isRunning && isService ? [{ service, engine, isServer, pod }] : [];

@@ -21,20 +21,30 @@ const sql = { isSql: true, hasVersionedData: true } as const;
 
 const stores: readonly Store[] = [
   {
-    ...{ ...sql, port: 5432, hint: /postgres|postgis|pgvector|timescale/ },
+    ...sql,
+    port: 5432,
+    hint: /postgres|postgis|pgvector|timescale/,
     images: ["postgres", "postgresql", "postgis", "pgvector", "timescaledb", "timescaledb-ha"],
     engine: { name: "postgres", images: ["postgres"], servers: ["postgres"] },
   },
   {
-    ...{ ...sql, port: 3306, hint: /mariadb/, images: ["mariadb"] },
+    ...sql,
+    port: 3306,
+    hint: /mariadb/,
+    images: ["mariadb"],
     engine: { name: "mariadb", images: ["mariadb"], servers: ["mariadbd", "mysqld"] },
   },
   {
-    ...{ ...sql, port: 3306, hint: /mysql|percona/, images: ["mysql", "mysql-server", "percona", "percona-server"] },
+    ...sql,
+    port: 3306,
+    hint: /mysql|percona/,
+    images: ["mysql", "mysql-server", "percona", "percona-server"],
     engine: { name: "mysql", images: ["mysql"], servers: ["mysqld"] },
   },
   {
-    ...{ port: 6379, hint: /redis|valkey|keydb/, images: ["redis", "valkey"] },
+    port: 6379,
+    hint: /redis|valkey|keydb/,
+    images: ["redis", "valkey"],
     engine: { name: "redis", images: ["redis", "valkey"], servers: ["redis-server", "valkey-server"] },
   },
   { port: 27017, hint: /mongo/, images: ["mongo", "mongodb"], hasVersionedData: true },

@@ -41,7 +41,8 @@ export const variableOfConfig = (config: unknown, name: string): string | undefi
 export function postgresOfConfig(config: unknown) {
   const wordsOf = (key: string) => listAt(config, key).map(String);
   const variable = (name: string) => variableOfConfig(config, name);
-  const [major, version] = [Number.parseInt(variable("PG_MAJOR") ?? "", 10), variable("PG_VERSION")];
+  const major = Number.parseInt(variable("PG_MAJOR") ?? "", 10);
+  const version = variable("PG_VERSION");
   if (!Number.isSafeInteger(major) || version === undefined) return undefined;
   const debian = /pgdg(\d\d)/.exec(version)?.[1];
   const distribution = debian === undefined ? "alpine" : (debianReleases[debian] ?? `debian${debian}`);

@@ -104,7 +104,8 @@ const minutesPerDay = 1440;
 /** Returns undefined if the namespace is missing, or if `minutes` or `steps` is not an integer from 1 to 1440. */
 export function parseTimeSeriesQuery(query: URLSearchParams): TimeSeriesQuery | undefined {
   const namespace = query.get("namespace");
-  const [minutes, steps] = [Number(query.get("minutes") ?? minutesPerDay), Number(query.get("steps") ?? 96)];
+  const minutes = Number(query.get("minutes") ?? minutesPerDay);
+  const steps = Number(query.get("steps") ?? 96);
   const isInRange = [minutes, steps].every(
     (number) => Number.isInteger(number) && number >= 1 && number <= minutesPerDay,
   );

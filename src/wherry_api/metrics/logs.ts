@@ -135,7 +135,8 @@ export function logSearchParams({ services = [], ...fields }: LogQuery): URLSear
 export function describeLogGap({ fromMs, toMs, message }: LogGap, timeText: (ms: number) => string): string {
   if (toMs === undefined)
     return fromMs === undefined ? message : `lines since ${timeText(fromMs)} may be missing, because ${message}`;
-  const [from, to] = [fromMs === undefined ? undefined : timeText(fromMs), timeText(toMs)];
+  const from = fromMs === undefined ? undefined : timeText(fromMs);
+  const to = timeText(toMs);
   const period = from === undefined ? `before ${to}` : from === to ? `at ${to}` : `from ${from} to ${to}`;
   return `lines ${period} may be missing, because ${message}`;
 }

@@ -50,12 +50,15 @@ export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepR
  * that adds it. Otherwise, a node could declare an administrator's taint as its own, and then remove it.
  */
 export function changesOnlyDeclaredTaints(updated: DeepReadonly<Node>, before: DeepReadonly<Node>): boolean {
-  const [taints, oldTaints] = [updated.spec?.taints ?? [], before.spec?.taints ?? []];
-  const [declared, oldDeclared] = [declaredTaintsOf(updated), declaredTaintsOf(before)];
+  const taints = updated.spec?.taints ?? [];
+  const oldTaints = before.spec?.taints ?? [];
+  const declared = declaredTaintsOf(updated);
+  const oldDeclared = declaredTaintsOf(before);
   const textWithTime = (taint: (typeof taints)[number]) => `${taintText(taint)} ${taint.timeAdded ?? ""}`;
   const taintsOnlyInSecond = (others: typeof taints, all: typeof taints) =>
     all.filter((taint) => !others.some((other) => textWithTime(other) === textWithTime(taint))).map(taintText);
-  const [added, removed] = [taintsOnlyInSecond(oldTaints, taints), taintsOnlyInSecond(taints, oldTaints)];
+  const added = taintsOnlyInSecond(oldTaints, taints);
+  const removed = taintsOnlyInSecond(taints, oldTaints);
   return (
     added.every((text) => declared.includes(text) && !isSystemTaint(text)) &&
     removed.every((text) => oldDeclared.includes(text) && !isSystemTaint(text)) &&

@@ -32,7 +32,8 @@ const splitList = (text: string) => text.split(",").filter((part) => part !== ""
 
 /** Returns undefined if the node has not reported yet. */
 export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>): HostReport | undefined {
-  const [ports, networks] = [annotations[portsAnnotation], annotations[networksAnnotation]];
+  const ports = annotations[portsAnnotation];
+  const networks = annotations[networksAnnotation];
   const otherAddresses = splitList(annotations[addressesAnnotation] ?? "");
   const ipv6Addresses = splitList(annotations[ipv6Annotation] ?? "");
   const closedToIpv6 = splitList(annotations[closedAnnotation] ?? "");

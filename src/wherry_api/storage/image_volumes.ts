@@ -48,7 +48,8 @@ export function composeServiceOf(pod: {
   readonly metadata: { readonly namespace?: string | undefined; readonly labels?: StringMap };
 }): ComposeService | undefined {
   const { namespace = "", labels } = pod.metadata;
-  const [project, service] = [labels?.[composeProjectLabel], labels?.[composeServiceLabel]];
+  const project = labels?.[composeProjectLabel];
+  const service = labels?.[composeServiceLabel];
   return project === undefined || service === undefined ? undefined : { namespace, project, service };
 }
 
@@ -82,7 +83,8 @@ export function isFromDeletedNamespace(
 export function slotsByPod(volumes: readonly Observed<PersistentVolume>[]): Map<string, string> {
   return new Map(
     volumes.flatMap((volume) => {
-      const [slot, pod] = [imageVolumeOf(volume)?.slot, volume.metadata.annotations?.[lastPodAnnotation]];
+      const slot = imageVolumeOf(volume)?.slot;
+      const pod = volume.metadata.annotations?.[lastPodAnnotation];
       return slot === undefined || pod === undefined || !isClaimed(volume) ? [] : [[pod, slot] as const];
     }),
   );

@@ -69,7 +69,8 @@ export const hostPorts: Check = ({ spec }) => {
   const violators = containersOf(spec).filter((container) => portsOf(container).length > 0);
   if (violators.length === 0) return undefined;
   const ports = sortedUnique(violators.flatMap(portsOf));
-  const [verb, noun] = [pluralize(violators.length, "uses", "use"), pluralize(ports.length, "hostPort", "hostPorts")];
+  const verb = pluralize(violators.length, "uses", "use");
+  const noun = pluralize(ports.length, "hostPort", "hostPorts");
   return { reason: "hostPort", detail: `${describeContainers(violators)} ${verb} ${noun} ${ports.join(", ")}` };
 };
 

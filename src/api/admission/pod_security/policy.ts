@@ -46,7 +46,8 @@ export function policyOf(labels: Labels): Policy {
   // If the audit or warn mode has no label, it uses the enforce level. A user who creates a Deployment is therefore
   // warned if its pods would be rejected.
   const standardFor = (mode: Mode): Standard => {
-    const [level, minor] = [levelOf(mode), minorVersionOf(mode)];
+    const level = levelOf(mode);
+    const minor = minorVersionOf(mode);
     const inheritsFromEnforce = level === undefined && !isEnforceInvalid;
     return {
       level: inheritsFromEnforce ? enforce.level : (level ?? "privileged"),

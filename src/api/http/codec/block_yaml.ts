@@ -39,7 +39,12 @@ class UnsupportedYaml extends Error {}
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters.
 const controlCharacters = /[\0-\x08\x0b-\x1f\x7f\ufeff]/;
-const [newline, space, tab, hash, colon, dash] = [0x0a, 0x20, 0x09, 0x23, 0x3a, 0x2d];
+const newline = 0x0a;
+const space = 0x20;
+const tab = 0x09;
+const hash = 0x23;
+const colon = 0x3a;
+const dash = 0x2d;
 /** YAML limits the length of implicit keys. */
 const maxKeyLength = 1000;
 /**
@@ -422,7 +427,8 @@ function trimTrailingSpaces(text: string): string {
  */
 function foldQuotedLines(raw: string, isDoubleQuoted: boolean): string {
   let text = "";
-  let [emptyLines, omitsSeparator] = [0, true];
+  let emptyLines = 0;
+  let omitsSeparator = true;
   const lines = raw.split("\n");
   lines.forEach((line, at) => {
     const isLastLine = at === lines.length - 1;

@@ -30,8 +30,16 @@ export async function prettyPrinted(url: URL, pendingResponse: Response | Promis
 }
 
 const code = (char: string) => char.charCodeAt(0);
-const [quote, backslash, comma, colon, newline, space] = [code('"'), code("\\"), code(","), code(":"), 10, 32];
-const [openObject, closeObject, openList, closeList] = [code("{"), code("}"), code("["), code("]")];
+const quote = code('"');
+const backslash = code("\\");
+const comma = code(",");
+const colon = code(":");
+const newline = 10;
+const space = 32;
+const openObject = code("{");
+const closeObject = code("}");
+const openList = code("[");
+const closeList = code("]");
 
 /** Indents valid JSON by two spaces, like Go's json.MarshalIndent. The input may arrive in chunks. */
 export class JsonIndenter {

@@ -168,7 +168,8 @@ const maxAliasWork = 10_000_000;
 function* tokensOf(text: string, lines: LineCounter) {
   const parser = new Parser(lines.addNewLine);
   lines.addNewLine(0);
-  let [lexemes, aliases] = [0, 0];
+  let lexemes = 0;
+  let aliases = 0;
   for (const lexeme of new Lexer().lex(text)) {
     if (++lexemes > maxLexemes)
       throw yamlError(

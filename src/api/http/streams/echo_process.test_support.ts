@@ -16,7 +16,8 @@ export class EchoProcess implements ContainerStream {
   #ended = Promise.withResolvers<void>();
 
   constructor(code: number) {
-    const [input, ended] = [this.#input, this.#ended.promise];
+    const input = this.#input;
+    const ended = this.#ended.promise;
     this.output = (async function* () {
       await ended;
       yield { stream: "stdout" as const, bytes: bytes(input.join("")) };

@@ -75,7 +75,8 @@ describe.each([
   // A "direct" body is the pullStream itself. A "piped" body passes through a TransformStream first.
   describe.each(["direct", "piped"])("a %s body", (mode) => {
     test("pauses while the client does not read, and then arrives complete and in order", async () => {
-      const [name, count] = [`slow-${mode}`, 10_000];
+      const name = `slow-${mode}`;
+      const count = 10_000;
       const response = get(`/lines/${name}?${mode}&count=${count}&after=end`);
       expect((await waitUntilStalled(name)).produced).toBeLessThan(count / 4);
       const numbers = (await text(response)).trimEnd().split("\n").map(Number);

@@ -12,7 +12,8 @@ import { jsonResponse, pathNotFound } from "../respond.ts";
  */
 export async function serveImage(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
   const query = new URL(request.url).searchParams;
-  const [name, id] = [query.get("name") ?? "", query.get("id")];
+  const name = query.get("name") ?? "";
+  const id = query.get("id");
   if (agentNameOf(identity) !== undefined)
     authorize(options.authorizer, { identity, verb: "get", group: "wherry", resource: "images", name });
   else if (!identity.groups.includes("system:wherry:servers"))

@@ -109,7 +109,8 @@ function validateConverted(before: ReadonlyObject, after: unknown, apiVersion: s
     throw invalidObject(`invalid kind (expected ${before.kind}, received ${String(after.kind ?? "")})`);
   const { metadata } = after;
   for (const field of ["name", "namespace", "uid"] as const) {
-    const [expected, actual] = [before.metadata?.[field] ?? "", metadata[field] ?? ""];
+    const expected = before.metadata?.[field] ?? "";
+    const actual = metadata[field] ?? "";
     if (expected !== actual)
       throw invalidObject(`must have the same ${field === "uid" ? "UID" : field}: ${expected} != ${String(actual)}`);
   }

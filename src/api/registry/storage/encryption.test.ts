@@ -4,7 +4,8 @@ import { deriveClusterKey, EncryptionError, ValueCipher } from "./encryption.ts"
 import { keyBytes } from "./keys.ts";
 
 const prefix = "/registry/core/secrets/";
-const [firstKey, secondKey] = [deriveClusterKey("one"), deriveClusterKey("two")];
+const firstKey = deriveClusterKey("one");
+const secondKey = deriveClusterKey("two");
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 test("another server can decrypt a value, unless it was modified or moved to another store key", () => {

@@ -82,7 +82,8 @@ const initialsOfFieldsWhere = (has: (field: string) => boolean) =>
     .join("");
 
 async function createBoatCrd(cluster: TestCluster): Promise<void> {
-  const [name, spec] = ["boats.example.com", crdSpec("boats", "Boat")];
+  const name = "boats.example.com";
+  const spec = crdSpec("boats", "Boat");
   const created = await cluster.create("customresourcedefinitions", { metadata: { name }, spec });
   const conditions = [{ type: "NamesAccepted", status: "True" }];
   const status = { acceptedNames: valueAt(created, "spec.names"), conditions, storedVersions: ["v1"] };

@@ -259,7 +259,8 @@ const podSpecPaths = [["spec"], ["spec", "template", "spec"], ["data", "spec", "
 function withPlacementOf(desired: ApiObject, old: StoredObject): StoredObject {
   const result = draftOf(old);
   for (const path of podSpecPaths) {
-    const [from, to] = [fieldOf(desired, ...path), fieldOf(result, ...path)];
+    const from = fieldOf(desired, ...path);
+    const to = fieldOf(result, ...path);
     if (!isRecord(from) || !isRecord(to) || !Array.isArray(to.containers)) continue;
     for (const field of ["nodeName", "nodeSelector", "affinity"]) if (field in from) to[field] = from[field];
   }

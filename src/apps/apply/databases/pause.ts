@@ -177,7 +177,8 @@ export async function endPauses(context: DeployContext, id: AppId, settleMs = 0)
   const report: DeployContext["report"] = (event) =>
     context.report(event.type === "error" ? { ...event, type: "note" } : event);
   for (const deployment of list?.items ?? []) {
-    const [pause, name = ""] = [pauseOf(deployment), deployment.metadata?.name];
+    const pause = pauseOf(deployment);
+    const name = deployment.metadata?.name ?? "";
     if (pause === undefined) continue;
     const text = `${pause.state === "committed" ? "completing" : "ending"} the interrupted ${pause.type} of ${name}`;
     await context.report({ type: "progress", text });

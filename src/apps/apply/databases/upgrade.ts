@@ -58,7 +58,8 @@ export async function upgradeDatabase(
 ): Promise<string | undefined> {
   const { api, clock } = context;
   const { service, from, to, newClaim } = upgrade;
-  const [live, id] = [liveObject(observed, manifest), plan.record?.id];
+  const live = liveObject(observed, manifest);
+  const id = plan.record?.id;
   if (live === undefined || id === undefined) throw new Error("it was not upgraded, because it does not run");
   const say = (text: string) => context.report({ type: "progress", text });
   const pauseId = Math.floor(clock.now()).toString(36);

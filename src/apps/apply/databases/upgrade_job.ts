@@ -172,7 +172,9 @@ export function upgradeJob(name: string, next: Manifest, live: AnyObject, upgrad
     },
     {
       ...running({ ...oldContainer, volumeMounts: oldMounts }, from, oldScript),
-      ...{ name: oldContainerName, image: oldImage, imagePullPolicy: "IfNotPresent" },
+      name: oldContainerName,
+      image: oldImage,
+      imagePullPolicy: "IfNotPresent",
     },
   ];
   const settingsOf = (workload: AnyObject) => composeSettingsOf(Object(templateOf(workload)));
@@ -198,7 +200,9 @@ export function upgradeJob(name: string, next: Manifest, live: AnyObject, upgrad
     spec: {
       ...newSpec,
       nodeSelector: { ...oldSpec?.nodeSelector, ...newSpec?.nodeSelector },
-      ...{ restartPolicy: "Never", containers, volumes },
+      restartPolicy: "Never",
+      containers,
+      volumes,
     },
   };
   const metadata = { name, namespace: next.namespace, labels: { "app.kubernetes.io/component": "database-upgrade" } };

@@ -142,7 +142,7 @@ test("a deploy can be killed after any write: the next deploy recovers, and two 
       }),
     ];
     await cluster.deploy(versions[0] ?? "");
-    for (let [writesBeforeKill, isKilled] = [1, true]; isKilled; writesBeforeKill++) {
+    for (let writesBeforeKill = 1, isKilled = true; isKilled; writesBeforeKill++) {
       const killed = Promise.withResolvers<true>();
       let writes = 0;
       const clientThatHangs = cluster.interceptingClient(async ({ method, path }, send) => {

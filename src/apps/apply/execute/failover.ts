@@ -38,7 +38,8 @@ export async function convertVolumes(context: DeployContext, namespace: string, 
   const read = () =>
     api.json({ method: "GET", path: conversionsPath, query: Object.entries({ namespace, id }) }, signal);
   const startMs = clock.monotonicMs();
-  let [shown, answeredAtMs] = ["", startMs];
+  let shown = "";
+  let answeredAtMs = startMs;
   try {
     for (; clock.monotonicMs() - startMs < conversionTimeoutMs; await sleep(clock, pollMs, signal)) {
       signal?.throwIfAborted();

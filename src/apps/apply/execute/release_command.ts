@@ -16,7 +16,8 @@ import { stopTimeoutMs } from "../workloads/writers.ts";
 
 /** The server keeps a deploy's events in memory. */
 const maxLines = 2000;
-const [retryMs, drainMs] = [250, 5000];
+const retryMs = 250;
+const drainMs = 5000;
 
 /** Returns when the live `job` has ended or cannot start. Its dependents and the trial judge the result. */
 export async function followReleaseCommand(context: DeployContext, job: Workload): Promise<void> {
@@ -43,7 +44,8 @@ async function reportOutput(context: DeployContext, job: Workload, signal: Abort
   const logsCommand = workloadCommand("logs", `job/${name}`, namespace, job.object, "-f");
   const report = (line: string) => context.report({ type: "progress", text: `${name} | ${line}`, isOutput: true });
   const labelSelector = `batch.kubernetes.io/controller-uid=${job.object.metadata?.uid}`;
-  for (let [shown, round] = [0, 1]; !signal.aborted; await sleep(clock, retryMs * Math.min(round++, 16), signal))
+  let shown = 0;
+  for (let round = 1; !signal.aborted; await sleep(clock, retryMs * Math.min(round++, 16), signal))
     try {
       const [pod] = (await readAnyList(api, podKind, namespace, { labelSelector })).items;
       if (pod === undefined) return;

@@ -63,7 +63,10 @@ export function tagUsesOf(
     const liveImage = containersOf(live?.object ?? {}).find((one) => one.name === name)?.image;
     const nodes = pods.flatMap((pod) => nodeOf(pod) || []);
     return {
-      ...{ manifest, container, image, isDeployed },
+      manifest,
+      container,
+      image,
+      isDeployed,
       current: isDeployed ? exactImageOf(live?.object, image) : inherited.find(Boolean),
       running: pods.map((pod) => ({ node: nodeOf(pod), id: imageIdOf(pod, name) ?? "" })).filter(({ id }) => id),
       nodes: nodes.length > 0 ? nodes : entries.flatMap(({ node }) => node ?? []),

@@ -24,7 +24,8 @@ export interface PublishOptions {
 
 const maxBytes = 900_000;
 /** Changes within `batchMs` are combined into one write. A failed write is retried after `retryMs`. */
-const [batchMs, retryMs] = [1000, 10_000];
+const batchMs = 1000;
+const retryMs = 10_000;
 
 /**
  * Builds the list of images, up to `maxBytes`. Namespaces contribute in round-robin order, so that one namespace cannot

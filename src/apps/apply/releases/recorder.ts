@@ -270,7 +270,14 @@ async function originFields({ api, clock }: DeployContext, origin: ReleaseOrigin
   return {
     at: rfc3339(clock.now()),
     user: (user ?? (await currentUser(api))).slice(0, 300),
-    ...{ via, source, restores, isAutomatic, withData, backup, backupOf, isVariableChange },
+    via,
+    source,
+    restores,
+    isAutomatic,
+    withData,
+    backup,
+    backupOf,
+    isVariableChange,
     commit: commit && { id: commit.id, subject: commit.subject.slice(0, 300), author: commit.author.slice(0, 300) },
   };
 }

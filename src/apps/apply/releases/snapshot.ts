@@ -24,7 +24,9 @@ export interface Snapshot {
   readonly images: readonly ReleaseImage[];
 }
 
-const [maxChanges, maxFields, maxImages] = [20, 8, 100];
+const maxChanges = 20;
+const maxFields = 8;
+const maxImages = 100;
 
 /**
  * Builds the snapshot. If the filter `only` limits the deploy to some services, the other services are taken from the
@@ -78,7 +80,8 @@ export function snapshotOf(bundle: Bundle, observed: ClusterSnapshot, only: Plan
  */
 function untouchedObjects(bundle: Bundle, { objects }: ClusterSnapshot, isApplied: (manifest: Manifest) => boolean) {
   const keysOf = (manifests: readonly Manifest[]) => new Set(manifests.map(targetKey));
-  const [applied, inFiles] = [keysOf(bundle.manifests.filter(isApplied)), keysOf(bundle.manifests)];
+  const applied = keysOf(bundle.manifests.filter(isApplied));
+  const inFiles = keysOf(bundle.manifests);
   const belongsToApp = (one: LiveObject) =>
     bundle.project === undefined ? inFiles.has(targetKey(one)) : projectOf(one) === bundle.project;
   const candidates = objects.flatMap((one): LiveObject[] => {

@@ -86,7 +86,8 @@ async function waitForCondition(
   }
   if (condition === "service_started") return "met";
   const needsCompletion = condition === "service_completed_successfully";
-  let [isFailed, hasReportedWait] = [false, false];
+  let isFailed = false;
+  let hasReportedWait = false;
   const isSettled = async (live: AnyObject | undefined) => {
     // The workload can be missing for two reasons:
     // - It existed at an earlier check (`hasReportedWait` is true). Then it was deleted, which counts as a failure.

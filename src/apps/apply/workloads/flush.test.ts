@@ -14,7 +14,8 @@ function database(data: object, script = "/srv/init.sql") {
     { name: "init", hostPath: { path: script } },
   ];
   return {
-    ...{ kind: "Deployment", metadata: { name: "db", annotations: { [continuousBackupAnnotation]: "true" } } },
+    kind: "Deployment",
+    metadata: { name: "db", annotations: { [continuousBackupAnnotation]: "true" } },
     spec: { template: { spec: { containers: [{ name: "db", image: "postgres:18", volumeMounts }], volumes } } },
     status: { availableReplicas: 1 },
   };

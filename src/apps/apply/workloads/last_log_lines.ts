@@ -7,7 +7,10 @@ import { findByKindAndName } from "../../model/objects/workloads.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "../../model/releases/pods.ts";
 import { maskedLog } from "./pod_logs.ts";
 
-const [linesRead, maxLineLength, timeoutMs, statusDelayMs] = [1000, 300, 10_000, 700];
+const linesRead = 1000;
+const maxLineLength = 300;
+const timeoutMs = 10_000;
+const statusDelayMs = 700;
 
 /**
  * Returns the last log lines of the workload's least healthy container, with Secret values and `variables` masked.

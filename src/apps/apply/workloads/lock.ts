@@ -59,13 +59,16 @@ const holderOf = (lease: AnyObject | undefined) => String(fieldOf(lease, "spec",
  * - `validMs`: how long after a renewal the holder may write to the cluster.
  * - `expiryMs`: how long without a renewal before a waiting deploy treats the Lease as expired.
  */
-const [renewMs, validMs, expiryMs] = [2000, 5000, 8000];
+const renewMs = 2000;
+const validMs = 5000;
+const expiryMs = 8000;
 /**
  * How long a deploy waits before it takes the lock from an active holder. Without this, a stuck deploy would block the
  * deploy that fixes the problem.
  */
 const takeoverMs = 30_000;
-const [pollMs, timeoutMs] = [250, 120_000];
+const pollMs = 250;
+const timeoutMs = 120_000;
 
 const transitionsOf = (lease: AnyObject | undefined) => Number(fieldOf(lease, "spec", "leaseTransitions") ?? 0);
 
@@ -146,7 +149,8 @@ class Lock {
         if (currentLease === undefined) return await this.#take(undefined);
         if (lastObserved === undefined)
           await this.#context.report({ type: "progress", text: `waiting for another deploy of ${this.#id.name}` });
-        const [version, nowMs] = [currentLease.metadata?.resourceVersion, clock.monotonicMs()];
+        const version = currentLease.metadata?.resourceVersion;
+        const nowMs = clock.monotonicMs();
         if (lastObserved === undefined || lastObserved.version !== version) lastObserved = { version, atMs: nowMs };
         const isExpired = nowMs - lastObserved.atMs >= expiryMs;
         const mayInterrupt = holderOf(currentLease) !== pauseHolderIdentity || holder === stopHolderIdentity;

@@ -11,7 +11,8 @@ import { decodedDataOf } from "../../model/record/variables.ts";
 import { releaseLabel } from "../../model/releases/content.ts";
 import { parseSettingsSecret } from "../../model/settings/saved.ts";
 
-const [maxLineLength, limitBytes] = [1000, 2_000_000];
+const maxLineLength = 1000;
+const limitBytes = 2_000_000;
 
 export interface LogOptions {
   readonly container: string;

@@ -35,7 +35,9 @@ import type { ClusterSnapshot } from "../../plan/facts/plan.ts";
 
 type Spec = PodTemplate["spec"];
 
-const [pollMs, startTimeoutMs, pullTimeoutMs] = [250, 30_000, 15 * 60_000];
+const pollMs = 250;
+const startTimeoutMs = 30_000;
+const pullTimeoutMs = 15 * 60_000;
 const maxNodes = 10;
 const pullFailureReasons = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName|RegistryUnavailable)$/;
 /**

@@ -13,7 +13,8 @@ import { hasFailed, readinessOf } from "../../model/readiness/judge.ts";
 import type { FindFault } from "./faults.ts";
 import { awaitOutcome, judgeWorkload } from "./outcome.ts";
 
-const [progressMessageDelayMs, defaultTimeoutMs] = [5000, 5 * 60_000];
+const progressMessageDelayMs = 5000;
+const defaultTimeoutMs = 5 * 60_000;
 const replacementTimeoutMs = 30_000;
 
 const hasOnlyCurrentPods = (workload: Manifest, object: AnyObject | undefined) =>
@@ -47,7 +48,8 @@ export async function waitForRollout(
   timeoutMs = defaultTimeoutMs,
 ): Promise<void> {
   const { name, namespace } = workload;
-  const [appliedAtMs, deadlineMs] = [context.clock.now(), context.clock.monotonicMs() + timeoutMs];
+  const appliedAtMs = context.clock.now();
+  const deadlineMs = context.clock.monotonicMs() + timeoutMs;
   const isDone = (object: AnyObject | undefined) => hasOnlyCurrentPods(workload, object);
   if (await waitForObject(context, workload, progressMessageDelayMs, isDone)) return;
   await context.report({ type: "progress", text: `waiting for the new version of ${name} before it is published` });

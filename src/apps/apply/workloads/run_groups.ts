@@ -34,7 +34,8 @@ export async function runStopsThenStarts(
   perform: StepRunner,
 ): Promise<void> {
   const steps = groups.flat();
-  const [stops, starts] = [steps.filter(({ type }) => type === "stop"), steps.filter(({ type }) => type === "start")];
+  const stops = steps.filter(({ type }) => type === "stop");
+  const starts = steps.filter(({ type }) => type === "start");
   const stopFailures = await runSteps(stops, (step, earlier) => dependsOn(earlier, step), perform);
   context.signal?.throwIfAborted();
   // If a service's stop failed, still run its start step, because the stop may have partly taken effect. If the stop

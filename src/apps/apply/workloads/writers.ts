@@ -19,7 +19,8 @@ import { isFinished, isStopped } from "../../model/objects/stopped.ts";
 import { isOwnedBy, podTemplateOf, writableVolumeKeys } from "../../model/objects/usage.ts";
 import type { Workload } from "./outcome.ts";
 
-const [pollMs, marginMs] = [250, 120_000];
+const pollMs = 250;
+const marginMs = 120_000;
 const controllerKinds = [replicaSetKind, deploymentKind, daemonSetKind, statefulSetKind, jobKind];
 
 const isTerminating = ({ metadata }: AnyObject) => metadata?.deletionTimestamp !== undefined;

@@ -237,7 +237,9 @@ test("keeps the six newest images, and every image that an object mentions", asy
 test("keeps images that an app's release history lists in any namespace, and images that are referenced by ID", async () => {
   await addNode("server1");
   const metadata = { namespace: "other", name: "web" };
-  const [second, third, fourth] = [idOf(imageOf(2)), idOf(imageOf(3)), idOf(imageOf(4))];
+  const second = idOf(imageOf(2));
+  const third = idOf(imageOf(3));
+  const fourth = idOf(imageOf(4));
   const releases = JSON.stringify([{ number: 1, images: [{ image: imageOf(1) }] }]);
   await client.create(configMapKind, { metadata, data: { "releases.json": releases } });
   const data = { [keptImagesKey]: `${second}\nweb@${third}` };

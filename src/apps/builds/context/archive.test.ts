@@ -71,7 +71,8 @@ test("leaves out the work directory of a restore, whatever .dockerignore says", 
 
 test("a node and a client compute the same digest, which depends on everything but order and times", async () => {
   const spec = BuildSpec.parse({ name: "web", dockerfile: "FROM scratch" });
-  const [a, b] = [entry("file", "a", "text\n"), { ...entry("symlink", "b"), target: "a" }];
+  const a = entry("file", "a", "text\n");
+  const b = { ...entry("symlink", "b"), target: "a" };
   const inputs = new InputsDigest();
   await Array.fromAsync(checkedArchive((await pack([a, b])).archive(), ["context"], inputs));
   const isSame = async (entries: LocalEntry[], changes = {}) =>

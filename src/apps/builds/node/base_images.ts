@@ -28,7 +28,8 @@ function expand(word: string, variables: ReadonlyMap<string, string>): string {
  */
 function globalBuildArgs(dockerfile: string, args: BuildSpec["args"]): Map<string, string> {
   const [preamble = ""] = dockerfile.split(/^[ \t]*FROM[ \t]/im, 1);
-  const [overrides, variables] = [new Map(Object.entries(args)), new Map<string, string>()];
+  const overrides = new Map(Object.entries(args));
+  const variables = new Map<string, string>();
   for (const [, name = "", value = ""] of preamble.matchAll(argumentPattern))
     variables.set(name, overrides.get(name)?.slice(0, maxWordLength) ?? expand(value, variables));
   return variables;

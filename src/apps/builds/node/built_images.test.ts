@@ -68,7 +68,8 @@ test("a node does not remove the most recently stored image of a repository for 
 });
 
 test("an exact image is copied only if it has the content in its name, or the one that the leader gives", async () => {
-  const [named, actual] = ["a".repeat(64), "b".repeat(64)];
+  const named = "a".repeat(64);
+  const actual = "b".repeat(64);
   let isLoaded = false;
   const runtime = {
     imageStatus: async (id: string) =>
@@ -84,10 +85,8 @@ test("an exact image is copied only if it has the content in its name, or the on
   };
   const clock = new VirtualClock();
   const images = new BuiltImages(runtime, new FakeNodes(clock).nodeRpc, clock, async () => undefined);
-  const [request, { signal }] = [
-    { image: exactNameOf({ image: "db:1", content: named }), from: "n1" },
-    new AbortController(),
-  ];
+  const request = { image: exactNameOf({ image: "db:1", content: named }), from: "n1" };
+  const { signal } = new AbortController();
   await expect(images.copy(request, signal)).rejects.toThrow("has sent another image");
   await images.copy({ ...request, content: actual }, signal);
   expect(isLoaded).toBe(true);

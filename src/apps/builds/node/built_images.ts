@@ -27,7 +27,8 @@ const protectionMs = 10 * 60_000;
  * the layers. Each check therefore requires enough free space to unpack all bytes received so far.
  */
 async function* withDiskSpaceChecks(archive: AsyncIterable<Uint8Array>, check: DiskCheck): AsyncGenerator<Uint8Array> {
-  let [totalBytes, nextCheckBytes] = [0, 0];
+  let totalBytes = 0;
+  let nextCheckBytes = 0;
   for await (const chunk of archive) {
     totalBytes += chunk.length;
     if (totalBytes >= nextCheckBytes) {

@@ -182,7 +182,8 @@ test("a build does not see cached copies of images that the node has replaced or
 });
 
 test("stops a build at its time limit, which excludes the time in the queue", async () => {
-  const [slow, next] = [start("slow"), start("next")];
+  const slow = start("slow");
+  const next = start("next");
   expect(await slow.waitForOutcome()).toBe("TimedOut");
   await clock.advance(100_000);
   await finish("next");

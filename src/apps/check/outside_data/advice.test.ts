@@ -5,17 +5,31 @@ import type { Mount } from "../../compose/service/mounts.ts";
 import { type AdvisedApp, adviseOn } from "./advice.ts";
 
 const place = (path: string, more: Partial<OutsideData> = {}): OutsideData => ({
-  ...{ path, service: "web", isDatabase: path.endsWith(".db"), isBesideCode: false, kinds: ["picture"] },
-  ...{ containers: 1, count: 2, bytes: 3000, isRunning: true, isDismissed: false, ...more },
+  path,
+  service: "web",
+  isDatabase: path.endsWith(".db"),
+  isBesideCode: false,
+  kinds: ["picture"],
+  containers: 1,
+  count: 2,
+  bytes: 3000,
+  isRunning: true,
+  isDismissed: false,
+  ...more,
 });
 const volume = (name: string, path: string, isWritable = true): Mount => ({
-  ...{ path, isWritable },
+  path,
+  isWritable,
   identity: { type: "volume", name: `shop_${name}` },
   backing: { type: "claim", name },
 });
 const app = (more: Partial<AdvisedApp> = {}, ...mounts: Mount[]): AdvisedApp => ({
-  ...{ name: "shop", namespace: "shop", isDockerfileApp: true, hasOnlySavedFiles: false },
-  ...{ services: [{ name: "web", mounts }], ...more },
+  name: "shop",
+  namespace: "shop",
+  isDockerfileApp: true,
+  hasOnlySavedFiles: false,
+  services: [{ name: "web", mounts }],
+  ...more,
 });
 const commands = (...input: Parameters<typeof adviseOn>) => adviseOn(...input).map(({ command }) => command);
 

@@ -32,8 +32,11 @@ export const visibleText = (text: string): string =>
   text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)?.toString(16)}}`);
 
 const nouns: Readonly<Record<DataKind, string>> = {
-  ...{ database: "SQLite database", picture: "picture", document: "document" },
-  ...{ media: "media file", archive: "archive" },
+  database: "SQLite database",
+  picture: "picture",
+  document: "document",
+  media: "media file",
+  archive: "archive",
 };
 
 /** Such as "/app/uploads (12 pictures, 3.1 MB)". */
@@ -84,7 +87,8 @@ function newVolumes(app: AdvisedApp, data: readonly OutsideData[]) {
   const volumes: { readonly service: string; readonly name: string; readonly path: string }[] = [];
   for (const one of data.toSorted((a, b) => directoryOf(a).length - directoryOf(b).length)) {
     // All services of a Dockerfile app get its volumes.
-    const [service, path] = [isDockerfileApp ? "" : one.service, directoryOf(one)];
+    const service = isDockerfileApp ? "" : one.service;
+    const path = directoryOf(one);
     if (volumes.some((other) => other.service === service && isWithin(path, other.path))) continue;
     const prepared = preparedVolumeAt(app, path);
     if (prepared !== undefined && !volumes.some(({ name }) => name === prepared)) {
@@ -168,7 +172,8 @@ export function adviseOn(app: AdvisedApp, data: readonly OutsideData[]): DataNot
       : [{ code, paths: own.map(({ path }) => path), text: `${text}: ${listText(app, own)}`, ...step }];
   const inVolumes = data.filter((one) => partsInVolumes(app, one).includes(true));
   const outside = data.filter((one) => !isInVolume(app, one) && !one.isDismissed);
-  const [mountable, besideCode] = [outside.filter(canBeMounted), outside.filter((one) => !canBeMounted(one))];
+  const mountable = outside.filter(canBeMounted);
+  const besideCode = outside.filter((one) => !canBeMounted(one));
   const loses = `${app.name} has data outside its volumes, which a new version does not get`;
   return [
     // This comes first, because the command for the others restarts the app with an empty database.

@@ -32,7 +32,8 @@ export async function setDismissed(
 ): Promise<void> {
   if (!given.startsWith("/"))
     throw badRequest(`${JSON.stringify(given)} is not an absolute path in the container, such as /app/previews`);
-  const [wanted, path] = [posix.resolve(given), recordPath({ type: "compose", name: app, namespace })];
+  const wanted = posix.resolve(given);
+  const path = recordPath({ type: "compose", name: app, namespace });
   await retryOnConflict(async () => {
     const record = await findObject(api, path);
     if (record === undefined) throw badRequest(`there is no app named ${app}`);

@@ -202,7 +202,9 @@ export function routerAnnotations(
   ];
   for (const { name, users } of used.flatMap(({ secret }) => secret ?? []))
     context.addObject({
-      ...{ apiVersion: "v1", kind: "Secret", metadata: { name, labels: context.labels } },
+      apiVersion: "v1",
+      kind: "Secret",
+      metadata: { name, labels: context.labels },
       data: { users: Buffer.from(users).toString("base64") },
     });
   const middlewares = Object.fromEntries(used.map(({ name, spec }) => [name, withServiceAddress(context, spec)]));

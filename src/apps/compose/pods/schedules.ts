@@ -80,8 +80,11 @@ export function scheduleObjectsOf(context: ConversionContext, workloads: readonl
           annotations: { [dependsOnAnnotation]: JSON.stringify({ [workloadName]: "service_started" }) },
         },
         spec: {
-          ...{ schedule: parsed.schedule, timeZone: parsed.timeZone, concurrencyPolicy: "Forbid" },
-          ...{ successfulJobsHistoryLimit: 1, failedJobsHistoryLimit: 1 },
+          schedule: parsed.schedule,
+          timeZone: parsed.timeZone,
+          concurrencyPolicy: "Forbid",
+          successfulJobsHistoryLimit: 1,
+          failedJobsHistoryLimit: 1,
           jobTemplate: { spec: { backoffLimit: 0, activeDeadlineSeconds: runTimeoutSeconds, template } },
         },
       };

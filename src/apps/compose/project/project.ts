@@ -373,7 +373,8 @@ class Reader {
     const interpolated = interpolateAll(file, this.#variables, "");
     if (!isRecord(file) || !isRecord(interpolated)) return interpolated;
     for (const sectionName of ["services", "configs"]) {
-      const [before, after] = [file[sectionName], interpolated[sectionName]];
+      const before = file[sectionName];
+      const after = interpolated[sectionName];
       if (!isRecord(before) || !isRecord(after)) continue;
       for (const [name, entry] of Object.entries(before)) {
         const uses = new VariableResolutions();

@@ -5,7 +5,8 @@ import type { Project } from "./project.ts";
 
 /** Returns `wanted` and their transitive dependencies, with dependencies first. */
 export function withDependencies({ services }: Pick<Project, "services">, wanted: readonly string[]): string[] {
-  const [seen, ordered] = [new Set<string>(), new Set<string>()];
+  const seen = new Set<string>();
+  const ordered = new Set<string>();
   const visit = (name: string) => {
     const service = services[name];
     if (service === undefined || seen.has(name)) return;

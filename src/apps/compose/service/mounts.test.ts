@@ -30,7 +30,8 @@ async function convert(text: string, host: Host = {}) {
   } = host;
   const files = { readText: async (path: string) => fileContents[path] };
   const read = async (path: string) => {
-    const [content, kind] = [fileContents[path], oversizedPaths[path]];
+    const content = fileContents[path];
+    const kind = oversizedPaths[path];
     if (kind !== undefined) return { kind, files: "tooLarge" as const };
     if (content === undefined) return undefined;
     return { kind: "file" as const, files: [{ path: "", mode: 0o644, bytes: Buffer.from(content) }] };
@@ -62,7 +63,8 @@ test("a volume is identified by its Docker name, not by its key or its PVC name"
 
 test("a bind mount has the same identity wherever the project is checked out", async () => {
   const file = composeWithDbMounts("./data/:/a, ../shared:/b, .:/c, /mnt/disk:/d");
-  const [onNode, onLaptop] = [await convert(file, { node: "n1" }), await convert(file, { directory: "/home/me/x" })];
+  const onNode = await convert(file, { node: "n1" });
+  const onLaptop = await convert(file, { directory: "/home/me/x" });
   for (const { mounts } of [onNode, onLaptop])
     expect(mounts.map(({ identity }) => identity)).toEqual(
       ["./data", "../shared", ".", "/mnt/disk"].map((source) => ({ type: "path", source })),

@@ -7,8 +7,14 @@ import { type Framework, frameworkComment, generatedHeading, recipesOf } from ".
 
 type Values = Record<string, string>;
 const appWith = (text: string, databases: Values, variables: Values = {}): DockerfileApp => ({
-  ...{ name: "shop", root: "/shop", databases, variables, releaseCommand: "migrate" },
-  ...{ procfile: true, procfileText: "worker: work", dockerfile: { path: "/shop/Dockerfile", text } },
+  name: "shop",
+  root: "/shop",
+  databases,
+  variables,
+  releaseCommand: "migrate",
+  procfile: true,
+  procfileText: "worker: work",
+  dockerfile: { path: "/shop/Dockerfile", text },
 });
 const textOf = (framework: Framework, hasMysqlDriver = false) =>
   `${generatedHeading}\n${frameworkComment(framework, hasMysqlDriver)}\nFROM base\n`.replaceAll("\n", "\r\n");
@@ -19,7 +25,8 @@ function environmentOf(app: DockerfileApp): Record<string, string | null> {
   return services.web.environment;
 }
 
-const [postgres, mariadb] = [{ postgres: "" }, { mariadb: "" }];
+const postgres = { postgres: "" };
+const mariadb = { mariadb: "" };
 const postgresUrl = "postgresql://app:${SERVICE_PASSWORD_POSTGRES}@postgres:5432/app";
 
 test.each<[Framework, Values, string, string]>([

@@ -62,13 +62,21 @@ const forms: Readonly<Record<Framework, { readonly sql: Form; readonly redis?: F
   laravel: {
     // Version 11 reads DB_URL, earlier ones DATABASE_URL, and packages such as those for backups the parts.
     sql: ({ host, port, password, url }) => ({
-      ...{ DB_CONNECTION: host === "postgres" ? "pgsql" : "mysql", DB_URL: url, DATABASE_URL: url },
-      ...{ DB_HOST: host, DB_PORT: port, DB_DATABASE: "app", DB_USERNAME: "app", DB_PASSWORD: password },
+      DB_CONNECTION: host === "postgres" ? "pgsql" : "mysql",
+      DB_URL: url,
+      DATABASE_URL: url,
+      DB_HOST: host,
+      DB_PORT: port,
+      DB_DATABASE: "app",
+      DB_USERNAME: "app",
+      DB_PASSWORD: password,
     }),
     // A database number in the URL would put the cache beside the queues, and cache:clear would delete both.
     redis: ({ host, port, password, url }) => ({
       REDIS_URL: url.replace(/\/0$/, ""),
-      ...{ REDIS_HOST: host, REDIS_PORT: port, REDIS_PASSWORD: password },
+      REDIS_HOST: host,
+      REDIS_PORT: port,
+      REDIS_PASSWORD: password,
     }),
   },
   symfony: {
@@ -81,24 +89,28 @@ const forms: Readonly<Record<Framework, { readonly sql: Form; readonly redis?: F
   spring: {
     sql: (server) => ({
       SPRING_DATASOURCE_URL: `jdbc:${addressOf(server)}`,
-      ...{ SPRING_DATASOURCE_USERNAME: "app", SPRING_DATASOURCE_PASSWORD: server.password },
+      SPRING_DATASOURCE_USERNAME: "app",
+      SPRING_DATASOURCE_PASSWORD: server.password,
       // A project that develops on H2 names that driver.
       SPRING_DATASOURCE_DRIVER_CLASS_NAME: driverClasses[server.driver],
       SPRING_R2DBC_URL: `r2dbc:${addressOf(server)}`,
-      ...{ SPRING_R2DBC_USERNAME: "app", SPRING_R2DBC_PASSWORD: server.password },
+      SPRING_R2DBC_USERNAME: "app",
+      SPRING_R2DBC_PASSWORD: server.password,
     }),
     // Spring Boot 2 reads the second name.
     redis: ({ url }) => ({
       SPRING_DATA_REDIS_URL: url.replace("//", "//default"),
       SPRING_REDIS_URL: url.replace("//", "//default"),
-      ...{ SPRING_DATA_REDIS_HOST: undefined, SPRING_REDIS_HOST: undefined },
+      SPRING_DATA_REDIS_HOST: undefined,
+      SPRING_REDIS_HOST: undefined,
     }),
   },
   quarkus: {
     sql: (server) => ({
       QUARKUS_DATASOURCE_JDBC_URL: `jdbc:${addressOf(server)}`,
       QUARKUS_DATASOURCE_REACTIVE_URL: addressOf(server),
-      ...{ QUARKUS_DATASOURCE_USERNAME: "app", QUARKUS_DATASOURCE_PASSWORD: server.password },
+      QUARKUS_DATASOURCE_USERNAME: "app",
+      QUARKUS_DATASOURCE_PASSWORD: server.password,
     }),
     redis: ({ url }) => ({ QUARKUS_REDIS_HOSTS: url }),
   },
@@ -106,7 +118,8 @@ const forms: Readonly<Record<Framework, { readonly sql: Form; readonly redis?: F
   jdbc: {
     sql: (server) => ({
       JDBC_DATABASE_URL: `jdbc:${addressOf(server)}?user=app&password=${server.password}`,
-      ...{ JDBC_DATABASE_USERNAME: "app", JDBC_DATABASE_PASSWORD: server.password },
+      JDBC_DATABASE_USERNAME: "app",
+      JDBC_DATABASE_PASSWORD: server.password,
     }),
   },
 };

@@ -13,8 +13,15 @@ export const generatedHeading = `${mark} While this line is first, Wherry leaves
 export const hasGeneratedHeading = (text: string): boolean => text.replace(/^\uFEFF/, "").startsWith(mark);
 
 const languages: Readonly<Record<string, string>> = {
-  ...{ nginx: "static", python: "python", golang: "go", node: "node", php: "php", composer: "php" },
-  ...{ maven: "java", gradle: "java", "eclipse-temurin": "java" },
+  nginx: "static",
+  python: "python",
+  golang: "go",
+  node: "node",
+  php: "php",
+  composer: "php",
+  maven: "java",
+  gradle: "java",
+  "eclipse-temurin": "java",
 };
 
 /** The languages of a generated Dockerfile's stages, with the app's own first. Empty for any other Dockerfile. */

@@ -25,7 +25,8 @@ export const isRuntimeVariable = (name: string): boolean => runtimeVariableNames
 export function runtimeVariables({ dockerfile, variables = {}, memory, cpus }: LimitedApp, service: string): Values {
   const valueIn = (values: Values = {}) =>
     Object.entries(values).find(([key]) => key !== "*" && objectName(key) === objectName(service))?.[1] ?? values["*"];
-  const [mib, cores] = [mebibytesOf(valueIn(memory) ?? ""), cpusOf(valueIn(cpus) ?? "")];
+  const mib = mebibytesOf(valueIn(memory) ?? "");
+  const cores = cpusOf(valueIn(cpus) ?? "");
   const [recipe] = recipesOf(dockerfile.text);
   const lastStage = dockerfile.text.split(/^[ \t]*FROM\s/im).at(-1) ?? "";
   const ownLines = lastStage.replace(new RegExp(`WEB_CONCURRENCY=${defaultApacheWorkers}\\b`), "");

@@ -108,8 +108,16 @@ function requireUtf8(value: string, name: string, path: string): string {
 
 /** The escapes in double quotes. An escaped dollar sign becomes "$$", which interpolation turns back into "$". */
 const escapes: Readonly<Record<string, string>> = {
-  ...{ a: "\x07", b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" },
-  ...{ '"': '"', "\\": "\\", $: "$$" },
+  a: "\x07",
+  b: "\b",
+  f: "\f",
+  n: "\n",
+  r: "\r",
+  t: "\t",
+  v: "\v",
+  '"': '"',
+  "\\": "\\",
+  $: "$$",
 };
 
 /** Resolves backslash escapes. An unknown escape, such as the \d of a regular expression, keeps its backslash. */

@@ -31,7 +31,8 @@ import { podsOwnedBy } from "../../plan/facts/exited.ts";
 import type { ClusterSnapshot } from "../../plan/facts/plan.ts";
 import type { RunStep } from "../../plan/run_state.ts";
 
-const [quietMs, startTimeoutMs] = [20_000, 300_000];
+const quietMs = 20_000;
+const startTimeoutMs = 300_000;
 
 /** Has the scheduler send the workload's next pod to the node of its current one. */
 export async function markFilesNode(context: DeployContext, observed: ClusterSnapshot, workload: LiveObject) {
@@ -86,9 +87,11 @@ export async function awaitRestart(
   const uids = (await listPods()).map(({ metadata }) => metadata?.uid);
   const listOldPods = async () => (await listPods()).filter(({ metadata }) => uids.includes(metadata?.uid));
   await restart();
-  const [startedAtMs, timeoutMs] = [clock.now(), startTimeoutMs + stopTimeoutMs(object)];
+  const startedAtMs = clock.now();
+  const timeoutMs = startTimeoutMs + stopTimeoutMs(object);
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  let [cause, isLocked] = ["", false];
+  let cause = "";
+  let isLocked = false;
   const check = async (): Promise<Outcome> => {
     const old = await listOldPods();
     const [live] = old.length === 0 ? [] : await readWorkloads(api, [ref], clock.now());

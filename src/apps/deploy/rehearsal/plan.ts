@@ -82,7 +82,8 @@ export function standInsFor({ record, objects }: ClusterSnapshot, bundle: Bundle
       listAt(object, "spec", "rules").flatMap((rule) => (isRecord(rule) ? { object, rule } : [])),
     );
   return rules.map(({ object, rule }, index) => {
-    const [name, given] = [`wherry-rehearsal-${index}`, object.metadata?.annotations ?? {}];
+    const name = `wherry-rehearsal-${index}`;
+    const given = object.metadata?.annotations ?? {};
     const host = `${index}.${fork}.invalid`;
     const domain = String(rule.host ?? host).replace("*", "www");
     const hasTls = given[tlsAnnotation] !== undefined || fieldOf(object, "spec", "tls") !== undefined;

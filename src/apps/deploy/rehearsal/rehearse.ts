@@ -185,7 +185,10 @@ async function tryOnFork(context: DeployContext, subject: Subject, isStateful: b
   const name = forkNameFor(id, context.clock.now());
   const standIns = standInsFor(checked.observed, bundle, name);
   const forkContext: DeployContext = {
-    ...{ api: context.api, clock: context.clock, signal: context.signal, onInterrupt: context.onInterrupt },
+    api: context.api,
+    clock: context.clock,
+    signal: context.signal,
+    onInterrupt: context.onInterrupt,
     unattended: context.unattended,
     isTemporary: true,
     ...(context.manager !== undefined && { manager: context.manager }),
@@ -263,7 +266,10 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
   const dataCheck = await withoutFailingChecks(context, { fork, timeoutMs, variables, workloads: judged });
   await context.report({ type: "progress", text: "deploying the new version into the copy" });
   const { errors, isComplete, preview } = await applyBundle({ ...context, confirm, onInterrupt: undefined }, bundle, {
-    ...{ only, prunes, refreshesServices, readyTimeoutMs: options.readyTimeoutMs },
+    only,
+    prunes,
+    refreshesServices,
+    readyTimeoutMs: options.readyTimeoutMs,
     allow: hazards.map(({ id }) => id),
     onUpgraded: (stopMs) => subject.stopsMs.push(stopMs),
   });

@@ -26,7 +26,9 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
     return { bundle: await loaded.bundleWith(images), buildLog: log };
   };
   const { conclusion, hasConversionFailed } = await deployApp(context, {
-    ...{ bundle, policy, images: { pulls } },
+    bundle,
+    policy,
+    images: { pulls },
     options: { ...loaded.options, digest, release: { via: "console", user } },
     build:
       buildPlan && (buildPlan.servicesToBuild.length > 0 || loaded.hasAnswers) ? () => build(buildPlan) : undefined,

@@ -143,7 +143,10 @@ export async function loadRequest(
       // The command merges its flags with the saved settings, so it lacks only the variables that it has removed.
       isRemoved: () => isCommand === true,
       generated: { random: seededRandom(seed) },
-      ...{ namespace, owner, manifests: { name: request.name }, isSaved: request.saved !== undefined },
+      namespace,
+      owner,
+      manifests: { name: request.name },
+      isSaved: request.saved !== undefined,
     });
   let app = await load(requested);
   const name = app.read.project;
@@ -194,7 +197,13 @@ export async function loadRequest(
   const previous = await findLegacyObjects(api, bundle);
   if (request.pull && bundle.project === undefined) throw new DeployError(noPullForManifests);
   const options: PreviewOptions = {
-    ...{ previous, allow, prunes, howToPrune, isConsole: true, refreshesServices: true, mustRecreate: () => recreate },
+    previous,
+    allow,
+    prunes,
+    howToPrune,
+    isConsole: true,
+    refreshesServices: true,
+    mustRecreate: () => recreate,
     ...(request.saved && editorsScope(bundle)),
   };
   const { builds = [] } = app.read;

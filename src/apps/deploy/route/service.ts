@@ -63,7 +63,8 @@ export interface DeployServiceOptions extends TrialsOptions {
 
 type Variables = Readonly<Record<string, string>>;
 
-const [maxRequests, maxRequestsPerUser] = [8, 3];
+const maxRequests = 8;
+const maxRequestsPerUser = 3;
 /** The time limit for a preview. It is just below the API server's own timeout of one minute. */
 const previewTimeoutMs = 55_000;
 const applyTimeoutMs = 30 * 60_000;

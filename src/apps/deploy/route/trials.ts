@@ -14,7 +14,8 @@ import type { DeploymentId } from "../../model/record/record.ts";
 import { readAppliedReleases } from "../../model/releases/ledger.ts";
 import { withEventLoopYield } from "./event_loop.ts";
 
-const [maxTrials, maxTrialsPerUser] = [100, 25];
+const maxTrials = 100;
+const maxTrialsPerUser = 25;
 
 /** The ServiceAccounts of a namespace share a limit, because its editors can create any number of them. */
 const tenantOf = (user: string) => /^system:serviceaccount:[^:]+/.exec(user)?.[0] ?? user;
@@ -105,7 +106,9 @@ export class Trials {
     let isFollowed = true;
     this.#users.push(tenantOf(user));
     const serving = run((api) => ({
-      ...{ api: withEventLoopYield(api, clock, stop.signal), clock, signal: stop.signal },
+      api: withEventLoopYield(api, clock, stop.signal),
+      clock,
+      signal: stop.signal,
       manager: fieldManagerForUser(user, "rollback"),
       report: (event) => (isFollowed ? report(event) : undefined),
     })).finally(() => {

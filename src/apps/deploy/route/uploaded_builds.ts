@@ -26,7 +26,8 @@ export interface BuildPlan {
 }
 
 /** The limits on streamed build output. They are needed because the server keeps all streamed events in memory. */
-const [maxStreamedLength, failureTailLength] = [200_000, 10_000];
+const maxStreamedLength = 200_000;
+const failureTailLength = 10_000;
 
 const emptyImageMetadata = { architecture: "", sizeBytes: 0, ports: [], volumes: [] };
 

@@ -66,7 +66,10 @@ export function gradleOf(project: Project): BuildTool {
     };
   };
   return {
-    ...{ name: "Gradle", text, newestJava, steps },
+    name: "Gradle",
+    text,
+    newestJava,
+    steps,
     javaVersions: [toolchain ?? [], levels].flat(),
     oldestJava: toolchain === undefined && wrapperMajor >= 9 ? 17 : /options\.release\b/.test(scripts) ? 11 : 8,
     hasStartScript:

@@ -90,7 +90,12 @@ export function javaRecipe(project: Project): Recipe {
     title: `Java ${version} with ${tool.name}${title ? ` and ${title}` : ""}`,
     port: fixedPortIn([start.command, ownPort]) ?? (tool.text.includes("com.sparkjava") ? 4567 : 8080),
     notes: [...schema.notes, ...configNotes(project, config, tool.text), assets.note ?? false],
-    ...{ version, versionAdvice, start, lines, framework, user: "app" },
+    version,
+    versionAdvice,
+    start,
+    lines,
+    framework,
+    user: "app",
   };
 }
 

@@ -65,7 +65,11 @@ export function mavenOf(project: Project): BuildTool {
     skipped.join(" "),
   ];
   return {
-    ...{ name: "Maven", text, versionOf, hasStartScript: false, newestJava: Number.POSITIVE_INFINITY },
+    name: "Maven",
+    text,
+    versionOf,
+    hasStartScript: false,
+    newestJava: Number.POSITIVE_INFINITY,
     javaVersions: [
       ...["release", "source", "target", "jvmTarget"].flatMap(levelsOf),
       ...poms.flatMap((pom) => javaNumberIn(resolve(pom, `\${java.version}`))),

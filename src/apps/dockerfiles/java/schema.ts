@@ -57,7 +57,8 @@ export function schemaOf(project: Project, config: ReadonlyMap<string, string>, 
   const notes: (Note | false)[] = [];
   let effective = written;
   for (const [key, ending, safe] of ownSettings) {
-    const [variable, own] = [variableOf(key), inFiles(config, key)];
+    const variable = variableOf(key);
+    const own = inFiles(config, key);
     const [, reference] = placeholder.exec(own) ?? [];
     const given = [variable, reference ?? variable].find((name) => variables[name]);
     if (reference && reference !== variable) lines.push(aliasComment(reference, variable));

@@ -19,7 +19,11 @@ const Engine = z.object({ name: z.string(), version: z.string().catch("") });
 /** A list has alternatives, of which the first is taken. */
 const DevEngine = z.preprocess((value) => [value].flat()[0], Engine.optional()).catch(undefined);
 const PackageJson = z.object({
-  ...{ scripts: Texts, engines: Texts, volta: Texts, dependencies: Texts, devDependencies: Texts },
+  scripts: Texts,
+  engines: Texts,
+  volta: Texts,
+  dependencies: Texts,
+  devDependencies: Texts,
   main: z.string().catch(""),
   homepage: z.string().catch(""),
   module: z.string().catch(""),
@@ -73,7 +77,11 @@ export function managerOf(project: Project, { packageManager, devEngines, engine
   const devVersion = /^(?:[\^~]|>=)?(\d+(\.\d+){0,2})/.exec(devEngines.packageManager?.version ?? "")?.[1];
   const version = declaredVersion ?? devVersion ?? /^[\^~]?(\d+(\.\d+){0,2})(\.x)*$/.exec(engines[name] ?? "")?.[1];
   const manager = (tool: string | undefined, frozenFlag: string, flags = "") => ({
-    ...{ name, tool, lockFile, needsCompiler, note },
+    name,
+    tool,
+    lockFile,
+    needsCompiler,
+    note,
     install: `${name} install${isFrozen ? ` ${frozenFlag}` : ""}${flags}`,
   });
   if (name === "npm") return { ...manager(undefined, ""), install: isFrozen ? "npm ci" : "npm install" };

@@ -11,13 +11,31 @@ const usualPackages = "git libfreetype-dev libicu-dev libjpeg-dev libpng-dev lib
 
 /** The Debian packages that an extension needs. These come with PHP's source, and the next ones from PECL. */
 const bundled: Readonly<Record<string, string>> = {
-  ...{ bz2: "libbz2-dev", calendar: "", ffi: "libffi-dev", ftp: "", gettext: "", gmp: "libgmp-dev" },
-  ...{ ldap: "libldap2-dev", shmop: "", soap: "libxml2-dev", sockets: "", sysvmsg: "", sysvsem: "", sysvshm: "" },
-  ...{ tidy: "libtidy-dev", xsl: "libxslt1-dev" },
+  bz2: "libbz2-dev",
+  calendar: "",
+  ffi: "libffi-dev",
+  ftp: "",
+  gettext: "",
+  gmp: "libgmp-dev",
+  ldap: "libldap2-dev",
+  shmop: "",
+  soap: "libxml2-dev",
+  sockets: "",
+  sysvmsg: "",
+  sysvsem: "",
+  sysvshm: "",
+  tidy: "libtidy-dev",
+  xsl: "libxslt1-dev",
 };
 const fromPecl: Readonly<Record<string, string>> = {
-  ...{ amqp: "librabbitmq-dev", apcu: "", igbinary: "", imagick: "libmagickwand-dev", mongodb: "libssl-dev" },
-  ...{ memcached: "libmemcached-dev libssl-dev zlib1g-dev", redis: "", yaml: "libyaml-dev" },
+  amqp: "librabbitmq-dev",
+  apcu: "",
+  igbinary: "",
+  imagick: "libmagickwand-dev",
+  mongodb: "libssl-dev",
+  memcached: "libmemcached-dev libssl-dev zlib1g-dev",
+  redis: "",
+  yaml: "libyaml-dev",
 };
 
 /** The first lines are the same for every project, so no change repeats them. Two compilers at once fit in 1 GB. */

@@ -60,7 +60,8 @@ function laravelOf(project: Project): PhpFramework {
     "mkdir -p storage/app/public storage/framework/cache/data storage/framework/sessions storage/logs";
   const start = `${directories}${hasDefaultSqlite ? " storage/database" : ""}; [ -e public/storage ] || php artisan storage:link --quiet; php artisan config:cache >/dev/null`;
   return {
-    ...{ id: "laravel", name: "Laravel" },
+    id: "laravel",
+    name: "Laravel",
     environment: "APP_ENV=production APP_DEBUG=false LOG_CHANNEL=stderr VIEW_COMPILED_PATH=/app/.cache/views",
     prepare: [
       `RUN rm -f public/hot bootstrap/cache/*.php && find public -name storage -type l -delete && ${directories} storage/framework/views bootstrap/cache .cache/views`,
@@ -109,7 +110,8 @@ function symfonyOf(project: Project, { uses }: Composer): PhpFramework {
     uses("symfony/asset-mapper") && "asset-map:compile",
   ];
   return {
-    ...{ id: "symfony", name: "Symfony" },
+    id: "symfony",
+    name: "Symfony",
     // The compiled container belongs to one release, and var may be a volume.
     environment: "APP_ENV=prod APP_DEBUG=0 APP_CACHE_DIR=/app/.cache",
     prepare: [

@@ -77,7 +77,11 @@ export function phpRecipe(project: Project): Recipe {
     title: `PHP ${version}${tools && ` with ${tools}`}`,
     versionAdvice: versionAdviceOf("PHP", version, [["composer.json", allowed.join(" || ")]], ".php-version"),
     port: (root === undefined ? fixedPortIn([start.command]) : undefined) ?? 8080,
-    ...{ version, start, lines, user: "app", framework: framework?.id },
+    version,
+    start,
+    lines,
+    user: "app",
+    framework: framework?.id,
     hasDefaultStorage: framework?.hasDefaultStorage,
     notes: [
       ...notes,

@@ -55,7 +55,9 @@ export function packagesOf(project: Project): Packages {
     const compiler = `(${aptCommand(["g++", "make"])}) >/dev/null`;
     const retry = newestPythonFor(pins) ? ` || (! command -v gcc && ${compiler} && ${command})` : "";
     return {
-      ...{ manager, text, pins },
+      manager,
+      text,
+      pins,
       setup: [manager !== "pip" && `RUN pip install --no-cache-dir ${manager.toLowerCase()}`],
       install: (extra: Lines) => [
         ...(inputs ? copyLines(inputs.filter(project.has)) : ["COPY . ."]),

@@ -58,7 +58,8 @@ export function pinsOf(requirements: string): Pins {
     const [, name = "", limits = ""] = /^([\w.-]+)(?:\[.*?\])?([^;]*)/.exec(line) ?? [];
     const [, operator, number = ""] = /(===?|~=|<=?) *(\d+(?:\.\d+){0,2}(?:\.\*)?)/.exec(limits) ?? [];
     if (operator === undefined || /python_(full_)?version *<=? *["']3\.\d\b/.test(line)) continue;
-    const [key, pin] = [name.replace(/[_.]/g, "-"), highestOf(operator, number)];
+    const key = name.replace(/[_.]/g, "-");
+    const pin = highestOf(operator, number);
     if (!isBelow(pin, pins.get(key) ?? "0")) pins.set(key, pin);
   }
   return pins;

@@ -36,7 +36,8 @@ export interface KeeperOptions {
 
 /** A check can wait for an app that hangs, which must not delay the other apps. */
 const workers = 16;
-const [minIntervalMs, maxIntervalMs] = [250, 30_000];
+const minIntervalMs = 250;
+const maxIntervalMs = 30_000;
 /** A tryout makes visitors wait, so it is repeated after a third of the pod's age, but not sooner than this. */
 const minTryoutIntervalMs = 3000;
 

@@ -7,7 +7,8 @@ import { type CheckedPlan, liveObject } from "../../check/dry_run.ts";
 export function outdatedHostsAndPorts({ plan, observed }: CheckedPlan): string[] {
   return plan.steps.flatMap((step) => {
     if (step.type !== "apply" || step.exposedWorkloads === undefined) return [];
-    const [live, next] = [liveObject(observed, step.manifest), step.manifest.object];
+    const live = liveObject(observed, step.manifest);
+    const next = step.manifest.object;
     const probeOf = (route: unknown) => fieldOf(route, "metadata", "annotations", checkAnnotation);
     const isKept = (rule: unknown) =>
       probeOf(live) === probeOf(next) && listAt(next, "spec", "rules").some((one) => equalJson(one, rule));

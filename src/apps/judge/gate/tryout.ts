@@ -34,7 +34,8 @@ export interface TryoutContext {
   readonly setGate: (refusal: GateRefusal | undefined, old?: Observed<Pod>) => Promise<void>;
 }
 
-const [pollMs, maxSwitchMs] = [50, 5000];
+const pollMs = 50;
+const maxSwitchMs = 5000;
 /** How long the nodes get to apply an EndpointSlice. */
 const settleMs = 500;
 

@@ -30,7 +30,8 @@ export function workloadsWithChangedConfig(
  * keeps them.
  */
 function changedKeys({ object }: Manifest, { object: live = {} }: Partial<LiveObject> = {}): string[] {
-  const [restored, current] = [decodedDataOf(object), decodedDataOf(live)];
+  const restored = decodedDataOf(object);
+  const current = decodedDataOf(live);
   const keys = [...restored.keys(), ...decodedDataOf(lastApplied(live) ?? {}).keys()];
   return keys.filter((key) => restored.get(key) !== current.get(key));
 }

@@ -275,7 +275,11 @@ class TrialRun {
     const scope = (target: Target) => added.includes(kindAndName(refOf(target)));
     const { via, user, owner = { type: "user" } } = this.#options;
     const outcome = await rollBackTrial(this.#context, {
-      ...{ id, trial, owner, origin: { via, user }, options: { prunes: true, scope } },
+      id,
+      trial,
+      owner,
+      origin: { via, user },
+      options: { prunes: true, scope },
       belongsToTrial: ({ number }) => number === trial.release,
     });
     if (trial.release !== undefined && releases[0]?.number === trial.release) {

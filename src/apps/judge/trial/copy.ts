@@ -41,7 +41,8 @@ export function judgeCopy(context: LoopContext, request: CopyTrial) {
     const step = { id: undefined, trial, objects, published, timeoutMs: timeoutMs - delayMs };
     const judgement = await loop.advance(step, delayMs);
     const { state, own, others, stableMs, workloads } = judgement;
-    const [{ elapsedMs }, nowMs] = [loop, context.clock.now()];
+    const { elapsedMs } = loop;
+    const nowMs = context.clock.now();
     const readiness = workloads.map((one) => ({ ref: one.ref, ...readinessOf(one, nowMs) }));
     const isLate = elapsedMs >= timeoutMs;
     const isIdle = readiness.every(({ stage }) => stage === "idle");

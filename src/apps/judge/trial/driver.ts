@@ -87,7 +87,8 @@ async function observeAndJudge({ api, clock }: Context, step: TrialStep) {
       : await readSite(api, objects, workloads, { alsoPublished: step.published, isAsked });
   const releases = id && trial && (await readReleases(api, id).catch(ignoreForbiddenOrNotFound));
   const release = releases?.find(({ number }) => number === trial?.release);
-  const [nowMs, nodeLostMs] = [clock.now(), timeMs(release?.nodeLostAt) ?? 0];
+  const nowMs = clock.now();
+  const nodeLostMs = timeMs(release?.nodeLostAt) ?? 0;
   const appliedAtMs = Math.max(step.appliedAtMs + (step.stalledMs?.() ?? 0), nodeLostMs);
   const crashes = counted && step.crashes?.verdict(counted, release?.baseline !== undefined, nowMs);
   const acceptsData = release === undefined || release.restores !== undefined;

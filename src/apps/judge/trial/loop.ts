@@ -8,7 +8,8 @@ import { graceText, type RolloutIssue, waitText } from "./rules.ts";
 export type LoopContext = Pick<DeployContext, "api" | "clock" | "signal" | "report">;
 
 /** A timer that is this much overdue shows that the process has stalled. */
-const [tickMs, minStallMs] = [1000, 3000];
+const tickMs = 1000;
+const minStallMs = 3000;
 /** A shorter wait is not reported. */
 const quietMs = 5000;
 

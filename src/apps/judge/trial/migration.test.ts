@@ -13,7 +13,9 @@ import { withLastApplied } from "../../model/patch/last_applied.ts";
 import type { Release } from "../../model/releases/release.ts";
 import { describeMigrationRisk, findPendingOneShotStep } from "./migration.ts";
 
-const [before, startedAt, after] = ["2026-01-01T09:00:00Z", "2026-01-01T10:00:00Z", "2026-01-01T10:00:05Z"];
+const before = "2026-01-01T09:00:00Z";
+const startedAt = "2026-01-01T10:00:00Z";
+const after = "2026-01-01T10:00:05Z";
 const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
 const volumeMounts = [{ name: "data", mountPath: "/data" }];
 
@@ -57,7 +59,12 @@ function pod({ createdAt = after, phase = "Running", hasStarted = true, ...optio
 }
 
 const fallback = (more = {}): Release => ({
-  ...{ number: 1, at: before, user: "admin", via: "cli", outcome: "deployed", changes: [] },
+  number: 1,
+  at: before,
+  user: "admin",
+  via: "cli",
+  outcome: "deployed",
+  changes: [],
   images: [
     { workload: "Deployment/app", container: "app", image: "app:1" },
     { workload: "Deployment/app", container: "init", image: "init:1" },
@@ -141,7 +148,8 @@ test.each([
     const template = { metadata, spec: { containers: [{ name: "app", image, args }] } };
     return live(jobKind, "app", { spec: { template } }, after(waitsFor));
   };
-  const [options, labels] = [{ ...change, hasVolume: true }, { "compose.wherry.io/project": "shop" }];
+  const options = { ...change, hasVolume: true };
+  const labels = { "compose.wherry.io/project": "shop" };
   const web = live(
     deploymentKind,
     "web",
@@ -172,7 +180,8 @@ test.each([
   ["postgres:16-trixie", "acme/store:1", 17, "trixie", false],
   ["postgres:17-trixie", "acme/store:1", 16, "trixie", false],
 ])("whether the data of %s may have been changed by %s, which is %d on %s", (old, image, major, distribution, may) => {
-  const [service, running] = [workload(deploymentKind, { image, hasVolume: true }), pod({ image, hasVolume: true })];
+  const service = workload(deploymentKind, { image, hasVolume: true });
+  const running = pod({ image, hasVolume: true });
   const message = JSON.stringify({ [image]: { major, distribution, command: ["postgres"] } });
   Object.assign(Object(running.object.status), { conditions: [{ type: postgresImagesCondition, message }] });
   const earlier = fallback({ images: [{ workload: "Deployment/app", container: "app", image: old }] });

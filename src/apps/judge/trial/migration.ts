@@ -188,14 +188,13 @@ export function describeNewImageWithVolume(
  * The planner also keeps an image of another repository, such as pgvector's, if its extension has been installed.
  */
 function isSafeForPostgres({ images }: Release, { old }: Versions, workload: LiveObject, pod: AnyObject, name: string) {
-  const [before, now] = [
-    images.find(({ container }) => container === name),
-    containersOf(pod).find((one) => one.name === name),
-  ];
+  const before = images.find(({ container }) => container === name);
+  const now = containersOf(pod).find((one) => one.name === name);
   if (before === undefined || now === undefined) return false;
   const stored = old.services.find((one) => one.workload === workload.name)?.description?.postgresImage;
   const postgresImage = merged(stored, before.exact?.postgres);
-  const [from, to] = [describeService(pod, { ...now, image: before.image }, { postgresImage }), describeLive(pod, now)];
+  const from = describeService(pod, { ...now, image: before.image }, { postgresImage });
+  const to = describeLive(pod, now);
   if (!to.isServer || from.major === undefined || to.major === undefined) return false;
   const addsOrDropsExtensions = isOfficialPostgres(before.image) !== isOfficialPostgres(`${now.image}`);
   return from.major !== to.major || (addsOrDropsExtensions && !changesCollations(from, to));

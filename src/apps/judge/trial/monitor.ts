@@ -23,7 +23,8 @@ export interface MonitorOptions {
 
 const intervalMs = 16_000;
 /** A release is listed as unfinished until a step has seen it serve, so the first steps come sooner. */
-const [earlyIntervalMs, earlyMs] = [4000, 30_000];
+const earlyIntervalMs = 4000;
+const earlyMs = 30_000;
 /**
  * The maximum time for which a release is monitored. It is longer than a Deployment's default progress deadline. If the
  * trial is still undecided after this time, the release is not checked again until the next deploy.

@@ -11,8 +11,10 @@ import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { tryParseJson } from "../../../lib/json/try_parse.ts";
 import { KeptUser } from "../../../wherry_api/access/kept_rights.ts";
 
-const [namespace, type] = ["kube-system", "wherry.io/promised-rollback"];
-const [renewMs, abandonedMs] = [5000, 20_000];
+const namespace = "kube-system";
+const type = "wherry.io/promised-rollback";
+const renewMs = 5000;
+const abandonedMs = 20_000;
 
 const PromisedRollback = z.object({
   user: KeptUser,

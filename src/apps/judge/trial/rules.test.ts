@@ -179,7 +179,13 @@ test.each<[string, number, PodState, object, string]>([
 });
 
 const release = (number: number, outcome: Release["outcome"], more: Partial<Release> = {}): Release => ({
-  ...{ number, outcome, at: "", user: "admin", via: "cli", images: [], changes: [] },
+  number,
+  outcome,
+  at: "",
+  user: "admin",
+  via: "cli",
+  images: [],
+  changes: [],
   ...more,
 });
 const open = { onTrial: [webRef], trial: { startedAt: "earlier", fallback: 1 } };

@@ -181,7 +181,9 @@ function rulesOf(trial: Trial | undefined, { nowMs, appliedAtMs, timeoutMs }: Ti
   const isLate = nowMs >= appliedAtMs + timeoutMs;
   const late = (text: string) => `not ready after ${humanDuration(timeoutMs)} (${text})`;
   return {
-    ...{ nowMs, appliedAtMs, isLate },
+    nowMs,
+    appliedAtMs,
+    isLate,
     baseline: baselineOfTrial(trial),
     isPastGrace: nowMs >= appliedAtMs + startupGraceMs,
     isWatched: (ref: ObjectRef | undefined) => ref !== undefined && includesRef(trial?.workloads, ref),
@@ -206,8 +208,16 @@ interface WorkloadFindings extends Findings, Record<"notServing" | "idle" | "sta
 function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFindings {
   const { nowMs, appliedAtMs, isWatched, failIfLate } = rules;
   const found: WorkloadFindings = {
-    ...{ own: [], others: [], warnings: [], closedPorts: [], lost: [], stableSinceMs: 0 },
-    ...{ notServing: [], idle: [], starting: [], warmingUp: [] },
+    own: [],
+    others: [],
+    warnings: [],
+    closedPorts: [],
+    lost: [],
+    stableSinceMs: 0,
+    notServing: [],
+    idle: [],
+    starting: [],
+    warmingUp: [],
   };
   for (const issue of observation.issues) (isWatched(issue.object) ? found.own : found.others).push(issue);
   const refused: (NonNullable<Readiness["refusal"]> & { readonly object: ObjectRef })[] = [];

@@ -40,7 +40,11 @@ export function bundleInFork(bundle: Bundle, fork: ForkRecord): Bundle {
   const results = bundle.manifests.map((manifest) => ({ manifest, ...rewriteForFork(manifest.object, input) }));
   const rewritten = results.flatMap(({ manifest, object, added }): Manifest[] => [
     ...added.map((one) => ({
-      ...{ source: manifest.source, namespace, name: one.metadata?.name ?? "", object: one, originalObject: one },
+      source: manifest.source,
+      namespace,
+      name: one.metadata?.name ?? "",
+      object: one,
+      originalObject: one,
       kind: one.kind === "Secret" ? secretKind : persistentVolumeClaimKind,
     })),
     ...(object === undefined ? [] : [{ ...manifest, object }]),

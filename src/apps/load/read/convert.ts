@@ -110,7 +110,14 @@ export function readResultOf(project: Project, converted: ConvertedProject & Par
   const { objects, services, declared, builds, domain, isDockerfileApp, unusedVariables, readsDotEnv, notes } =
     converted;
   return {
-    ...{ services, declared, builds, domain, isDockerfileApp, unusedVariables, readsDotEnv, notes },
+    services,
+    declared,
+    builds,
+    domain,
+    isDockerfileApp,
+    unusedVariables,
+    readsDotEnv,
+    notes,
     objects: objects.map((object) => ({ source, object })),
     project: project.name,
     inactiveGuests: inactiveGuests(project),

@@ -15,7 +15,8 @@ async function convert(settings: Partial<DeployInput>, labels: object = {}) {
   const { objects, problem, notes } = await readInThisProcess({ files, project: "shop", ...settings });
   const routes = objects.flatMap(({ object }) =>
     listAt(object, "spec", "rules").map((rule) => {
-      const [host, annotations] = [String(fieldOf(rule, "host")), object.metadata?.annotations ?? {}];
+      const host = String(fieldOf(rule, "host"));
+      const annotations = object.metadata?.annotations ?? {};
       const option = (name: string) => annotations[`nginx.ingress.kubernetes.io/${name}`];
       const backend = fieldOf(listAt(rule, "http", "paths")[0], "backend", "service");
       const route = {
@@ -36,8 +37,10 @@ const host = "web=a.test";
 
 test("each domain gets its backend and its own settings, and a service's domains share a certificate", async () => {
   const { routes } = await convert({
-    ...{ host, domains: { "b.test": "", "c.test": "web:81", "api.test": "api:4000" } },
-    ...{ redirects: { "www.test": "a.test" }, allowFrom: { "*": "::1", "b.test": "::2" } },
+    host,
+    domains: { "b.test": "", "c.test": "web:81", "api.test": "api:4000" },
+    redirects: { "www.test": "a.test" },
+    allowFrom: { "*": "::1", "b.test": "::2" },
   });
   const certificate = "web-routes-tls";
   expect(routes).toMatchObject({

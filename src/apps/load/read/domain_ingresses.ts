@@ -122,7 +122,9 @@ function objectsOf(
   };
   if (!httpsRedirect) delete annotations[httpsRedirectAnnotation];
   const secret = users && {
-    ...{ apiVersion: "v1", kind: "Secret", metadata: { name: secretName, labels } },
+    apiVersion: "v1",
+    kind: "Secret",
+    metadata: { name: secretName, labels },
     data: { auth: Buffer.from(users).toString("base64") },
   };
   const spec = {

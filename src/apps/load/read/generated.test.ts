@@ -105,8 +105,11 @@ test("an entry with a generated value defines its own name, and a mount's conten
 test("the app's certificate setting also applies if a variable names the same domain", async () => {
   const text = "services: {web: {image: a, expose: [80], environment: [SERVICE_URL_WEB]}}";
   const { objects } = await readInput({
-    ...{ files: new Map([["compose.yaml", { bytes: Buffer.from(text) }]]), defaultProject: "shop" },
-    ...{ host: "site.home.arpa", tls: "internal", variables: { SERVICE_URL_WEB: "https://site.home.arpa" } },
+    files: new Map([["compose.yaml", { bytes: Buffer.from(text) }]]),
+    defaultProject: "shop",
+    host: "site.home.arpa",
+    tls: "internal",
+    variables: { SERVICE_URL_WEB: "https://site.home.arpa" },
   });
   expect(objects.filter(({ object }) => object.kind === "Ingress")).toMatchObject([
     { object: { metadata: { annotations: { "wherry.io/tls": "internal" } } } },

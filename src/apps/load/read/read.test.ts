@@ -181,8 +181,11 @@ test.each(["postgres", "mariadb", "redis"])(
   "the Compose file of an app with %s gives the same objects",
   async (name) => {
     const settings = {
-      ...{ databases: { [name]: "" }, releaseCommand: "migrate $A", schedules: { tidy: "@daily tidy $A" } },
-      ...{ volumes: { "/a": "named", "/b": "./b", "/c": "" }, buildArgs: { B: "$1" } },
+      databases: { [name]: "" },
+      releaseCommand: "migrate $A",
+      schedules: { tidy: "@daily tidy $A" },
+      volumes: { "/a": "named", "/b": "./b", "/c": "" },
+      buildArgs: { B: "$1" },
     };
     const password = "generated-password";
     const variables = {

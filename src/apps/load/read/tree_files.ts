@@ -15,7 +15,8 @@ const virtualRoot = `${virtualParent}/files`;
  * The limits on mounted files that are copied into a Secret. The CLI has the same limits. The size limit
  * is low because the files are stored a second time in the last-applied annotation, which may not exceed 256 KiB.
  */
-const [maxCopiedBytes, maxCopiedFiles] = [150_000, 500];
+const maxCopiedBytes = 150_000;
+const maxCopiedFiles = 500;
 
 export const toVirtualPath = (path: string) => `${virtualRoot}/${path}`;
 
@@ -123,7 +124,8 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
 }
 
 const decodeFile = ({ path, mode, base64 = "" }: { path: string; mode: number; base64?: string | undefined }) => ({
-  ...{ path, mode },
+  path,
+  mode,
   bytes: Buffer.from(base64, "base64"),
 });
 

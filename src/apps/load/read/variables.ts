@@ -32,8 +32,10 @@ export function variablesIn(texts: readonly string[], envFile: string, host?: st
   /** The names that are used somewhere without a default. */
   const withoutDefault = new Set<string>();
   const domainVariables = new Set<string>();
-  const [withDefault, demanded] = [new Map<string, string>(), new Set<string>()];
-  const [outsideBuilds, selectingFiles] = [new Set<string>(), new Set<string>()];
+  const withDefault = new Map<string, string>();
+  const demanded = new Set<string>();
+  const outsideBuilds = new Set<string>();
+  const selectingFiles = new Set<string>();
   const addVariable = (name: string, keys: readonly string[], isNeeded: boolean, fallback?: string) => {
     if (!(keys[0] === "services" && keys[2] === "build")) outsideBuilds.add(name);
     if (keys.some((key, at) => fileKeys.includes(key) && at !== 1)) selectingFiles.add(name);

@@ -17,7 +17,8 @@ const Definition = z.object({
   }),
 });
 const Status = z.object({ conditions: z.array(z.object({ type: z.string(), status: z.string() })) });
-const [pollMs, maxAttempts] = [200, 150];
+const pollMs = 200;
+const maxAttempts = 150;
 
 /**
  * If the object is a CRD, returns the API group and resources that it will add to discovery once it is applied. Returns

@@ -169,7 +169,8 @@ export async function deleteObject(
     ...(grace >= 0 ? { gracePeriodSeconds: grace } : {}),
     ...(uid === undefined ? {} : { preconditions: { uid } }),
   };
-  const [path, search] = [resourcePath(kind, namespace, name), query({ dryRun: isDryRun ? "All" : undefined })];
+  const path = resourcePath(kind, namespace, name);
+  const search = query({ dryRun: isDryRun ? "All" : undefined });
   const { details, metadata } = anyObject(await api.json({ method: "DELETE", path, query: search, body }));
   return String((isRecord(details) ? details.uid : metadata?.uid) ?? "");
 }

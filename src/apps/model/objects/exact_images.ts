@@ -11,7 +11,8 @@ import {
 /** Returns the workload with the annotation that gives it these images. It leaves `live`'s template alone if it can. */
 export function withExactImages<T>(workload: T, images: readonly ExactImage[] | undefined, live?: unknown): T {
   if (images === undefined) return workload;
-  const [adopted, current] = [annotatedImages(live), annotatedImages(templateOf(live))];
+  const adopted = annotatedImages(live);
+  const current = annotatedImages(templateOf(live));
   const entries = images.flatMap((image) => {
     const isSame = (other: ExactImage) => isSameExactImage(image, other);
     return current.find(isSame) ?? (adopted.some(isSame) ? [] : image);

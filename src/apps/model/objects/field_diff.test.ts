@@ -2,10 +2,8 @@ import { expect, test } from "bun:test";
 import { fieldChanges } from "./field_diff.ts";
 
 test("matches list items by name, and ignores server-managed fields", () => {
-  const [a, b] = [
-    { name: "A", value: "1" },
-    { name: "B", value: "2" },
-  ];
+  const a = { name: "A", value: "1" };
+  const b = { name: "B", value: "2" };
   const before = { metadata: { resourceVersion: "1" }, spec: { env: [b], paused: true }, status: { ready: 1 } };
   expect(fieldChanges(before, { metadata: { resourceVersion: "2" }, spec: { env: [a, b] } })).toEqual([
     { path: "spec.env[A].name", after: "A" },

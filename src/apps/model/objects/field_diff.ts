@@ -17,14 +17,17 @@ export interface FieldChange {
   readonly after?: string | undefined;
 }
 
-const [maxFields, maxValueLength] = [200, 2000];
+const maxFields = 200;
+const maxValueLength = 2000;
 
 /** Lists the fields that differ, ignoring status and server-managed metadata. Secret values are masked. */
 export function fieldChanges(before: AnyObject | undefined, after: AnyObject): FieldChange[] {
-  const [old, wanted] = [flattenFields(before ?? {}), flattenFields(after)];
+  const old = flattenFields(before ?? {});
+  const wanted = flattenFields(after);
   const changes: FieldChange[] = [];
   for (const path of new Set([...wanted.keys(), ...old.keys()])) {
-    const [from, to] = [old.get(path), wanted.get(path)];
+    const from = old.get(path);
+    const to = wanted.get(path);
     if (from === to) continue;
     if (changes.length === maxFields) return [...changes, { path: "…", after: "more fields differ" }];
     const isSecret = after.kind === "Secret" && !/^(metadata\.|type$|immutable$)/.test(path);
@@ -69,12 +72,15 @@ function flattenFields({
 /** Trims the common leading and trailing lines of two strings, leaving one line of context on each side. */
 function differingLines(before: string | undefined, after: string | undefined): (string | undefined)[] {
   if (before === undefined || after === undefined) return [before, after];
-  const [a, b] = [before.split("\n"), after.split("\n")];
+  const a = before.split("\n");
+  const b = after.split("\n");
   const minLineCount = Math.min(a.length, b.length);
-  let [head, tail] = [0, 0];
+  let head = 0;
+  let tail = 0;
   while (head < minLineCount && a[head] === b[head]) head++;
   while (head + tail < minLineCount && a.at(-1 - tail) === b.at(-1 - tail)) tail++;
-  const [start, end] = [Math.max(0, head - 1), Math.max(0, tail - 1)];
+  const start = Math.max(0, head - 1);
+  const end = Math.max(0, tail - 1);
   return [a, b].map((lines) =>
     [...(start > 0 ? ["…"] : []), ...lines.slice(start, lines.length - end), ...(end > 0 ? ["…"] : [])].join("\n"),
   );

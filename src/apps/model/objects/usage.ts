@@ -33,7 +33,8 @@ const templatePaths: Readonly<Record<string, readonly string[]>> = {
 export function podTemplateOf(object: AnyObject): PodTemplate | undefined {
   const kind = object.kind ?? "";
   const template = Object.hasOwn(templatePaths, kind) ? fieldOf(object, ...(templatePaths[kind] ?? [])) : undefined;
-  const [labels, spec] = [fieldOf(template, "metadata", "labels") ?? {}, fieldOf(template, "spec")];
+  const labels = fieldOf(template, "metadata", "labels") ?? {};
+  const spec = fieldOf(template, "spec");
   // The cast is safe, because the server rejects a manifest whose fields have the wrong types.
   return Array.isArray(fieldOf(spec, "containers")) ? ({ labels, spec } as PodTemplate) : undefined;
 }

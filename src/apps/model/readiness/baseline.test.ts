@@ -3,7 +3,12 @@ import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
 import { compareDomain } from "./baseline.ts";
 
 const check = (host: string, name: string, status: number, path = "/"): DomainCheck => ({
-  ...{ host, path, status, isChosenPath: path !== "/", result: "answered", reason: "" },
+  host,
+  path,
+  status,
+  isChosenPath: path !== "/",
+  result: "answered",
+  reason: "",
   route: { kind: "Ingress", namespace: "shop", name, createdAt: "" },
   service: { namespace: "shop", name },
 });

@@ -16,7 +16,8 @@ export type Answer = (typeof answers)[number];
 export const noBaseline: Baseline = { domains: {}, ports: {} };
 
 /** Bounds the size of a release. */
-const [maxEntries, maxBackendEntries] = [100, 20];
+const maxEntries = 100;
+const maxBackendEntries = 20;
 
 const domainKey = ({ host, path }: DomainCheck) => (host + path).slice(0, 300);
 const portKey = ({ kind, name }: Pick<ObjectRef, "kind" | "name">, port: number | "") => `${kind}/${name}:${port}`;

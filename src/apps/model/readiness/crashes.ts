@@ -159,7 +159,8 @@ export const reachablePorts = (sockets: PortCheck["listening"]): number[] =>
 function crashedRunsOf(pod: Observed<Pod>) {
   return containerStatusesOf(pod).flatMap((status) =>
     [status.state?.terminated, status.lastState?.terminated].flatMap((exit) => {
-      const [startedAtMs, endedAtMs] = [timeMs(exit?.startedAt), timeMs(exit?.finishedAt)];
+      const startedAtMs = timeMs(exit?.startedAt);
+      const endedAtMs = timeMs(exit?.finishedAt);
       if (!exit?.exitCode || !startedAtMs || !endedAtMs || wasInterrupted(pod, status)) return [];
       return { id: exit.containerID ?? `${pod.metadata.uid} ${status.name} ${endedAtMs}`, startedAtMs, endedAtMs };
     }),

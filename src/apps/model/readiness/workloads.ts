@@ -56,8 +56,12 @@ export async function readWorkloads(
     const all = [...workloads.filter((one) => !isKind(one, "Pod")), ...live.objects];
     const listOf = (kind: string) => all.flatMap((one) => (isKind(one, kind) ? one.object : []));
     const lists = {
-      ...{ deployments: listOf("Deployment"), statefulSets: listOf("StatefulSet"), daemonSets: listOf("DaemonSet") },
-      ...{ jobs: listOf("Job"), pods: listOf("Pod"), replicaSets: listOf("ReplicaSet") },
+      deployments: listOf("Deployment"),
+      statefulSets: listOf("StatefulSet"),
+      daemonSets: listOf("DaemonSet"),
+      jobs: listOf("Job"),
+      pods: listOf("Pod"),
+      replicaSets: listOf("ReplicaSet"),
     };
     // Safe casts: each object was read from the path of its kind.
     const apps = clusterApps(

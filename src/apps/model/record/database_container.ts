@@ -25,7 +25,8 @@ export const sharedNetworksOf = (workload: AnyObject): string[] =>
 
 export const isPostgres = (service: RecordedService): boolean => descriptionOf(service).engine === "postgres";
 
-export const [oldVolumePath, newVolumePath] = ["/var/lib/postgresql/data", "/var/lib/postgresql"];
+export const oldVolumePath = "/var/lib/postgresql/data";
+export const newVolumePath = "/var/lib/postgresql";
 /** The image's VOLUME, which moved in version 18. */
 export const volumePathOf = (major: number): string => (major < 18 ? oldVolumePath : newVolumePath);
 

@@ -36,11 +36,13 @@ export function parseRecord(object: AnyObject | undefined): DeploymentRecord | u
     const record = DeploymentRecord.parse(JSON.parse(String(fieldOf(object, "data", recordKey))));
     if (recordName(record.id) !== object?.metadata?.name) return undefined;
     // If the namespace was restored from a backup under another name, update the namespaces in the record.
-    const [recordedNamespace, actualNamespace = recordedNamespace] = [record.id.namespace, object.metadata.namespace];
+    const recordedNamespace = record.id.namespace;
+    const actualNamespace = object.metadata.namespace ?? recordedNamespace;
     const withNewNamespace = <T extends { namespace?: string | undefined }>(one: T): T =>
       one.namespace === recordedNamespace ? { ...one, namespace: actualNamespace } : one;
     if (recordedNamespace === actualNamespace) return record;
-    const [objects, services] = [record.objects.map(withNewNamespace), record.services.map(withNewNamespace)];
+    const objects = record.objects.map(withNewNamespace);
+    const services = record.services.map(withNewNamespace);
     return { ...record, id: withNewNamespace(record.id), owner: { type: "user" }, objects, services };
   } catch {
     return undefined;

@@ -26,7 +26,10 @@ import { type ContainerLog, packLogs, unpackLogs } from "./saved_logs.ts";
 
 /** The label on a release's Secret. Its value is the app's name. */
 export const releaseLabel = "wherry.io/release-of";
-const [contentKey, logKey, buildLogKey, pendingKey] = ["content.json.gz", "log", "build.log.gz", "pending.json"];
+const contentKey = "content.json.gz";
+const logKey = "log";
+const buildLogKey = "build.log.gz";
+const pendingKey = "pending.json";
 const containersKey = "containers.json.gz";
 const maxSecretBytes = 1024 * 1024;
 /** The maximum size of the compressed content. It leaves room for the log within a Secret's limit of 1 MiB. */

@@ -18,7 +18,11 @@ import {
 function history(text: string): Release[] {
   const releases = [...text].map(
     (letter, index): Release => ({
-      ...{ number: index + 1, at: "", user: "ada", via: "cli", changes: [] },
+      number: index + 1,
+      at: "",
+      user: "ada",
+      via: "cli",
+      changes: [],
       outcome: "fb".includes(letter) ? "failed" : "deployed",
       isFailedBuild: letter === "b",
       restores: Number(letter) || undefined,

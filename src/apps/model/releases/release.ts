@@ -25,7 +25,8 @@ export const ReleaseImage = z.object({
 });
 export type ReleaseImage = z.infer<typeof ReleaseImage>;
 
-export const [maxTrialWorkloads, maxFailureLength] = [100, 300];
+export const maxTrialWorkloads = 100;
+export const maxFailureLength = 300;
 
 /** A workload in the release's namespace. */
 const TrialWorkload = z.object({
@@ -188,7 +189,8 @@ export const withShownOutcome = (release: Release): Release =>
 export const asReplaced = (release: Release): Release => ({
   ...withShownOutcome(release),
   ...(hasYetToServe(release) && { failure: "it was replaced before it had served", failureCode: "Replaced" }),
-  ...{ onTrial: undefined, isApplied: undefined },
+  onTrial: undefined,
+  isApplied: undefined,
 });
 
 /** Changes the newest applied release. */

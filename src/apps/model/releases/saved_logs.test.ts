@@ -3,7 +3,9 @@ import { packLogs, unpackLogs } from "./saved_logs.ts";
 
 test("logs that do not fit lose their oldest lines, and the failed container is kept", () => {
   const logs = Array.from({ length: 60 }, (_, pod) => ({
-    ...{ pod: `web-${pod}`, container: "web", hasFailed: pod === 0 },
+    pod: `web-${pod}`,
+    container: "web",
+    hasFailed: pod === 0,
     lines: Array.from({ length: 200 }, (_, line) => `${line} ${Math.sin(pod * 200 + line)}`),
   }));
   const packed = Buffer.from(packLogs(logs, 20_000) ?? "", "base64");

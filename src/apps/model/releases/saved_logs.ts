@@ -11,8 +11,10 @@ const ContainerLog = z.object({
 });
 export type ContainerLog = z.infer<typeof ContainerLog>;
 
-export const [maxLogLines, maxContainerLogs] = [200, 50];
-const [maxStoredBytes, maxExpandedBytes] = [100_000, 2_000_000];
+export const maxLogLines = 200;
+export const maxContainerLogs = 50;
+const maxStoredBytes = 100_000;
+const maxExpandedBytes = 2_000_000;
 
 /** Returns base64. A container's later entry wins. If the logs do not fit, each loses its oldest lines. */
 export function packLogs(logs: readonly ContainerLog[], freeBytes: number): string | undefined {

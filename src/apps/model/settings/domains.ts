@@ -58,7 +58,8 @@ export function withDomainEdits(before: DomainFields, change: DomainChange, isDo
   const heir = host === undefined && ([...others].find(([, backend]) => backend === "") ?? [...others][0]);
   if (heir) {
     others.delete(heir[0]);
-    const [oldService, own] = [oldMain?.service ?? before.hostService, parseDomainText(entryText(heir))];
+    const oldService = oldMain?.service ?? before.hostService;
+    const own = parseDomainText(entryText(heir));
     const follows = own.service === undefined || own.service === oldService;
     host = entryText(
       follows ? [own.host, backendText({ ...own, service: oldService, port: own.port ?? oldMain?.port })] : heir,

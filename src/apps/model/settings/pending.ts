@@ -87,7 +87,8 @@ export async function settlePendingSettings(
 export function differingFlags(saved: SavedSettings | undefined, pending: SavedSettings): string[] {
   const flags = changedSettings(saved ?? {}, pending).flatMap((name) => {
     const { flag } = settingTable[name];
-    const [before = {}, after = {}] = [saved?.[name], pending[name]];
+    const before = saved?.[name] ?? {};
+    const after = pending[name] ?? {};
     if (!isRecord(before) || !isRecord(after)) return flag;
     const keys = Object.keys({ ...before, ...after }).filter((key) => before[key] !== after[key]);
     return keys.map((key) => (name === "variables" ? `the variable ${key}` : `${flag} ${key}`));

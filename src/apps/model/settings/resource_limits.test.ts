@@ -37,7 +37,8 @@ test("a limit without a name skips the databases and the file's limits, and reac
     web: { image: "shop", "x-wherry-schedules": { tidy: "@daily tidy" } },
     migrate: { image: "postgres:17", command: "psql", restart: "no" },
     own: { image: "shop", mem_limit: "1g" },
-    ...{ mongo: { image: "mongo:8" }, inspected: { image: "custom" } },
+    mongo: { image: "mongo:8" },
+    inspected: { image: "custom" },
   };
   const { limits, notes } = await convert(services, { memory: { "*": "0.5g" } }, { inspected: "custom" });
   const limited = "512Mi/0 swaps";

@@ -143,7 +143,8 @@ export function mergeSettings(before: Settings | undefined, requested: SettingsC
   const normalised = (name: SettingName, value: SettingsChange[SettingName]) =>
     name === "updateOrder" && kind === "dockerfile" && isMap(value) ? withNamedWeb(value) : value;
   const mergedValue = (name: SettingName) => {
-    const [earlier, value] = [normalised(name, before?.[name]), normalised(name, change[name])];
+    const earlier = normalised(name, before?.[name]);
+    const value = normalised(name, change[name]);
     if (!isMap(value)) return value === undefined ? earlier : (value ?? undefined);
     const kept = isMap(earlier) ? earlier : {};
     const respelled = Object.keys(kept).filter((old) => hasEntry(name, value, old));

@@ -31,7 +31,9 @@ export const definitionIn = ({ definition, request }: ReleaseContent): AppDefini
 
 const definitionOfRequest = (request: LegacyRequest | undefined): AppDefinition | undefined =>
   request && {
-    ...{ files: request.files, paths: request.paths, buildsNamedImages: request.buildsNamedImages },
+    files: request.files,
+    paths: request.paths,
+    buildsNamedImages: request.buildsNamedImages,
     settings: settingsOf(request),
   };
 

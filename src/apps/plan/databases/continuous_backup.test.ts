@@ -40,7 +40,10 @@ test.each([
   await cluster.deploy(compose(fields));
   expect(await plan(cluster, compose(fields))).toMatchObject({ isOn: false, notes: [] });
   expect(await plan(cluster, compose(fields), "on")).toMatchObject({
-    ...{ isOn: true, args: [...own, ...archiveArgs], archived: ["db"], problems: [] },
+    isOn: true,
+    args: [...own, ...archiveArgs],
+    archived: ["db"],
+    problems: [],
     notes: [{ code: "ContinuousBackupOn", values: ["db"] }],
   });
 });
@@ -58,7 +61,8 @@ async function inspected(cluster: Cluster, version: AppVersion, command: string[
 }
 
 test.each([undefined, "release"] as const)("the arguments repeat the image's command (copy of %s)", async (copyOf) => {
-  const [cluster, version] = [new Cluster(), compose("", "acme/store:1")];
+  const cluster = new Cluster();
+  const version = compose("", "acme/store:1");
   const planWith = async (option: string, isEntrypoint?: boolean) =>
     plan(cluster, version, "on", {
       ...(await inspected(cluster, version, ["postgres", option], isEntrypoint)),
@@ -70,7 +74,8 @@ test.each([undefined, "release"] as const)("the arguments repeat the image's com
 });
 
 test("a database that got its arguments by its tag keeps them", async () => {
-  const [cluster, version] = [new Cluster(), compose("", "acme/postgres:17")];
+  const cluster = new Cluster();
+  const version = compose("", "acme/postgres:17");
   const definition = AppDefinition.parse({ files: [], settings: { continuousBackup: "on" } });
   await cluster.deploy(version, { ...(await cluster.bundle(version)), definition, hasResolvedImages: true });
   const { args } = await plan(cluster, version, "on", await inspected(cluster, version, ["postgres", "-N77"]));

@@ -109,7 +109,8 @@ function imageCommandOf({ next, live, wasOn }: Database): string[] | undefined {
 
 function obstacleOf({ objects }: ClusterSnapshot, database: Database): string | undefined {
   const { manifest, next, container } = database;
-  const [{ major = 0 }, postgresImage] = [descriptionOf(next), { command: imageCommandOf(database) }];
+  const { major = 0 } = descriptionOf(next);
+  const postgresImage = { command: imageCommandOf(database) };
   const command = serverCommandOf({ ...container, args: ownArgsOf(container) }, { engine: "postgres", postgresImage });
   if (command === undefined) return "its command or entrypoint does not start postgres";
   const given = containersOf(manifest.originalObject).find(({ name }) => name === next.name);

@@ -17,7 +17,8 @@ import {
 } from "../cluster.test_support.ts";
 import type { Plan } from "../facts/plan.ts";
 
-const [oldPath, newPath] = ["/var/lib/postgresql/data", "/var/lib/postgresql"];
+const oldPath = "/var/lib/postgresql/data";
+const newPath = "/var/lib/postgresql";
 
 function app(tag: string, volume = `data:${Number.parseInt(tag, 10) < 18 ? oldPath : newPath}`, fields = "", web = "") {
   const image = tag.includes("postgres") ? tag : `postgres:${tag}`;
@@ -60,7 +61,8 @@ test.each([
   ["postgres", vector("16-bookworm"), "postgres:16-bookworm"],
   ["postgres:16", vector("16-bookworm"), "postgres:16-bookworm"],
 ])("--with %s after %j gets %s", (flag, earlier, expected) => {
-  const [[key = "", version = ""], [image, distribution]] = [flag.split(":"), earlier.split(" ")];
+  const [key = "", version = ""] = flag.split(":");
+  const [image, distribution] = earlier.split(" ");
   const services = databasesOf({ [key]: version }).map(([service, one, name]) => [
     service,
     databaseService(name, one, version, { image, distribution }).image,

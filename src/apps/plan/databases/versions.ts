@@ -92,7 +92,8 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
   if (before === undefined || container === undefined || !isKind(manifest, "Deployment")) return undefined;
   const replaced = bundle.replacedImages?.[next.name];
   const version = replaced?.image === before.image ? replaced.postgres : undefined;
-  const [from, to] = [{ ...versionOf(before), ...version }, versionOf(next)];
+  const from = { ...versionOf(before), ...version };
+  const to = versionOf(next);
   const awaitsImage = to.major === undefined && awaitingInspection(bundle, manifest).includes(container);
   if (!(hasPostgresImage(before) || version) || !(hasPostgresImage(next) || awaitsImage)) return undefined;
   const live = findByKindAndName(observed.objects, "Deployment", before.namespace, before.workload);
@@ -113,7 +114,20 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
   const { namespace, name } = next;
   const idOf = (subject: string) => hazard("data", [name, subject], "", "").id;
   return {
-    ...{ observed, bundle, options, manifest, before, next, live, name, from, to, old, data, idOf, awaitsImage },
+    observed,
+    bundle,
+    options,
+    manifest,
+    before,
+    next,
+    live,
+    name,
+    from,
+    to,
+    old,
+    data,
+    idOf,
+    awaitsImage,
     isSameImage: before.image === next.image && oldImage?.content === newImage?.content,
     isRelease: bundle.copyOf === "release",
     isUp: replicaCountsOf(live?.object ?? {}).available > 0,
@@ -257,9 +271,17 @@ function laterMajor(database: Database, from: number, to: number): Outcome {
     replaces,
     inspected: name,
     upgrade: {
-      ...{ service: name, workload: manifest.name, from, to, directory: data.directory, oldPath: old.path },
+      service: name,
+      workload: manifest.name,
+      from,
+      to,
+      directory: data.directory,
+      oldPath: old.path,
       descriptions: [{ ...database.from, engine: "postgres" }, database.to],
-      ...{ oldClaim, deletesOldClaim: isOwn, storage: describeBacking(mount.backing), extensions },
+      oldClaim,
+      deletesOldClaim: isOwn,
+      storage: describeBacking(mount.backing),
+      extensions,
       newClaim: newClaim === undefined || exists(newClaim) ? undefined : newClaim,
     },
   };

@@ -34,7 +34,8 @@ export function withDescription(
   before: RecordedService | undefined,
 ): RecordedService {
   const container = containersOf(manifest.object).find(({ name }) => name === next.name) ?? { name: next.name };
-  const [given, last] = [infoOf(bundle, container)?.description, before?.description];
+  const given = infoOf(bundle, container)?.description;
+  const last = before?.description;
   const isSameImage = before?.image === next.image;
   const read = merged(
     next.description?.postgresImage,

@@ -49,9 +49,11 @@ export function withNamedTargets(
   const liveOf = ({ kind, namespace, name }: Manifest) =>
     findByKindAndName(objects, kind.kind, namespace, name)?.object;
   const workload = workloads.find((one) => selects(manifest.object, one.object));
-  const [live, liveWorkload] = [liveOf(manifest), workload && liveOf(workload)];
+  const live = liveOf(manifest);
+  const liveWorkload = workload && liveOf(workload);
   if (workload === undefined || live === undefined || liveWorkload === undefined) return manifest;
-  const [oldPort, newPort] = [namedPortOf(liveWorkload), namedPortOf(workload.object)];
+  const oldPort = namedPortOf(liveWorkload);
+  const newPort = namedPortOf(workload.object);
   if (oldPort === undefined || newPort === undefined) return manifest;
 
   const portField = isKind(manifest, "Service") ? "targetPort" : "port";

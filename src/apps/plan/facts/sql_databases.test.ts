@@ -2,7 +2,8 @@ import { expect, test } from "bun:test";
 import { Cluster } from "../cluster.test_support.ts";
 import { keepsDatabaseElsewhere } from "./sql_databases.ts";
 
-const [pg, unknown] = ["db: {image: postgres:17}", "db: {image: store}"];
+const pg = "db: {image: postgres:17}";
+const unknown = "db: {image: store}";
 const url = "postgresql://app:p@ss@db:5432/app";
 
 test.each([

@@ -67,7 +67,8 @@ const isSqlDatabase = ({ services }: AppContents, workload: AnyObject) =>
 function ownVariables({ objects, services }: AppContents, workload: AnyObject): [name: string, value: string][] {
   const shared = services.flatMap((one) => (one.workload === nameOf(workload) && one.fromEnvFiles) || []);
   return listAt(containersOf(workload)[0], "env").flatMap((variable): [string, string][] => {
-    const [name, reference] = [String(fieldOf(variable, "name")), fieldOf(variable, "valueFrom", "secretKeyRef")];
+    const name = String(fieldOf(variable, "name"));
+    const reference = fieldOf(variable, "valueFrom", "secretKeyRef");
     const secret = objects.find((one) => one.kind === "Secret" && nameOf(one) === fieldOf(reference, "name"));
     const stored = Buffer.from(String(fieldOf(secret, "data", String(fieldOf(reference, "key"))) ?? ""), "base64");
     return shared.includes(name) ? [] : [[name, String(fieldOf(variable, "value") ?? stored)]];

@@ -69,7 +69,8 @@ function versionHazards({ bundle, options, changes }: Comparison): Hazard[] {
   const isTemplate = templateFileOf(bundle.definition?.files) !== undefined;
   return changes.flatMap(({ before, next }) => {
     if (!before?.mounts.length) return [];
-    const [from, to] = [lookUpImage(before.image), lookUpImage(next.image)];
+    const from = lookUpImage(before.image);
+    const to = lookUpImage(next.image);
     // ../databases/versions.ts knows the version behind a tag such as "latest" only once it is resolved.
     const isCompared = [before, next].every((one) => descriptionOf(one).engine === "postgres");
     if (isCompared && from.series !== "latest" && to.series !== "latest") return [];

@@ -142,7 +142,8 @@ function isStillMounted(
 
 /** Whether the data has been moved to the new source of the mount: the old path has no files, and the new one has. */
 function hasMovedOnHost({ observed }: Comparison, old: RecordedMount, mount: RecordedMount | undefined): boolean {
-  const [from, to] = [old.backing, mount?.backing];
+  const from = old.backing;
+  const to = mount?.backing;
   if (from.type !== "hostPath" || to?.type !== "hostPath" || from.node !== to.node) return false;
   return observed.hostPathHasFiles?.get(from.path) === false && observed.hostPathHasFiles.get(to.path) === true;
 }

@@ -16,11 +16,9 @@ const app = (variables: string, value?: string, name = "app") => ({
   services: service(name, `volumes: ["data:/data"], environment: ${variables}`),
   environment: value === undefined ? {} : { PASSWORD: value },
 });
-const [asWholeValue, asPartOfValue, asPassThrough] = [
-  '{PASSWORD: "$PASSWORD"}',
-  '{URL: "pg://u:$PASSWORD@db"}',
-  "[PASSWORD]",
-];
+const asWholeValue = '{PASSWORD: "$PASSWORD"}';
+const asPartOfValue = '{URL: "pg://u:$PASSWORD@db"}';
+const asPassThrough = "[PASSWORD]";
 const withSecretKeys = (values: string) => ({
   manifests: [secret(values), workload("app", "envFrom: [{secretRef: {name: keys}}]")],
 });

@@ -51,8 +51,10 @@ export function emptiedValueHazards(comparison: Comparison): Hazard[] {
 
 function lostVariablesHazard(lost: readonly LostVariable[]): Hazard {
   const unique = (pick: (one: LostVariable) => string | readonly string[]) => [...new Set(lost.flatMap(pick))];
-  const [services, names] = [unique((one) => one.service), unique((one) => one.name)];
-  const [envFiles, list] = [unique((one) => one.envFiles ?? []).join(", "), names.join(", ")];
+  const services = unique((one) => one.service);
+  const names = unique((one) => one.name);
+  const envFiles = unique((one) => one.envFiles ?? []).join(", ");
+  const list = names.join(", ");
   const digest = bytesToHex(sha256(new TextEncoder().encode(list))).slice(0, 6);
   const subject = names.length > 3 ? `${names.length}-variables-${digest}` : names.join("+");
   const id = services.length === 1 ? [...services, subject] : [subject];

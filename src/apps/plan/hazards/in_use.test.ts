@@ -56,7 +56,8 @@ const ownService: ScenarioStep = (cluster) =>
     metadata: { name: "front" },
     spec: { selector: { "app.kubernetes.io/name": "web" } },
   });
-const [web, site] = [{ services: service("web") }, { services: service("site"), prunes: true }];
+const web = { services: service("web") };
+const site = { services: service("site"), prunes: true };
 const routeCases: HazardTestCase[] = [
   ["an Ingress", [web, ingressTo("web"), site], ["in-use:service:web"]],
   ["an Ingress with a Service of its own", [web, ownService, ingressTo("front"), site], ["in-use:service:web"]],

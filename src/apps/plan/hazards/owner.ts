@@ -116,7 +116,8 @@ function otherDeploymentHazard(comparison: Comparison, manifest: Manifest, live:
  * happen because projects can share a namespace.
  */
 function projectLabelHazard({ bundle }: Comparison, manifest: Manifest, live: LiveObject): Hazard | undefined {
-  const [manifestProject, liveProject] = [projectOf(manifest), projectOf(live)];
+  const manifestProject = projectOf(manifest);
+  const liveProject = projectOf(live);
   if (
     manifestProject === liveProject ||
     isKind(live, "Namespace") ||

@@ -301,7 +301,8 @@ function networkPolicyHazards(comparison: Comparison, deleted: readonly LiveObje
   const appliedOrDeletedKeys = new Set([...manifestsToApply, ...deleted].map(targetKey));
   const untouched = observed.objects.filter((one) => !appliedOrDeletedKeys.has(targetKey(one)));
   const policiesIn = (objects: readonly LiveObject[]) => objects.filter((one) => isKind(one, "NetworkPolicy"));
-  const [before, after] = [policiesIn(observed.objects), policiesIn([...manifestsToApply, ...untouched])];
+  const before = policiesIn(observed.objects);
+  const after = policiesIn([...manifestsToApply, ...untouched]);
   const findRestrictingPolicy = (policies: readonly LiveObject[], workload: LiveObject, direction: Direction) => {
     const selecting = policies.filter(
       ({ object }) => selects(object, workload.object) && isolatesDirection(object, direction),

@@ -28,7 +28,8 @@ export function unfinishedSetups({ bundle, changes, liveOf, observed }: Comparis
     );
     const backingOf = (service: RecordedService | undefined) =>
       service?.mounts.find(({ path }) => path === databaseSetupOf(pods[0]?.object)?.path)?.backing;
-    const [old, current] = [backingOf(before), backingOf(next)];
+    const old = backingOf(before);
+    const current = backingOf(next);
     const isServer = descriptionOf(next).isServer;
     if (!isServer || (claims.length === 0 && !(old && current && isSameBacking(old, current)))) return [];
     const app = { name: projectName, namespace: bundle.namespace };

@@ -19,8 +19,10 @@ const mounting = (mount: string, files: Record<string, string> = {}, node?: stri
   files,
   ...(node && { node }),
 });
-const [data, html] = ["./d:/d", "./d:/d:ro"];
-const [small, large] = [{ "d/a": "text" }, { "d/a": "tooLarge" }];
+const data = "./d:/d";
+const html = "./d:/d:ro";
+const small = { "d/a": "text" };
+const large = { "d/a": "tooLarge" };
 
 test.each<[string, AppVersion[], string]>([
   ["small files", [mounting(html, small)], "copy"],

@@ -6,7 +6,8 @@ const version = (options: string) => ({
   services: serviceWithVolumes("db", "data:/data"),
   volumes: `data: {driver_opts: {class: replicated, ${options}}}`,
 });
-const [on, off] = [version('failover: "true"'), version("")];
+const on = version('failover: "true"');
+const off = version("");
 const plain = { services: on.services };
 const withSetting = { ...plain, failover: true };
 const key = "wherry.io/failover-after";

@@ -25,7 +25,8 @@ export function driftOf(
   const live = new Map(workloads.map((workload) => [keyOf(workload.ref), workload]));
   const drift = changes.flatMap(({ object, action, fields }): Drift[] => {
     if (action === "orphan" || action === "delete") return [];
-    const [manifest, workload] = [byKey.get(keyOf(object)), live.get(keyOf(object))];
+    const manifest = byKey.get(keyOf(object));
+    const workload = live.get(keyOf(object));
     if (action === "create") {
       const expires = fieldOf(manifest?.object, "spec", "ttlSecondsAfterFinished") !== undefined;
       if (object.kind === "Job" && expires) return [];

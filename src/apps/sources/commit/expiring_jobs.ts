@@ -52,7 +52,8 @@ export async function checkExpiringJobs(
   workloads: readonly LiveWorkload[],
   nowMs: number,
 ): Promise<{ readonly awaited: AwaitedJob[]; readonly rollouts: Rollout[] }> {
-  const [awaited, rollouts]: [AwaitedJob[], Rollout[]] = [[], []];
+  const awaited: AwaitedJob[] = [];
+  const rollouts: Rollout[] = [];
   for (const job of jobs) {
     const { object, uid, missingSinceMs = nowMs } = job;
     const workload = workloads.find((one) => keyOf(one.ref) === keyOf(object));

@@ -23,7 +23,8 @@ export function nextInventory(
   recorded: readonly RecordedObject[],
 ): Inventory {
   const uidsOf = (objects: readonly RecordedObject[]) => new Map(objects.map((object) => [keyOf(object), object.uid]));
-  const [oldUids, newUids] = [uidsOf(before), uidsOf(recorded)];
+  const oldUids = uidsOf(before);
+  const newUids = uidsOf(recorded);
   return changes
     .filter(({ object, action }) => action !== "delete" || newUids.has(keyOf(object)))
     .map(({ object, action }) => {

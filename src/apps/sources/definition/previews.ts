@@ -100,12 +100,18 @@ export const previewUrl = (settings: PreviewSettings, name: string): string =>
 export function previewSummary(previews: PreviewSettings, stored: PreviewState | undefined): PreviewSummary {
   const { branches, domain, limit, ttlMs, allowEgress, variables } = previews;
   return {
-    ...{ branches, domain, limit, ttlMs, allowEgress },
+    branches,
+    domain,
+    limit,
+    ttlMs,
+    allowEgress,
     variables: Object.keys(variables).sort(),
     isCurrent: stored?.settingsId === previews.id,
     error: stored?.error,
     items: (stored?.branches ?? []).map(({ branch, name, state }) => ({
-      ...{ branch, name, state },
+      branch,
+      name,
+      state,
       url: state === "active" ? previewUrl(previews, name) : undefined,
     })),
   };

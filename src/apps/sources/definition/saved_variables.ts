@@ -37,7 +37,8 @@ export async function savedVariables(
     read.project ?? files.flatMap(({ text = "" }) => /^name:\s*["']?([\w-]+)/m.exec(text)?.[1] ?? [])[0] ?? source.name;
   const id = { type: "compose", name, namespace: source.namespace ?? (await findProjectNamespace(api, name)) } as const;
   if ((await readRecord(api, id))?.owner.type !== "user") return {};
-  const [settings, definition] = [await readSettings(api, id), await readDefinition(api, id)];
+  const settings = await readSettings(api, id);
+  const definition = await readDefinition(api, id);
   const inRepository = dotEnvIn(files);
   const isUsed = (variable: string) =>
     read.readsDotEnv || read.problem || read.variables.some((one) => one.name === variable);

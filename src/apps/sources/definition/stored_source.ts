@@ -123,10 +123,8 @@ export function parseStoredSource({ metadata, type, data = {} }: Observed<Secret
     rebuildId: data.rebuild ?? "",
     readBuilds: () => decodeValue(StoredBuilds, data.builds) ?? { images: [] },
     hasValidSignature(key) {
-      const [actual, expected] = [
-        Buffer.from(data.signature ?? "", "base64"),
-        signatureOf(key, name, data.definition ?? ""),
-      ];
+      const actual = Buffer.from(data.signature ?? "", "base64");
+      const expected = signatureOf(key, name, data.definition ?? "");
       return actual.length === expected.length && timingSafeEqual(actual, expected);
     },
   };

@@ -2,7 +2,8 @@ import type { Git } from "./git.ts";
 
 /** Limits the number of concurrent git processes, across all repositories and requests on this server. */
 export function withGitConcurrencyLimit(git: Git): Git {
-  const [withLookupSlot, withFetchSlot] = [semaphore(8), semaphore(2)];
+  const withLookupSlot = semaphore(8);
+  const withFetchSlot = semaphore(2);
   return {
     resolve: (...args) => withLookupSlot(() => git.resolve(...args)),
     branches: (...args) => withLookupSlot(() => git.branches(...args)),

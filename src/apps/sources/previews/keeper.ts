@@ -87,7 +87,8 @@ export class PreviewKeeper {
     const nextPolls = new Map([...this.#nextPolls].filter(([uid]) => parents.some((one) => one.uid === uid)));
     this.#nextPolls = nextPolls;
     for (const parent of parents) {
-      const [next, inputs] = [nextPolls.get(parent.uid), inputsOf(parent)];
+      const next = nextPolls.get(parent.uid);
+      const inputs = inputsOf(parent);
       if (parent.previews === undefined || (next?.inputs === inputs && next.atMs > clock.monotonicMs())) continue;
       const waitMs = await this.#poll(parent, parent.previews, signal);
       nextPolls.set(parent.uid, { inputs, atMs: clock.monotonicMs() + waitMs });
@@ -153,7 +154,11 @@ export class PreviewKeeper {
     const live = namespaces.flatMap(({ metadata }) => (metadata.deletionTimestamp === undefined ? metadata.name : []));
     const lost = sources.filter(({ name, definition }) => definition.previewOf && !live.includes(name));
     return planPreviews({
-      ...{ source: parent.name, ref: spec.ref, settings, remote, nowMs: this.#context.clock.now() },
+      source: parent.name,
+      ref: spec.ref,
+      settings,
+      remote,
+      nowMs: this.#context.clock.now(),
       before: parent.previewState?.branches ?? [],
       takenNames: new Set([...sources.map(({ name }) => name), ...namespaces.map(({ metadata }) => metadata.name)]),
       lostNames: new Set(lost.map(({ name }) => name)),

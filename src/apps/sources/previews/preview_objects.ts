@@ -65,7 +65,12 @@ export function definitionOf({ parent, settings, name, branch }: Preview, signin
     user: { name: userOf(name), groups: ["system:authenticated"] },
     spec: {
       ...Object.fromEntries(inherited),
-      ...{ url, path, profiles, intervalSeconds, buildsNamedImages, setsPortVariable },
+      url,
+      path,
+      profiles,
+      intervalSeconds,
+      buildsNamedImages,
+      setsPortVariable,
       ref: refOfBranch(branch),
       prune: true,
       autoRollback: false,

@@ -127,7 +127,8 @@ export async function applyCommit(
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
   const policy = { ...sourcePolicyOf(definition.spec), skipRehearsal };
   const watch: App["watch"] = (apply) => {
-    const [changed, { variables }] = [watchedObjects([], previewResult.changes), state.valuesToMask(source)];
+    const changed = watchedObjects([], previewResult.changes);
+    const { variables } = state.valuesToMask(source);
     state.crashes = new CrashCount();
     state.earlyReport = new EarlyReport(clock.now(), { changed, variables, timeoutMs: unattendedTimeoutMs });
     return state.earlyReport.during({ ...attempt, report }, bundle.manifests.map(refOf), apply);

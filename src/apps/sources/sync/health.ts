@@ -42,7 +42,10 @@ export async function checkWorkloads(
   const attempt = user === undefined ? poll : createAttemptContext(state.context, { user }, poll.signal);
   let trial = unfinished === undefined ? state.status.trial : undefined;
   const judgement = await advanceTrial(attempt, {
-    ...{ id, trial, objects: appliedObjects(state.status), timeoutMs: unattendedTimeoutMs },
+    id,
+    trial,
+    objects: appliedObjects(state.status),
+    timeoutMs: unattendedTimeoutMs,
     appliedAtMs: applied === undefined ? 0 : Date.parse(applied.at),
     crashes: state.crashes,
     findMoreIssues: (workloads) => findJobIssues(state, attempt, workloads),
@@ -111,7 +114,10 @@ async function rollBack(
   if (applied === undefined || id === undefined) return;
   const secrets = await readValuesToMask(state, source, attempt);
   const outcome = await rollBackTrial(attempt, {
-    ...{ id, trial, owner: { type: "source", name }, options: state.previewOptions(source) },
+    id,
+    trial,
+    owner: { type: "source", name },
+    options: state.previewOptions(source),
     origin: { via: "git", user: definition.user.name, source: name },
     belongsToTrial: (release) => release.source === name,
   });

@@ -106,7 +106,9 @@ export class LoadJob {
     const unbuiltCommit = await openCommit.convert();
     this.#state.addGeneratedValues(unbuiltCommit.bundle.generated);
     if (!unbuiltCommit.hasUnbuiltImages) return unbuiltCommit;
-    const [state, { source }, { bundle, commit }] = [this.#state, this, unbuiltCommit];
+    const state = this.#state;
+    const { source } = this;
+    const { bundle, commit } = unbuiltCommit;
     const isApplied = state.isApplied(source, commit.id);
     const isBuildable = () =>
       requireBuildable(state, source, attempt, bundle).then(

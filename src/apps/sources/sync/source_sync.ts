@@ -98,7 +98,8 @@ export class SourceSync {
     if (this.#hasPollFailed && !this.#isRefused) return;
     const attempt = createAttemptContext(this.#state.context, source.definition, signal);
     await this.#runAndStoreStatus(source, signal, async () => {
-      const [wasProgressing, wasSettled] = [this.isProgressing, this.#isSettled];
+      const wasProgressing = this.isProgressing;
+      const wasSettled = this.#isSettled;
       const workloads = await checkWorkloads(this.#state, source, attempt);
       // Check for drift when the workloads become healthy or stop rolling out. They may look healthy only because a
       // user has stopped or reverted them by hand, in which case they no longer match the commit.

@@ -17,7 +17,8 @@ import { formatError } from "../../errors.ts";
 import { httpConnection } from "../http_connection.ts";
 
 const pki = realPki(realClock, realRandom);
-const [ca, otherCa] = [await pki.createCa("ca", 30), await pki.createCa("other", 30)];
+const ca = await pki.createCa("ca", 30);
+const otherCa = await pki.createCa("other", 30);
 
 async function listen(server: Server): Promise<string> {
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -66,10 +67,8 @@ const closedServer = createServer();
 const closedUrl = await listen(closedServer);
 const plainHttpUrl = await tcpServer((socket) => socket.end("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"));
 const resettingUrl = await tcpServer((socket) => socket.destroy());
-const [expiredCertUrl, webPageUrl] = [
-  await httpsServer("", 5),
-  await httpsServer("<!DOCTYPE html><title>Shop</title>"),
-];
+const expiredCertUrl = await httpsServer("", 5);
+const webPageUrl = await httpsServer("<!DOCTYPE html><title>Shop</title>");
 await once(closedServer.close(), "close");
 console.log(
   JSON.stringify({

@@ -12,7 +12,8 @@ const files = {
 };
 
 async function setAlerts(args: string, stored?: string, problem?: string) {
-  let [written, asked] = ["", ""];
+  let written = "";
+  let asked = "";
   const result = await wherry(["alerts", "set", ...args.split(" ").filter(Boolean)], {
     files,
     respond: ({ method, path, body }) => {

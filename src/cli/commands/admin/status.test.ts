@@ -180,7 +180,8 @@ describe("status with a volume", () => {
   });
 
   test("shows a failed volume backup with the age of the last good backup", async () => {
-    const [lastGood, last] = ["2026-11-22T03:00:00Z", "2026-11-23T03:00:00Z"];
+    const lastGood = "2026-11-22T03:00:00Z";
+    const last = "2026-11-23T03:00:00Z";
     const status = {
       version: 1,
       lastGood: { time: lastGood, to: "/b", backup: "x.age", bytes: 1 },

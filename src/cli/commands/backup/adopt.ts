@@ -22,7 +22,8 @@ export function define(cli: Cli) {
     )
     .action(async (fileArguments) => {
       const { api } = await cli.session();
-      const [client, nowMs] = [clientOf(api), cli.env.clock.now()];
+      const client = clientOf(api);
+      const nowMs = cli.env.clock.now();
       const schedule = await findSchedule(api);
       const resume = async () => {
         const resumed = await resumeDestinations(client, nowMs);

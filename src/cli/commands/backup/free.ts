@@ -28,7 +28,8 @@ import { printable } from "../../output/table.ts";
 import { askForConfirmation } from "../../volumes/replica_prompts.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
-const [leaveLimitMs, baseLimitMinutes] = [60_000, 15];
+const leaveLimitMs = 60_000;
+const baseLimitMinutes = 15;
 
 export function define(cli: Cli) {
   return new Command()

@@ -118,7 +118,8 @@ const fullSchedule: BackupSchedule = {
   encryption: { recipients: ["age1one"] },
   s3: { endpoint: "https://store.test", region: "eu-west-1", accessKeyId: "key", secretAccessKey: "s", caPem: "CA" },
 };
-const [retention, volumes] = [fullSchedule.retention, fullSchedule.volumes || {}];
+const retention = fullSchedule.retention;
+const volumes = fullSchedule.volumes || {};
 
 test.each<[string, object]>([
   ["@hourly", { schedule: "@hourly" }],

@@ -36,7 +36,8 @@ export function define(cli: Cli) {
     .option("-L, --follow-link", "Follow the source if it is a symbolic link; works only on the pod's node")
     .addHelpText("after", "\nExample:\n  wherry compose cp db:/tmp/dump.sql .")
     .action(async (source, destination, flags) => {
-      const [from, to] = [parseLocation(cli, source), parseLocation(cli, destination)];
+      const from = parseLocation(cli, source);
+      const to = parseLocation(cli, destination);
       const service = from.service ?? to.service;
       if (from.service && to.service) throw new Error("copying between services is not supported");
       if (service === undefined) throw new Error("unknown copy direction: write one of the paths as SERVICE:PATH");

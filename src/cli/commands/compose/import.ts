@@ -53,7 +53,8 @@ export function define(cli: Cli) {
     .action(async (projectArgument, flags) => {
       if (projectArgument !== undefined && (flags.projectName ?? projectArgument) !== projectArgument)
         throw new UsageError("name the project only once");
-      const [dataDir, nodeName] = [await cli.env.runningNodeDataDir(), await localNodeName(cli)];
+      const dataDir = await cli.env.runningNodeDataDir();
+      const nodeName = await localNodeName(cli);
       if (dataDir === undefined || nodeName === undefined)
         throw new Error(
           "no node runs on this host. Run the command as root on the host of the project, after installing Wherry there",

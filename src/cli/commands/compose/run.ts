@@ -124,7 +124,11 @@ export async function runOneOff(
   if (serviceFlags.ports?.some(({ published }) => !published))
     throw new UsageError("--publish needs the port on the node too, as in 8080:80, because Wherry does not choose one");
   const { workload, policy, ...placement } = await prepareRun(target.job?.deployer ?? cli, target, project, {
-    ...{ service, build: flags.build, pull: flags.pull, quietPull: flags.quietPull, allow: flags.allow },
+    service,
+    build: flags.build,
+    pull: flags.pull,
+    quietPull: flags.quietPull,
+    allow: flags.allow,
     builder: flags.builder,
     quietBuild: flags.quietBuild,
     startsDependencies: flags.deps !== false,
@@ -140,7 +144,11 @@ export async function runOneOff(
   const stdin = flags.interactive !== false;
   const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
   const overrides = {
-    ...{ name, variables, ...placement, command: args, workdir: flags.workdir },
+    name,
+    variables,
+    ...placement,
+    command: args,
+    workdir: flags.workdir,
     entrypoint: serviceFlags.entrypoint ?? undefined,
     hasNoEntrypoint: spec.entrypoint?.join("") === "",
     labels: Object.fromEntries(Object.entries(serviceFlags.labels ?? {}).map(([key, value]) => [key, value ?? ""])),

@@ -236,7 +236,8 @@ export function define(cli: Cli) {
     const startAttached: typeof start = (apply) =>
       runAttached(cli, target, attachOptions, (interrupt) => start(apply, interrupt));
     await deployServices(cli, deployment, {
-      ...{ ...options, build: hasImageWork ? build : undefined },
+      ...options,
+      build: hasImageWork ? build : undefined,
       attach: flags.detach || flags.wait ? start : startAttached,
       mustRecreate: ({ name }: Manifest) => workloadsToRecreate.has(name),
     });
@@ -244,7 +245,8 @@ export function define(cli: Cli) {
     if (!flags.wait) return;
     await awaitWorkloads(cli, target, workloadNames, { state: "healthy", timeoutMs, needsDomains: true });
     // The release is listed as deployed once a step of its trial has seen it serve. The leader's is a few seconds away.
-    const [context, timing] = [await deployContext(cli), { appliedAtMs: cli.env.clock.now(), timeoutMs }];
+    const context = await deployContext(cli);
+    const timing = { appliedAtMs: cli.env.clock.now(), timeoutMs };
     const id = { type: "compose", name: target.name, namespace: target.namespace } as const;
     await advanceCurrentTrial(context, id, timing).catch(ignoreForbiddenOrNotFound);
   });

@@ -85,16 +85,14 @@ export function define(cli: Cli) {
       rejectEmptyNamespace(cli.flags);
       const fork = await create(cli, {
         ...(await findOriginal((await cli.session()).api, app, cli.flags.namespace)),
-        ...{
-          name,
-          purpose: "fork",
-          hosts,
-          tls,
-          allowEgress,
-          ttlMs,
-          isPublic: flags.public,
-          ignoresMemory: flags.ignoreMemory,
-        },
+        name,
+        purpose: "fork",
+        hosts,
+        tls,
+        allowEgress,
+        ttlMs,
+        isPublic: flags.public,
+        ignoresMemory: flags.ignoreMemory,
         data: at === undefined ? (flags.kept ? "kept" : data ? "new-backup" : "none") : { at: rfc3339(at) },
       });
       for (const warning of fork.warnings) await showNotices(cli, noteOf`ForkNote: ${printable(warning)}`);

@@ -354,12 +354,10 @@ async function composeBuild(service: object, response: Response | undefined, ...
     ]).commandRunner,
     hostInspector: { inspect: rejectUnexpectedCall, run },
     localFiles: {
-      ...{
-        write: rejectUnexpectedCall,
-        link: rejectUnexpectedCall,
-        removeLink: rejectUnexpectedCall,
-        makeDirectory: rejectUnexpectedCall,
-      },
+      write: rejectUnexpectedCall,
+      link: rejectUnexpectedCall,
+      removeLink: rejectUnexpectedCall,
+      makeDirectory: rejectUnexpectedCall,
       kindOf: async () => "directory",
       async *walk() {},
     },

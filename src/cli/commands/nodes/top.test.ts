@@ -29,11 +29,9 @@ const top = async (...args: string[]) =>
 
 describe("top", () => {
   test("sums the containers of each pod, and sorts by name or by --sort-by", async () => {
-    const [header, db, web] = [
-      "NAME   CPU(cores)   MEMORY(bytes)",
-      "db     5m           1024Mi",
-      "web    2002m        12Mi",
-    ];
+    const header = "NAME   CPU(cores)   MEMORY(bytes)";
+    const db = "db     5m           1024Mi";
+    const web = "web    2002m        12Mi";
     expect(await top("pods")).toEqual([header, db, web, ""]);
     expect(await top("pod", "--sort-by=cpu")).toEqual([header, web, db, ""]);
   });

@@ -79,7 +79,10 @@ export function define(cli: Cli) {
       // --prune works only with plain manifests. If `manifestOnlyFlag` is set, a Compose file is rejected.
       const manifestOnlyFlag = flags.prune ? "--prune" : undefined;
       const { manifests, errors: manifestErrors } = await readManifestsAndErrors(cli, {
-        ...{ filename, recursive, isOffline, selector: flags.selector },
+        filename,
+        recursive,
+        isOffline,
+        selector: flags.selector,
         compose: { profiles: profile, manifestOnlyFlag, isOffline, onPlanned, onConverted },
       });
       const composeFlags = { "--build": flags.build, "--profile": profile.length > 0, "--allow": flags.allow };

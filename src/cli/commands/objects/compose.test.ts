@@ -162,7 +162,8 @@ test("commands fail if COMPOSE_PROJECT_NAME differs from the name under which th
   const filesWithEnv = { ...files, "/home/me/.env": "COMPOSE_PROJECT_NAME=fromenv" };
   const projectOf = ({ stored }: ReturnType<typeof fakeApiServer>) =>
     JSON.stringify(stored.get("/apis/apps/v1/namespaces/default/deployments/db")).match(/project":"(\w+)"/)?.[1];
-  const [emptyCluster, clusterWithProject] = [fakeApiServer(), fakeApiServer()];
+  const emptyCluster = fakeApiServer();
+  const clusterWithProject = fakeApiServer();
   await wherry(["apply", "-f", "compose.yaml"], { files: filesWithEnv, respond: emptyCluster.respond });
   expect(projectOf(emptyCluster)).toBe("fromenv");
   await wherry(["apply", "-f", "compose.yaml"], { files, respond: clusterWithProject.respond });

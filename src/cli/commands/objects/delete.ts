@@ -91,7 +91,10 @@ export function define(cli: Cli) {
           );
         const { deleteProject } = await import("../../compose/delete.ts");
         projectExisted = await deleteProject(cli, project, {
-          ...{ volumes: flags.volumes, allow: flags.allow, isDryRun: dryRun !== "none", timeoutMs: flags.timeout },
+          volumes: flags.volumes,
+          allow: flags.allow,
+          isDryRun: dryRun !== "none",
+          timeoutMs: flags.timeout,
           graceSeconds: graceSeconds < 0 ? undefined : graceSeconds,
           printDeleted: async ({ apiVersion, kind: kindName, namespace, name }) => {
             const kind = cli.kinds.byKind(apiVersion, kindName);

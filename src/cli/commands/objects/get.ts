@@ -211,7 +211,8 @@ async function fetchTable(cli: Cli, { api }: Session, request: GetRequest, flags
 function sortedBy<T>(items: readonly T[], path: string, objectOf: (item: T) => unknown): T[] {
   const key = (item: T) => jsonPathValues(path, objectOf(item))[0];
   return [...items].sort((a, b) => {
-    const [left, right] = [key(a), key(b)];
+    const left = key(a);
+    const right = key(b);
     return compareScalars(left, right) ?? compareScalars(String(left ?? ""), String(right ?? "")) ?? 0;
   });
 }

@@ -185,7 +185,8 @@ test.each(["apply", "diff"])("%s warns about --force-conflicts without --server-
       input: yaml(configMap("kept")),
       respond: fakeApiServer(staleObjects).respond,
     });
-  const [plain, forced] = [await run(), await run("--force-conflicts")];
+  const plain = await run();
+  const forced = await run("--force-conflicts");
   expect(plain.requests).not.toEqual([]);
   expect([forced.code, forced.out, forced.requests]).toEqual([plain.code, plain.out, plain.requests]);
   expect(forced.err).toContain("--force-conflicts has no effect without --server-side");
@@ -197,7 +198,8 @@ test.each(["--build", "--profile=debug", "--allow=x"])(
   async (flag) => {
     const run = (input: string, ...flags: string[]) =>
       wherry(["apply", "-f", "-", ...flags], { input, respond: fakeApiServer(staleObjects).respond });
-    const [plain, flagged] = [await run(yaml(configMap("kept"))), await run(yaml(configMap("kept")), flag)];
+    const plain = await run(yaml(configMap("kept")));
+    const flagged = await run(yaml(configMap("kept")), flag);
     expect([flagged.code, flagged.out, flagged.requests]).toEqual([0, plain.out, plain.requests]);
     expect(flagged.err).toContain(`${flag.split("=")[0]} has no effect without a Compose file`);
     const compose = await run("services:\n  web: {image: nginx}\n", flag, "--dry-run=client", "-o", "yaml");

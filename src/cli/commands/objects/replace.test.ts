@@ -89,7 +89,8 @@ describe("diff", () => {
 
   test("shows which Secret values differ, without showing the values", async () => {
     const secret = (data: object) => ({ apiVersion: "v1", kind: "Secret", metadata: { name: "key" }, data });
-    const [before, after] = [secret({ a: "b25l", b: "dHdv" }), secret({ a: "c2l4", b: "dHdv", c: "dGVu" })];
+    const before = secret({ a: "b25l", b: "dHdv" });
+    const after = secret({ a: "c2l4", b: "dHdv", c: "dGVu" });
     await run({ respond: ({ method }) => (method === "GET" ? before : after), input: JSON.stringify(after) });
     const { live, merged } = diffToolCalls.at(-1) ?? {};
     expect(live?.get("v1.Secret.default.key")).toMatch(/a: .\*\*\* \(before\).\n {2}b: .\*\*\*.\nkind/);

@@ -37,7 +37,8 @@ export function define(cli: Cli) {
     .action(async (source, destination, flags) => {
       if (source === undefined || destination === undefined)
         throw new UsageError("source and destination are required");
-      const [from, to] = [parseLocation(cli, source), parseLocation(cli, destination)];
+      const from = parseLocation(cli, source);
+      const to = parseLocation(cli, destination);
       if (from.path === "" || to.path === "") throw new UsageError("filepath can not be empty");
       if (from.pod === undefined && to.pod === undefined)
         throw new UsageError("one of src or dest must be a remote file specification");

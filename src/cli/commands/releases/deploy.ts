@@ -80,7 +80,9 @@ export function define(cli: Cli) {
       // A job's checkout is named after its repository, which need not be the app's name.
       const { name = cli.env.environment.WHERRY_ACCESS ? (await cli.session()).onlyApp : undefined, allow } = flags;
       const request: DeployRequest = {
-        ...{ directory, name, allow },
+        directory,
+        name,
+        allow,
         files: flags.file?.map((file) => posix.relative(directory, absolutePath(directory, file)) || "."),
         change: await settingsChangeOf(cli, flags),
         hasEnvFile: "envFile" in flags,

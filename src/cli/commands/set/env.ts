@@ -99,7 +99,8 @@ function parseVariables(args: readonly string[]): { toSet: Variable[]; toRemove:
   const toRemove = new Set<string>();
   for (const arg of args) {
     const equals = arg.indexOf("=");
-    const [name, value] = [arg.slice(0, equals), arg.slice(equals + 1)];
+    const name = arg.slice(0, equals);
+    const value = arg.slice(equals + 1);
     if (equals > 0 && !/^[-._a-zA-Z][-._a-zA-Z0-9]*$/.test(name))
       throw new UsageError(
         `"${name}" is not a valid key name: it may contain only letters, digits, '_', '-' and '.', and must not start with a digit`,

@@ -22,7 +22,8 @@ export function define(cli: Cli) {
     .addOption(dryRunOption)
     .addHelpText("after", "\nExample:\n  wherry set resources deployment/web --limits=memory=256Mi")
     .action(async (args, flags) => {
-      const [limits, requests] = [parseAmounts(flags.limits), parseAmounts(flags.requests)];
+      const limits = parseAmounts(flags.limits);
+      const requests = parseAmounts(flags.requests);
       if (limits === undefined && requests === undefined)
         throw new UsageError("you must specify an update to requests or limits (in the form of --requests/--limits)");
       await patchEach(cli, args, "set resources", flags, "kubectl-set", (object, kind) => {

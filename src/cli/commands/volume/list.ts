@@ -23,7 +23,8 @@ export function define(cli: Cli) {
         const trashListing = await listDeletions(cluster, { withSizes: true });
         const isChosen = (each: { readonly namespace: string }) =>
           namespace === undefined || each.namespace === namespace;
-        const [deletions, files] = [trashListing.deletions.filter(isChosen), trashListing.savedFiles.filter(isChosen)];
+        const deletions = trashListing.deletions.filter(isChosen);
+        const files = trashListing.savedFiles.filter(isChosen);
         await warnAboutUnreachableNodes(cli, trashListing);
         if (output === "json") return cli.print(trashJson({ ...trashListing, deletions }, files));
         if (deletions.length + files.length === 0) return cli.warn(`Nothing found in the trash${namespaceHint}.`);

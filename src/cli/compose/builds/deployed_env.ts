@@ -42,7 +42,8 @@ export async function withDeployedEnv(
   // Where the deployer's value differs from the app's. A job's is used, and a colleague's is not.
   const differing: string[] = [];
   const replace = async (path: string, directory: string, { format, isOptional }: PrivateFile) => {
-    const [text, stored] = [await projectFiles(cli).readText(path), storedFile(deployed, directory, path)];
+    const text = await projectFiles(cli).readText(path);
+    const stored = storedFile(deployed, directory, path);
     if (stored === undefined && (isJob || !isOptional)) return;
     const storedText = new TextDecoder().decode(stored);
     if (format === "secret") {
@@ -52,7 +53,8 @@ export async function withDeployedEnv(
     }
     // The stored file is resolved here, so that it cannot read the deployer's shell.
     const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
-    const [theirs, mine] = [parse(storedText, path, kept), parse(text ?? "", path, own)];
+    const theirs = parse(storedText, path, kept);
+    const mine = parse(text ?? "", path, own);
     const lines = Object.entries(theirs)
       .filter(([variable]) => !(isJob && variable in mine) && !/^COMPOSE_(FILE|ENV_FILES)$/.test(variable))
       .map(([variable, value]) => `${variable}=${format === "raw" ? rawValue(value) : quotedValue(value)}\n`);

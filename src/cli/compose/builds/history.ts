@@ -98,7 +98,9 @@ export function recordBuilds(
     const added = services
       .filter((one) => (images[one.service] ?? currentImage(history, one)) !== undefined)
       .map(({ service, image: tag }) => ({
-        ...{ service, tag, built: images[service] },
+        service,
+        tag,
+        built: images[service],
         replaces: history.deployedImage(service) ?? "",
       }));
     const keyOf = ({ service, tag, built }: Entry) => `${service} ${tag} ${built?.image}`;

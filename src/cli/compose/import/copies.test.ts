@@ -6,7 +6,8 @@ import { planCopies } from "./copies.ts";
 
 const files = { readText: async () => undefined };
 const directories = { read: async () => ({ kind: "directory", files: [] }) as const, nodeName: async () => "boat" };
-const [firstVolumeId, secondVolumeId] = ["a".repeat(64), "b".repeat(64)];
+const firstVolumeId = "a".repeat(64);
+const secondVolumeId = "b".repeat(64);
 
 /**
  * Plans the volume copies for the Compose file `text`. Each of `containerLines` describes an existing container and its

@@ -43,7 +43,10 @@ export async function performImport(
     version: 1,
     phase: "copying",
     containers: containers.map(({ id, name, restart, isRunning, startedAt }) => ({
-      ...{ id, name, isRunning, startedAt },
+      id,
+      name,
+      isRunning,
+      startedAt,
       // If an earlier import set the restart policy to "no", keep the original policy from that import's record.
       restart:
         (restart === "no" && options.previousRecord?.containers.find((candidate) => candidate.id === id)?.restart) ||

@@ -83,7 +83,8 @@ export async function createVolumes(
       created.push({ plannedCopy, directory: location.path });
       continue;
     }
-    const [id, project] = [nameSuffix(random, 12), objectName(name)];
+    const id = nameSuffix(random, 12);
+    const project = objectName(name);
     const dockerVolume = `wherry_${namespace}_${project}_${to.workload}_${id}`;
     const clusterUid = new TextDecoder().decode(await disk.readFile(`${dataDir}/cluster-uid`)).trim();
     await runProgram(

@@ -95,10 +95,8 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
   const annotations = fieldOf(metadata, "annotations");
   const { initContainers: _sidecars, ...spec } = template.spec;
   const normalizeCapability = (name: string) => name.toUpperCase().replace(/^CAP_/, "");
-  const [addedCapabilities, droppedCapabilities] = [
-    overrides.capAdd.map(normalizeCapability),
-    overrides.capDrop.map(normalizeCapability),
-  ];
+  const addedCapabilities = overrides.capAdd.map(normalizeCapability);
+  const droppedCapabilities = overrides.capDrop.map(normalizeCapability);
   return {
     apiVersion: "v1",
     kind: "Pod",
@@ -137,7 +135,9 @@ export function oneOffPod(workload: AnyObject, service: string, overrides: Overr
             })),
           ],
           ports: overrides.ports.map(({ target, published, host_ip: hostIP, protocol }) => ({
-            ...{ containerPort: target, hostPort: published, hostIP },
+            containerPort: target,
+            hostPort: published,
+            hostIP,
             protocol: protocol.toUpperCase(),
           })),
           volumeMounts,

@@ -21,7 +21,10 @@ export interface OneOffPod extends Target {
 /** Thrown if the container could not be started. */
 export class StartError extends Error {}
 
-const [pollMs, attachErrorWaitMs, transientErrorTimeoutMs, startTimeoutMs] = [150, 2000, 30_000, 30 * 60_000];
+const pollMs = 150;
+const attachErrorWaitMs = 2000;
+const transientErrorTimeoutMs = 30_000;
+const startTimeoutMs = 30 * 60_000;
 const statusChannel = 3;
 
 /**
@@ -107,7 +110,8 @@ async function tryAttach(cli: Cli, { namespace, name, container }: OneOffPod, op
     });
   if (connection === undefined) return undefined;
   const messages = connection.messages[Symbol.asyncIterator]();
-  const [firstRead, stopTimer] = [messages.next(), new AbortController()];
+  const firstRead = messages.next();
+  const stopTimer = new AbortController();
   const firstMessage = await Promise.race([firstRead, sleep(cli.env.clock, attachErrorWaitMs, stopTimer.signal)]);
   stopTimer.abort();
   if (firstMessage !== undefined && (firstMessage.done || firstMessage.value[0] === statusChannel))

@@ -29,7 +29,11 @@ export interface PastTextOptions {
   readonly command: (verb: string, ...flags: string[]) => string;
 }
 
-const [maxSteps, maxPaths, maxNewLines, maxOtherIncidents, maxLineLength] = [12, 5, 5, 20, 300];
+const maxSteps = 12;
+const maxPaths = 5;
+const maxNewLines = 5;
+const maxOtherIncidents = 20;
+const maxLineLength = 300;
 const row = (count: number, text: string) =>
   `${String(count).padStart(9)}  ${text.length > maxLineLength ? `${text.slice(0, maxLineLength)}...` : text}`;
 const pathText = ({ method, host, path }: RequestGroup) => `${method} ${host}${path}`;
@@ -105,7 +109,8 @@ function troubleLines(trouble: ExplainedTrouble, options: PastTextOptions): stri
   const sumOf = (paths: typeof failedPaths) => paths.reduce((sum, { count }) => sum + count, 0);
   // A search returns only the most frequent paths.
   const logged = Math.max(sumOf(failedPaths), failedPaths.length >= maxRequestGroups ? trouble.failures : 0);
-  const [otherFailures, unlisted] = [logged - sumOf(failedPaths.slice(0, maxPaths)), trouble.failures - logged];
+  const otherFailures = logged - sumOf(failedPaths.slice(0, maxPaths));
+  const unlisted = trouble.failures - logged;
   const stepLines = ({ atMs, ...step }: Step) => {
     const start = `    ${near(atMs, startMs)}  `;
     return wrapText(incidentText(step), width, " ".repeat(start.length), start);

@@ -23,12 +23,14 @@ export async function tellPast(
   command: PastTextOptions["command"],
 ) {
   const { clock, terminal } = cli.env;
-  const [nowMs, isAsked] = [clock.now(), (sinceMs ?? untilMs) !== undefined];
+  const nowMs = clock.now();
+  const isAsked = (sinceMs ?? untilMs) !== undefined;
   const endMs = Math.min(untilMs ?? nowMs, nowMs);
   const within = { startMs: Math.max(sinceMs ?? endMs - dayMs, nowMs - incidentDays * dayMs), endMs };
   const reader = new PastReader(cli, subject, isOneService);
   const past = await reader.read(within, isAsked);
-  const [width, timeZone] = [textWidth(terminal), clock.timeZone ?? "UTC"];
+  const width = textWidth(terminal);
+  const timeZone = clock.timeZone ?? "UTC";
   return {
     past,
     story: pastSections(past, { nowMs, width, timeZone, isAsked, command }),

@@ -80,7 +80,8 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
   const failing = diagnosed.filter(({ diagnosis }) => diagnosis.causes.length > 0 && diagnosis.health !== "stopped");
   // These are about a release or a domain, and so are the cause of no service.
   const findings = state.findings.filter(({ id }) => !/^(App(Down|Degraded)|JobFailed|Source.*)$/.test(id));
-  const [nowMs, width] = [cli.env.clock.now(), textWidth(cli.env.terminal)];
+  const nowMs = cli.env.clock.now();
+  const width = textWidth(cli.env.terminal);
   const { service } = selection;
   const { past, story } = await tellPast(cli, state, service !== undefined, options, (verb, ...flags) =>
     service ? serviceCommand(verb, id, service.name, ...flags) : appCommand(verb, id, ...flags),

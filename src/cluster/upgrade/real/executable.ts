@@ -76,7 +76,8 @@ export async function unpack(archive: string, path: string): Promise<void> {
   }
   await chmod(path, 0o755);
   await syncPath(path);
-  const [found, needed] = [await architectureOfFile(path), processArchitecture()];
+  const found = await architectureOfFile(path);
+  const needed = processArchitecture();
   if (found !== undefined && found !== needed)
     throw new Error(
       `the archive is for ${found}, but this node is ${needed}; specify wherry-VERSION-linux-${needed}.tar.xz`,
@@ -158,7 +159,8 @@ const xattrsToCopy = ["security.selinux", "security.capability", "system.posix_a
 
 /** Gives `to` the owner, mode, SELinux label, capabilities and ACL of `from`. */
 export async function copyAttributes(from: string, to: string): Promise<void> {
-  const [sourceStats, targetStats] = [await stat(from), await stat(to)];
+  const sourceStats = await stat(from);
+  const targetStats = await stat(to);
   // Change the owner first, because chown clears the set-ID bits and the capabilities.
   if (sourceStats.uid !== targetStats.uid || sourceStats.gid !== targetStats.gid)
     await chown(to, sourceStats.uid, sourceStats.gid);

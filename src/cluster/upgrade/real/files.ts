@@ -78,7 +78,8 @@ export class UpgradeFiles {
       await this.discardStaged(keep);
       await mkdir(this.#archiveDirectory, { recursive: true, mode: 0o700 });
       const { bavail, bsize } = await statfs(this.#archiveDirectory);
-      const [free, needed] = [bavail * bsize, size + reserveBytes];
+      const free = bavail * bsize;
+      const needed = size + reserveBytes;
       if (free < needed)
         throw new Error(
           `the disk of ${this.directory} has ${formatBytes(free)} free, but an upgrade needs ${formatBytes(needed)}; free some space`,

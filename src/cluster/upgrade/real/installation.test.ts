@@ -434,13 +434,15 @@ test.skipIf(process.getuid?.() !== 0)(
   "an upgrade and a rollback keep the owner, mode and SELinux label (needs root)",
   async () => {
     const libc = await loadLibc();
-    const [path, name] = [Buffer.from(`${executable}\0`), Buffer.from("security.selinux\0")];
+    const path = Buffer.from(`${executable}\0`);
+    const name = Buffer.from("security.selinux\0");
     const label = Buffer.from("system_u:object_r:bin_t:s0\0");
     chownSync(executable, 12, 34);
     chmodSync(executable, 0o750);
     expect(libc.setxattr(path, name, label, label.length, 0)).toBe(0);
     const expectAttributes = (version: string) => {
-      const [value, { uid, gid, mode }] = [Buffer.alloc(label.length), statSync(executable)];
+      const value = Buffer.alloc(label.length);
+      const { uid, gid, mode } = statSync(executable);
       libc.getxattr(path, name, value, value.length);
       expect([installedScript(), value, uid, gid, mode & 0o777]).toEqual([
         expect.stringContaining(version),

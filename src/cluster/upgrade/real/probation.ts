@@ -111,7 +111,8 @@ export class Probation {
     // If another process holds the data directory's lock, do not count a crash. This process will fail to start anyway.
     if (unlock === undefined || this.#state === undefined) return "start";
     await unlock();
-    const [lastRun, bootId] = [await readJson(this.#runMarkerPath, RunMarker), await this.#options.bootId()];
+    const lastRun = await readJson(this.#runMarkerPath, RunMarker);
+    const bootId = await this.#options.bootId();
     await rm(this.#runMarkerPath, { force: true }).catch(() => undefined);
     // A marker from an earlier boot means that the host rebooted or lost power, which does not count as a crash.
     if (lastRun?.bootId === bootId) {
@@ -124,7 +125,8 @@ export class Probation {
   }
 
   async markReady(): Promise<void> {
-    const [state, marker] = [this.#state, this.#runMarker];
+    const state = this.#state;
+    const marker = this.#runMarker;
     if (state === undefined || marker === undefined || marker.wasReady) return;
     this.#options.clock.schedule(probationMs, () => void this.#endProbation());
     // Forget the crashes that happened during startup. This start succeeded, so the executable did not cause them.

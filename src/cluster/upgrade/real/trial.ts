@@ -28,7 +28,9 @@ export async function runTrial(
   requiredUptimeMs?: number,
 ): Promise<TrialResult> {
   const exit = Promise.withResolvers<string>();
-  let [isInterrupted, hasTimedOut, hasPassed] = [false, false, false];
+  let isInterrupted = false;
+  let hasTimedOut = false;
+  let hasPassed = false;
   const startedMs = clock.monotonicMs();
   const child = spawn(executable, args, {
     stdio: ["ignore", requiredUptimeMs === undefined ? "inherit" : "pipe", "inherit"],

@@ -21,11 +21,17 @@ export const isFailing = ({ services }: Pick<ListedApp, "services">) => services
 export function listedApps(workloads: readonly App[]): ListedApp[] {
   const isPlain = (workload: App) => projectOf(workload).origin === "namespace";
   const projects = projectsOf(workloads.filter((one) => !isPlain(one))).map(({ name, namespace, apps }) => ({
-    ...{ name, namespace, isPlain: false, services: apps },
+    name,
+    namespace,
+    isPlain: false,
+    services: apps,
     route: ["project", namespace, name],
   }));
   const plain = workloads.filter(isPlain).map((one) => ({
-    ...{ name: one.name, namespace: one.namespace, isPlain: true, services: [one] },
+    name: one.name,
+    namespace: one.namespace,
+    isPlain: true,
+    services: [one],
     route: ["app", one.namespace, one.typeName, one.name],
   }));
   return [...projects, ...plain]

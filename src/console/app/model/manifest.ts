@@ -15,14 +15,12 @@ export function withoutApplyMetadata(object: Json): Json {
     ? allAnnotations
     : {};
   const metadata = Object.keys(annotations).length === 0 ? otherMetadata : { ...otherMetadata, annotations };
-  const { apiVersion, kind, status, ...rest } = object;
+  const { apiVersion, kind, metadata: _, status, ...rest } = object;
   return {
     apiVersion,
     kind,
-    // This placeholder makes `metadata` the third key. Its value is set below.
-    ...{ metadata: undefined },
-    ...rest,
     metadata,
+    ...rest,
     ...(status === undefined ? {} : { status }),
   };
 }

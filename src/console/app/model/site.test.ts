@@ -6,7 +6,10 @@ import { imageLabel, siteOf } from "./site.ts";
 
 const service = (name: string, state: HealthState, ...urls: string[]) =>
   ({
-    ...{ namespace: "shop", typeName: "deployment", status: { state }, services: [{ metadata: { name } }] },
+    namespace: "shop",
+    typeName: "deployment",
+    status: { state },
+    services: [{ metadata: { name } }],
     ingresses: [],
     addresses: [...urls.map((url) => ({ text: url, url })), { text: `${name}:80`, isInternal: true }],
   }) as unknown as App;

@@ -47,7 +47,8 @@ test("the form keeps every setting of the domains, and does not send a saved pas
     tls: "auto",
     domains: { "b.test": "api:81" },
     httpsRedirect: "off",
-    ...{ redirects: { "www.test": "a.test" }, allowFrom: { "*": "::1,::2", "b.test": "::3" } },
+    redirects: { "www.test": "a.test" },
+    allowFrom: { "*": "::1,::2", "b.test": "::3" },
     passwords: { "*": "ann:\nbob:" },
   } as const;
   const stored = { ...emptyForm, ...settingsFormOf(settings) };

@@ -128,7 +128,8 @@ export function newSourceOf(
   defaultNamespace: string | undefined,
   enteredValues: Readonly<Record<string, string>> = {},
 ): NewSource {
-  const [name, namespace] = [form.name.trim() || undefined, form.namespace.trim() || undefined];
+  const name = form.name.trim() || undefined;
+  const namespace = form.namespace.trim() || undefined;
   const settings = settingsOf(form);
   const variables = {
     ...settings.variables,

@@ -74,9 +74,11 @@ function typeOf(node: unknown): string | undefined {
 /** The most similar name, if it differs from the typed name in at most two adjacent characters. */
 function closestName(typedName: string, names: readonly string[]): string | undefined {
   const distance = (name: string) => {
-    const [a, b] = [typedName.toLowerCase(), name.toLowerCase()];
+    const a = typedName.toLowerCase();
+    const b = name.toLowerCase();
     const minLength = Math.min(a.length, b.length);
-    let [commonPrefix, commonSuffix] = [0, 0];
+    let commonPrefix = 0;
+    let commonSuffix = 0;
     while (commonPrefix < minLength && a[commonPrefix] === b[commonPrefix]) commonPrefix++;
     while (commonPrefix + commonSuffix < minLength && a.at(-1 - commonSuffix) === b.at(-1 - commonSuffix))
       commonSuffix++;

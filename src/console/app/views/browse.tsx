@@ -132,7 +132,8 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
           </thead>
           <tbody>
             {shownRows.map((row) => {
-              const [key, { metadata }] = [keyOfRow(row), row];
+              const key = keyOfRow(row);
+              const { metadata } = row;
               const link = linkTo("object", kind.groupVersion, kind.plural, metadata.namespace ?? "", metadata.name);
               return (
                 <tr key={key}>

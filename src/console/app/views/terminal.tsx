@@ -23,7 +23,11 @@ interface ShellProps {
 
 const protocol = "v5.channel.k8s.io";
 /** The channels of the Kubernetes streaming protocol. */
-const [stdin, stdout, stderr, statusChannel, resizeChannel] = [0, 1, 2, 3, 4];
+const stdin = 0;
+const stdout = 1;
+const stderr = 2;
+const statusChannel = 3;
+const resizeChannel = 4;
 /** The command that starts the shell. It prefers bash and falls back to sh. */
 const startShellScript = "command -v bash >/dev/null && exec bash || exec sh";
 

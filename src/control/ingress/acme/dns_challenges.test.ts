@@ -17,7 +17,8 @@ const zoneSettings = (token: string, provider = "hetzner") => ({ provider, crede
 async function setUp({ hasLego = true } = {}) {
   const cluster = new CertificateCluster();
   const records = new Map<string, string>();
-  const [runs, validatedHosts]: [string[], string[]] = [[], []];
+  const runs: string[] = [];
+  const validatedHosts: string[] = [];
   const ca = await startTestCa(async (host, token) => {
     validatedHosts.push(host);
     return token.startsWith("dns-") ? records.get(host) : cluster.responseTo(host, challengePath + token);

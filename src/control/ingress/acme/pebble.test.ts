@@ -61,6 +61,7 @@ pebbleTest("renews a short-lived certificate using external account binding (nee
     externalAccount: { keyId: "kid-1", hmacKey },
   });
   const renewed = await cluster.waitForCertificate("web", issued.pem);
-  const [before, after] = [await pki.inspect(issued.pem), await pki.inspect(renewed.pem)];
+  const before = await pki.inspect(issued.pem);
+  const after = await pki.inspect(renewed.pem);
   expect(after.notBefore).toBeLessThan(before.notAfter);
 });

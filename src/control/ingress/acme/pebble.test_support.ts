@@ -27,11 +27,9 @@ export async function startPebble(cluster: CertificateCluster, config: object = 
   const challengeServer = createServer(({ headers, url = "" }, response) =>
     response.end(cluster.responseTo(headers.host?.split(":")[0] ?? "", url)),
   );
-  const [listenAddress, managementListenAddress, dnsAddress] = [
-    await freeAddress(),
-    await freeAddress(),
-    dnsServerAddress ?? (await freeAddress()),
-  ];
+  const listenAddress = await freeAddress();
+  const managementListenAddress = await freeAddress();
+  const dnsAddress = dnsServerAddress ?? (await freeAddress());
   const ca = await pki.createCa("Pebble HTTPS", 1);
   const serverPair = await pki.issue(ca, {
     commonName: "pebble",

@@ -67,7 +67,8 @@ function searchBackwardsForLatest(times: CalendarSchedule, untilMs: number, time
 
 function isScheduledDay({ days, months, weekdays, hasWildcardDay }: CalendarSchedule, date: Date): boolean {
   if (!months.has(date.getUTCMonth() + 1)) return false;
-  const [matchesDay, matchesWeekday] = [days.has(date.getUTCDate()), weekdays.has(date.getUTCDay())];
+  const matchesDay = days.has(date.getUTCDate());
+  const matchesWeekday = weekdays.has(date.getUTCDay());
   // As in cron, if both the day of the month and the weekday are restricted, either one may match.
   return hasWildcardDay ? matchesDay && matchesWeekday : matchesDay || matchesWeekday;
 }

@@ -235,7 +235,8 @@ test("an update stays within maxUnavailable and maxSurge, despite failures", asy
       await waitForRollout(600_000);
       stopFaults();
       const resolve = (value: number | string) => (value === "50%" ? Math.ceil(names.length / 2) : Number(value));
-      const [minPods, maxPods] = [names.length - resolve(maxUnavailable), names.length + resolve(maxSurge)];
+      const minPods = names.length - resolve(maxUnavailable);
+      const maxPods = names.length + resolve(maxSurge);
       const violations: string[] = [];
       api.afterCommit = () => {
         const active = api.stored(podKind).filter(isPodActive);

@@ -26,7 +26,8 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
   const pods = informers.of(podKind);
   const nodes = informers.of(nodeKind);
   const revisions = informers.of(controllerRevisionKind);
-  const [podsFor, revisionsFor] = [indexOwnershipCandidates(pods), indexOwnershipCandidates(revisions)];
+  const podsFor = indexOwnershipCandidates(pods);
+  const revisionsFor = indexOwnershipCandidates(revisions);
   const events = eventRecorder(context, "daemonset-controller");
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(pods);

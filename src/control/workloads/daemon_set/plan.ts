@@ -84,7 +84,8 @@ function nodeStatesOf({ set, nodes, pods, isTerminating }: DaemonSetView): NodeS
 
 /** Sorts scheduled pods before unscheduled ones, then oldest first. */
 function scheduledThenOldestFirst(a: ObservedPod, b: ObservedPod): number {
-  const [first, second] = [a.metadata, b.metadata];
+  const first = a.metadata;
+  const second = b.metadata;
   if (!a.spec.nodeName !== !b.spec.nodeName) return a.spec.nodeName ? -1 : 1;
   if (first.creationTimestamp !== second.creationTimestamp)
     return first.creationTimestamp < second.creationTimestamp ? -1 : 1;

@@ -166,7 +166,8 @@ test("a rolling update stays within maxUnavailable and maxSurge, however long po
       await client.create(deploymentKind, deploymentOf("web", { replicas, strategy, minReadySeconds }));
       await waitForRollout();
       const bounds = rollingUpdateLimits(await client.get(deploymentKind, web));
-      let [minReady, maxPods] = [replicas, replicas];
+      let minReady = replicas;
+      let maxPods = replicas;
       const sample = () => {
         const active = pods.list().filter(isPodActive);
         minReady = Math.min(minReady, active.filter(isPodReady).length);

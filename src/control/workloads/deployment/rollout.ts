@@ -65,7 +65,8 @@ const totalAvailable = (drafts: ReplicaSetDrafts) => drafts.reduce((sum, draft) 
 
 /** Oldest first. */
 export function byCreation(a: ReplicaSetDraft, b: ReplicaSetDraft): number {
-  const [first, second] = [a.observed.metadata, b.observed.metadata];
+  const first = a.observed.metadata;
+  const second = b.observed.metadata;
   if (first.creationTimestamp !== second.creationTimestamp)
     return first.creationTimestamp < second.creationTimestamp ? -1 : 1;
   return first.name < second.name ? -1 : 1;

@@ -8,7 +8,8 @@ import { backoffDelayMs } from "../../../lib/backoff.ts";
 import { composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 
-const [firstDelayMs, maxDelayMs] = [2000, 5 * 60_000];
+const firstDelayMs = 2000;
+const maxDelayMs = 5 * 60_000;
 const rejectionWindowMs = 60 * 60_000;
 
 /**

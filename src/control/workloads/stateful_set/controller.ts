@@ -36,7 +36,8 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   const revisions = informers.of(controllerRevisionKind);
   const pvcs = informers.of(persistentVolumeClaimKind);
   pods.addIndex(byControllerUid, controllerUids);
-  const [podsFor, revisionsFor] = [indexOwnershipCandidates(pods), indexOwnershipCandidates(revisions)];
+  const podsFor = indexOwnershipCandidates(pods);
+  const revisionsFor = indexOwnershipCandidates(revisions);
   const events = eventRecorder(context, "statefulset-controller");
   const queue = new WorkQueue(clock);
   const expectations = new Expectations(pods);

@@ -73,10 +73,8 @@ export class Allowance {
     thresholds: readonly Threshold[],
   ): (Refusal & { readonly isOwn?: boolean }) | undefined {
     if (disk === undefined) return { reason: "diskPressure", message: "the server's disk cannot be measured" };
-    const [appBytes, serverBytes] = [
-      absoluteAmount(appLimit, disk.sizeBytes),
-      absoluteAmount(serverLimit, disk.sizeBytes),
-    ];
+    const appBytes = absoluteAmount(appLimit, disk.sizeBytes);
+    const serverBytes = absoluteAmount(serverLimit, disk.sizeBytes);
     if (this.#app.bytes + this.#app.missingBytes(files) > appBytes)
       return { reason: "size", message: `an app's saved files are limited to ${formatBytes(appBytes)}`, isOwn: true };
     const newBytes = this.#server.missingBytes(files);

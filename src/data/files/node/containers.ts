@@ -160,7 +160,8 @@ export class AppContainers {
       list: async (podUids) => {
         await this.loaded;
         // Another list may overtake this one, so only what was known before it can be missing from it.
-        const [known, observed] = [new Map(this.#containers), [...this.#observed]];
+        const known = new Map(this.#containers);
+        const observed = [...this.#observed];
         const prepared = podUids === undefined ? [...this.#prepared.keys()] : [];
         const { sandboxes, containers: all } = await runtime.list(podUids);
         const containers = all.filter(({ id }) => !known.get(id)?.removal);

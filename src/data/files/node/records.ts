@@ -182,7 +182,11 @@ export function otherPlacesOf(files: readonly FoundFile[]): DataPlace[] {
     .filter(({ place, isFromStart, isRestored, isDeclined }) => !(place || isFromStart || isRestored || isDeclined))
     .sort((a, b) => b.modifiedMs - a.modifiedMs);
   return [...Map.groupBy(others, ({ path }) => posix.dirname(path))].slice(0, maxParts).map(([path, group]) => ({
-    ...{ path, isDatabase: false, isBesideCode: false, kinds: [] },
-    ...{ count: group.length, bytes: totalBytesOf(group) },
+    path,
+    isDatabase: false,
+    isBesideCode: false,
+    kinds: [],
+    count: group.length,
+    bytes: totalBytesOf(group),
   }));
 }

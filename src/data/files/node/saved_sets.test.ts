@@ -33,14 +33,12 @@ function setUp() {
   };
   const open = async () => {
     const sets = new SavedSets({
-      ...{
-        clock,
-        log: silentLog,
-        disk: realDisk,
-        directory: directory.path,
-        retentionMs: 1000,
-        thresholds: [threshold],
-      },
+      clock,
+      log: silentLog,
+      disk: realDisk,
+      directory: directory.path,
+      retentionMs: 1000,
+      thresholds: [threshold],
       diskStats: {
         async fileSystem() {
           const freeBytes = (100 - state.otherBlocks - (await usedBlocks())) * block;

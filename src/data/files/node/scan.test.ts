@@ -23,7 +23,8 @@ async function scan(
   { image = { "/app/server.js": "code" }, isStarting, limits, prepare, inherited }: Options = {},
 ) {
   using directory = temporaryDirectory();
-  const [upper, lower] = [`${directory.path}/upper`, `${directory.path}/lower`];
+  const upper = `${directory.path}/upper`;
+  const lower = `${directory.path}/lower`;
   writeFiles(lower, image);
   writeFiles(upper, files);
   prepare?.(upper, lower);

@@ -7,7 +7,8 @@ const sockets = {
   open: " 0: 00000000:0BB8 00000000:0000 0A 00000000:00000000 ",
   queued: " 0: 00000000:0BB8 00000000:0000 0A 00000000:00000001 ",
 };
-const [port, probe] = [{ ports: [{ containerPort: 3000 }] }, { startupProbe: {} }];
+const port = { ports: [{ containerPort: 3000 }] };
+const probe = { startupProbe: {} };
 
 test.each([
   ["it listens", {}, "open", 40, {}, [40, true]],
@@ -29,7 +30,9 @@ test.each([
     ...new PortWatch().look(kernelFiles, 1, seconds * 1000),
     container: { id: "c", name: "web", startedAtMs: 0 },
     pod: { spec: { containers: [{ name: "web", ...spec }] }, status },
-    ...{ nowMs: seconds * 1000, isWatched: true, ...state },
+    nowMs: seconds * 1000,
+    isWatched: true,
+    ...state,
   } as unknown as StartObservation;
   expect(startEndOf(observation)).toEqual({ atMs: atSeconds * 1000, isFinal });
 });

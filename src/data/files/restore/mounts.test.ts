@@ -28,7 +28,9 @@ function destinations({ level = "privileged", claimUid = "u1", annotations = {},
   };
   const claimRef = { namespace: "shop", name: "data", uid: claimUid };
   const metadata = {
-    ...{ namespace: "shop", name: "web-h-1", deletionTimestamp: "2027-01-01T00:00:00Z" },
+    namespace: "shop",
+    name: "web-h-1",
+    deletionTimestamp: "2027-01-01T00:00:00Z",
     labels: { ...labels, "pod-template-hash": "h" },
     ownerReferences: [{ kind: "ReplicaSet", name: "web-h", controller: true }],
   };

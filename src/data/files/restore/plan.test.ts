@@ -5,12 +5,28 @@ import { type FindDestination, notWritable } from "./mounts.ts";
 import { decide, describeStep, hasChangedSince, planSteps, type Step } from "./plan.ts";
 
 const file = (path: string, digest: string, more: Partial<WrittenFile> = {}): WrittenFile => ({
-  ...{ path, digest, bytes: 1, modifiedMs: 0, mode: 0o644, uid: 0, gid: 0, kind: "database" },
+  path,
+  digest,
+  bytes: 1,
+  modifiedMs: 0,
+  mode: 0o644,
+  uid: 0,
+  gid: 0,
+  kind: "database",
   ...more,
 });
 const set = (id: string, files: WrittenFile[], more: Partial<FileSet> = {}): FileSet => ({
-  ...{ id, files, node: "n1", namespace: "shop", app: "shop", service: "web", state: "saved", startedMs: 0 },
-  ...{ places: [], gaps: [], ...more },
+  id,
+  files,
+  node: "n1",
+  namespace: "shop",
+  app: "shop",
+  service: "web",
+  state: "saved",
+  startedMs: 0,
+  places: [],
+  gaps: [],
+  ...more,
 });
 const destination = { node: "n1", mount: { mountPath: "/data" }, storagePath: "claim/data/", user: undefined };
 const find: FindDestination = (_, path) => (path.startsWith("/data/") ? destination : undefined);

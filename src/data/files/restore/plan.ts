@@ -64,7 +64,8 @@ export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest
   const steps = new Map<string, Step>();
   const omissions: Omission[] = [];
   for (const copy of all) {
-    const [{ service, id }, [file]] = [copy.set, copy.files];
+    const { service, id } = copy.set;
+    const [file] = copy.files;
     const isSettled = file.isRestored || file.isDeclined;
     const isOffered = !isSettled || from.some((prefix) => id.startsWith(prefix));
     if (!isOffered && !file.isRestored) continue;

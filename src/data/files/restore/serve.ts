@@ -33,7 +33,8 @@ async function keep(
   replaced: readonly WrittenFile[],
   signal: AbortSignal,
 ): Promise<string> {
-  const [id, nowMs] = [Buffer.from(random.bytes(6)).toString("hex"), clock.now()];
+  const id = Buffer.from(random.bytes(6)).toString("hex");
+  const nowMs = clock.now();
   const inVolume = (path: string) => (mount.subPath ? `/${mount.subPath}` : "") + path.slice(mount.mountPath.length);
   const files = [];
   for (const file of replaced) {

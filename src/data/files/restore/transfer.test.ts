@@ -5,7 +5,8 @@ import type { DecidedStep } from "./plan.ts";
 import { type TransferContext, transfer } from "./transfer.ts";
 
 test("after an interruption, the cleanup follows the last write to the stage", async () => {
-  const [client, calls] = [new AbortController(), [] as string[]];
+  const client = new AbortController();
+  const calls = [] as string[];
   const nodeRpc = {
     stream: async () => new Blob([tarEnd as Uint8Array<ArrayBuffer>]).stream(),
     // As on a node, an abort ends the call, but not its work.

@@ -6,7 +6,8 @@ import { type Piece, type Placed, placeFilesOperation, stageFilesOperation, type
 import type { DecidedStep, Step } from "./plan.ts";
 
 /** A request between servers may have 4 MiB. A path can have 4 KiB, and a unit has up to five. */
-const [stepsPerCall, pieceBytesPerCall] = [150, 1 << 20];
+const stepsPerCall = 150;
+const pieceBytesPerCall = 1 << 20;
 export const callTimeoutMs = 10 * 60_000;
 
 export interface TransferContext {
@@ -39,7 +40,8 @@ export async function transfer(
   beforePlacing: () => Promise<void>,
 ): Promise<Placed> {
   const [{ service, copy, destination }] = steps;
-  const [{ node, mount }, limits] = [destination, { signal, timeoutMs: callTimeoutMs }];
+  const { node, mount } = destination;
+  const limits = { signal, timeoutMs: callTimeoutMs };
   const paths = steps.flatMap((step) => step.copy.files.map(({ path }) => path));
   const units = steps.map((step) => ({
     ...targetOf(step),
@@ -51,7 +53,8 @@ export async function transfer(
   }));
   const cleanUp = () =>
     nodeRpc.call(node, placeFilesOperation, { mount, scope, service, units: [] }, { timeoutMs: 30_000 });
-  let [pieces, pendingBytes] = [[] as Piece[], 0];
+  let pieces = [] as Piece[];
+  let pendingBytes = 0;
   const flush = async () => {
     signal.throwIfAborted();
     // This call is not aborted, because the node would go on with it after the cleanup.

@@ -26,8 +26,13 @@ export async function runCheckCommand(
   if (pod === undefined || kubelet === undefined) return `${subject} cannot run, because its service does not run`;
   const container = original.annotations[podAnnotations.container] ?? pod.spec.containers[0]?.name ?? "";
   const stream = await kubelet.exec({
-    ...{ pod: { namespace, name: pod.metadata.name, uid: pod.metadata.uid }, container, command },
-    ...{ stdin: false, stdout: true, stderr: true, tty: false },
+    pod: { namespace, name: pod.metadata.name, uid: pod.metadata.uid },
+    container,
+    command,
+    stdin: false,
+    stdout: true,
+    stderr: true,
+    tty: false,
   });
   stream.exitCode.catch(() => undefined);
   const timeout = abortAfter(clock, timeoutMs);

@@ -60,8 +60,12 @@ export async function drill(context: DrillContext, target: DrillTarget): Promise
     const name = `drill-${objectName(target.app ?? target.namespace).slice(0, 40)}-${nameSuffix(context.random)}`;
     const { reason, ...outcome } = await forkAndJudge({ ...context, signal: locked.signal ?? signal }, target, name);
     const result: Drill = {
-      ...{ namespace: target.namespace, app: target.app, at: rfc3339(clock.now()), ...outcome },
-      ...{ durationMs: Math.round(clock.monotonicMs() - startMs), reason: reason?.slice(0, maxReasonLength) },
+      namespace: target.namespace,
+      app: target.app,
+      at: rfc3339(clock.now()),
+      ...outcome,
+      durationMs: Math.round(clock.monotonicMs() - startMs),
+      reason: reason?.slice(0, maxReasonLength),
     };
     await record(context, result);
     return result;
@@ -88,7 +92,13 @@ async function forkAndJudge(context: DrillContext, { namespace, app }: DrillTarg
     fork = await createFork(
       guarded,
       {
-        ...{ namespace, app, name, purpose: "drill", data: { backup }, ttlMs: leaseMs, allowEgress },
+        namespace,
+        app,
+        name,
+        purpose: "drill",
+        data: { backup },
+        ttlMs: leaseMs,
+        allowEgress,
         ...(paths.length > 0 && { hosts: [host], tls: "internal" as const }),
       },
       (event) => event.type === "line" && print(event.text),

@@ -27,7 +27,8 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
     const client = new Client(new FakeApi(new VirtualClock(), random));
     await client.create(namespaceKind, { metadata: { name: "kube-system" } });
     const repository = repositoryName(await ensurePassword(client, destinationUrl, random));
-    const [disk, bucket] = [new SimulatedDisk({ random }), new TestBucket()];
+    const disk = new SimulatedDisk({ random });
+    const bucket = new TestBucket();
     await disk.makeDirectory(`/backups/${repository}`);
     const destination = destinationAt(destinationUrl, testAccess, { disk, httpClient: bucket.httpClient });
     const createFile = async (name: string) =>
@@ -80,7 +81,8 @@ describe.each(["/backups", "s3://harbour"])("the check for lost backups at the d
 
   test("detects lost backups from the status that an older Wherry release recorded", async () => {
     const { client, check } = await setUp();
-    const [backup, time] = [scheduledArchiveName(1), "1970-01-02T00:00:00Z"];
+    const backup = scheduledArchiveName(1);
+    const time = "1970-01-02T00:00:00Z";
     await client.create(configMapKind, { metadata: scheduleObjectRef, data: { to: destinationUrl, file: backup } });
     const status = {
       version: 1,

@@ -154,7 +154,8 @@ function describeLoss(to: string, inspection: Awaited<ReturnType<typeof inspectD
  * has an outdated record: the retention policy may already have deleted the archive that the record names.
  */
 function isSameOrLaterArchive(name: string, archive: string): boolean {
-  const [found, expected] = [parseBackupName(name), parseBackupName(archive)];
+  const found = parseBackupName(name);
+  const expected = parseBackupName(archive);
   if (found === undefined || expected === undefined) return name === archive;
   return found.owner?.cluster === expected.owner?.cluster && found.created >= expected.created;
 }

@@ -297,7 +297,8 @@ export class GroupBackup {
     const summaries = new Map<Member, BackupSummary>();
     const stop = new AbortController();
     // The first restic starts before the freeze, and then waits for it.
-    const [isReady, frozen] = [new AbortController(), Promise.withResolvers<void>()];
+    const isReady = new AbortController();
+    const frozen = Promise.withResolvers<void>();
     const stopped = Promise.withResolvers<never>();
     stopped.promise.catch(() => undefined);
     const untilFrozen = () => {

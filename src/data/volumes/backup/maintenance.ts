@@ -103,7 +103,8 @@ export async function maintainDestination(
   let check: CheckState = { ...previousCheck };
   // `unadoptedCount` is the number of backups that earlier schedules created. The current schedule may not delete them
   // until the user runs `wherry backup adopt`.
-  let [unadoptedCount, kept] = [0, [] as KeptBackup[]];
+  let unadoptedCount = 0;
+  let kept = [] as KeptBackup[];
   let logs: DatabaseLog[] | undefined;
   let reach: Reach | undefined;
   try {
@@ -125,8 +126,11 @@ export async function maintainDestination(
     const archive = repositoryExists ? new WalArchive(destination, password) : undefined;
     const { damagedSegments: damaged } = await readStateObject(cluster.client);
     const wal = {
-      ...{ bases: basesIn(contents.manifests.values()), databases: contents.databases, damaged },
-      ...{ segments: (await archive?.list()) ?? [], nowMs: cluster.clock.now() },
+      bases: basesIn(contents.manifests.values()),
+      databases: contents.databases,
+      damaged,
+      segments: (await archive?.list()) ?? [],
+      nowMs: cluster.clock.now(),
       droppedUntil: (await archive?.droppedUntil()) ?? "",
     };
     kept = backupsKeptBeyondPolicy(

@@ -93,8 +93,15 @@ export class NodeBackup {
     const parentSnapshots = await this.#resticLock.run(signal, () => this.#findParentSnapshots(repository, request));
     report({ finished: [] });
     const context: NodeBackupContext = {
-      ...{ repository, to: repositoryConfig.to, backup, signal, parentSnapshots, report },
-      ...{ snapshotIdsToForget: [], problems: [], tagsOf: buildTags },
+      repository,
+      to: repositoryConfig.to,
+      backup,
+      signal,
+      parentSnapshots,
+      report,
+      snapshotIdsToForget: [],
+      problems: [],
+      tagsOf: buildTags,
       rethrow: async (error) =>
         Promise.reject((await this.#effects.withAdvice?.(error, repositoryConfig, signal)) ?? error),
     };

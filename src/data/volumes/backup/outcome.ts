@@ -59,7 +59,14 @@ const isEphemeral = ({ claim, workloads }: ItemOutcome["item"]): boolean =>
 export function manifestItemOf({ item, saved, gap, excludes }: ItemOutcome): ManifestItem {
   const { id, kind, title, namespace, group, node, path, volume, claim } = item;
   return {
-    ...{ id, kind, title, namespace, group, node, path, gap },
+    id,
+    kind,
+    title,
+    namespace,
+    group,
+    node,
+    path,
+    gap,
     volume: volume?.metadata.name,
     claim: claim && { name: claim.metadata.name, uid: claim.metadata.uid },
     formerClaimUids: volume && originOf(volume)?.keys,

@@ -102,10 +102,8 @@ async function requestPreflight(
   const timeout = abortAfter(clock, preflightTimeoutMs);
   try {
     const callOptions = { signal: AbortSignal.any([signal, timeout.signal]) };
-    const [images, exactImages] = [
-      used.flatMap((one) => (one.exact ? [] : one.name)),
-      used.flatMap(({ exact }) => exact ?? []),
-    ];
+    const images = used.flatMap((one) => (one.exact ? [] : one.name));
+    const exactImages = used.flatMap(({ exact }) => exact ?? []);
     const response = await nodeRpc.call(name, preflightOperation, { images, exactImages, file }, callOptions);
     if (response.resticProblem === undefined) return { name, response };
     return { name, response, nodeProblem: { problem: `on node ${name}, ${response.resticProblem}`, needsSetup: true } };

@@ -116,7 +116,9 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const hasServices = (node: string) =>
     inventoryInput.pods?.some(({ metadata, spec }) => spec.nodeName === node && !metadata.deletionTimestamp);
   const plan: BackupPlan = {
-    ...{ statuses, nodeProblems, hasCapableNode },
+    statuses,
+    nodeProblems,
+    hasCapableNode,
     items: items.filter(isPlanned),
     // The slow key derivation comes before the archive, so that the nodes start as soon as that is visible.
     key: hasVolumeData ? { password, file: await encryptPassword(password, options.encryption) } : undefined,

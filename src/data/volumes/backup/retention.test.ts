@@ -192,7 +192,9 @@ test.each(items)("the number of backups stays bounded while %s keeps failing", (
 
 test("keeps the last good backup of a deleted PVC until the user releases it", () => {
   const destination = new SimulatedDestination(keepLast(3));
-  const [, , last = ""] = [destination.backUp(), destination.backUp(), destination.backUp()];
+  destination.backUp();
+  destination.backUp();
+  const last = destination.backUp();
   const night = { outcomes: { [dataClaim]: "absent" } } as const;
   for (let count = 0; count < 5; count++) destination.backUp(night);
   expect(destination.keptBeyondPolicy).toMatchObject([
@@ -255,7 +257,8 @@ test("backups in an older Wherry's format expire once their items have newer bac
 
 test("keeps a backup if the next backup lacks a key file, and keeps a backup with an unreadable manifest", () => {
   const destination = new SimulatedDestination(keepLast(2));
-  const [first, second] = [destination.backUp(), destination.backUp()];
+  const first = destination.backUp();
+  const second = destination.backUp();
   destination.files = destination.files.filter((name) => name !== keyFileName(second));
   destination.backUp({ outcomes: { [dataClaim]: "failed" } });
   destination.backUp({ outcomes: { [dataClaim]: "failed" } });

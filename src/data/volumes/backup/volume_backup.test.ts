@@ -113,7 +113,11 @@ class TestCluster {
   startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk, { isOlderRelease = false } = {}): void {
     const { client, clock, steps, files } = this;
     const node = new NodeBackup({
-      ...{ nodeName, client, clock, disk, dataDir: "/srv/wherry" },
+      nodeName,
+      client,
+      clock,
+      disk,
+      dataDir: "/srv/wherry",
       isMemoryShort: () => this.isMemoryShort,
       pods: () => this.pods.filter(({ spec }) => spec.nodeName === nodeName),
       files: {
@@ -202,7 +206,11 @@ class TestCluster {
   }
 
   readonly #repository: ResticRepository = {
-    ...{ restore: failIfCalled, ls: failIfCalled, dump: failIfCalled, sizeBytes: failIfCalled, init: failIfCalled },
+    restore: failIfCalled,
+    ls: failIfCalled,
+    dump: failIfCalled,
+    sizeBytes: failIfCalled,
+    init: failIfCalled,
     unlock: async () => {},
     looksUnchanged: async (directory) => this.unchangedDirectories.includes(directory),
     prune: async () => void this.steps.push("prune"),
@@ -295,7 +303,13 @@ class TestCluster {
     const { client, clock, random, disk } = this;
     clock.advance(1000);
     const { save } = await prepareVolumeBackup({
-      ...{ client, clock, random, signal, nodeWaitMs, settings, nodeRpc: this.nodes.adminRpc },
+      client,
+      clock,
+      random,
+      signal,
+      nodeWaitMs,
+      settings,
+      nodeRpc: this.nodes.adminRpc,
       target: { to: "/backups" },
       destination: directoryDestination(disk, "/backups"),
       encryption: { recipients: ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"] },
@@ -687,7 +701,8 @@ scenario("an image is exported once, and stays while a backup shares it", async 
   await client.create(nodeKind, { metadata: { name: "n1" } });
   await cluster.addPod([], {}, { image: "db:1" });
   cluster.pull("db:1", "a");
-  const [first, second] = [await cluster.backUp(), await cluster.backUp()];
+  const first = await cluster.backUp();
+  const second = await cluster.backUp();
   cluster.pull("db:1", "b");
   const third = await cluster.backUp();
   expect(cluster.steps).toEqual(["export db:1", "export db:1"]);

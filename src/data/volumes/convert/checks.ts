@@ -152,7 +152,8 @@ async function memberOf(
   const source = volumeName && (await client.get(persistentVolumeKind, { name: volumeName }).catch(ignoreNotFound));
   if (!source || !isBoundTo(claim, source))
     return `the volume ${name} has no data yet, and cannot change its class. Delete it first: wherry delete pvc ${name} -n ${namespace}`;
-  const [location, hold] = [locationOf(source), holdOf(source)];
+  const location = locationOf(source);
+  const hold = holdOf(source);
   const cannot = `the volume ${name} cannot become replicated`;
   if (location === undefined) return `${cannot}: Wherry did not create its directory. Copy its files into a new volume`;
   if (hold !== undefined) return `${cannot} now: ${describeHold(hold)}`;

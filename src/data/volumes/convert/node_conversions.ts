@@ -150,10 +150,8 @@ export class NodeConversions {
     const { client, pool, trash, docker, nodeName } = this.#options;
     const { name } = source.metadata;
     this.#committed.delete(name);
-    const [location, volume] = [
-      locationOf(source),
-      await client.get(persistentVolumeKind, { name }).catch(ignoreNotFound),
-    ];
+    const location = locationOf(source);
+    const volume = await client.get(persistentVolumeKind, { name }).catch(ignoreNotFound);
     // A restore or an undelete can make the volume local again, with the same directory.
     if (location?.nodeName !== nodeName || (volume !== undefined && !isReplicated(volume))) return;
     if (volume !== undefined && replicaRecordOf(volume)?.holder === nodeName && !(await pool.hasData(name)))

@@ -70,7 +70,8 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
     const lifetime = new ProcessLifetime();
     const transport: Transport = { send: (call) => host.send(call), watch: (call, end) => api.watch(call, end) };
     const effects = { client: new Client(lifetime.bind(transport)), clock: lifetime.bindClock(clock), log };
-    const [unfencedRuntime, processGuard] = [lifetime.bind(docker.forCluster("cluster")), lifetime.bind(guard)];
+    const unfencedRuntime = lifetime.bind(docker.forCluster("cluster"));
+    const processGuard = lifetime.bind(guard);
     const fencedPods = new FencedPods(unfencedRuntime, processGuard);
     const fence = new Fence({
       ...effects,
@@ -99,7 +100,15 @@ async function setUpHolder(sim: Simulation, parameters: Record<string, string> =
     return sandbox;
   };
   return {
-    ...{ api, clock, docker, guard, host, pod, record, patchRecord, complete },
+    api,
+    clock,
+    docker,
+    guard,
+    host,
+    pod,
+    record,
+    patchRecord,
+    complete,
     start: () => complete(start()),
     runPod: (node: StartedNode, attempt?: number) => complete(runPod(node, attempt)),
     disconnect: () => Object.assign(host, { send: () => new Promise(() => undefined) }),

@@ -10,7 +10,9 @@ import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
 
 export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number | undefined): VolumeSummary {
   const { metadata, spec, status } = volume;
-  const [backup, record, hold] = [backupStatusOf(volume), replicaRecordOf(volume), holdOf(volume)];
+  const backup = backupStatusOf(volume);
+  const record = replicaRecordOf(volume);
+  const hold = holdOf(volume);
   return {
     name: metadata.name,
     namespace: spec.claimRef?.namespace,

@@ -42,7 +42,8 @@ export async function adoptDirectory(
   const { client } = cluster;
   const { nodeName, report } = options;
   const volume = await client.get(persistentVolumeKind, { name: volumeName });
-  const [oldNode, oldPath] = [nodeOfVolume(volume), volume.spec.local?.path];
+  const oldNode = nodeOfVolume(volume);
+  const oldPath = volume.spec.local?.path;
   if (oldPath === undefined || volume.spec.volumeMode === "Block")
     throw rejectionError(`volume "${volumeName}" is not a local directory, so it cannot adopt one`);
   const dockerVolume = imageVolumeOf(volume)?.dockerVolume;
@@ -168,7 +169,8 @@ async function chooseDirectory(
   const pathsWith = (wanted: string) => [
     ...new Set(inspections.filter(({ state }) => state === wanted).map((inspection) => inspection.path)),
   ];
-  const [[pathWithData, secondWithData], [emptyPath]] = [pathsWith("data"), pathsWith("empty")];
+  const [pathWithData, secondWithData] = pathsWith("data");
+  const [emptyPath] = pathsWith("empty");
   if (secondWithData !== undefined)
     throw rejectionError(`node "${nodeName}" has both ${pathWithData} and ${secondWithData}: choose one with --path`);
   if (pathWithData !== undefined) return pathWithData;

@@ -170,6 +170,14 @@ export async function startMoveFixture(sim: Simulation, restartPolicy = "Always"
     volumeName: metadata.name,
     volume: () => run(client.get(persistentVolumeKind, metadata)),
     podNode: () => run(podNode()),
-    ...{ client, clock, nodes, disks, path, run, restartNode, crashingClient, stopN1 },
+    client,
+    clock,
+    nodes,
+    disks,
+    path,
+    run,
+    restartNode,
+    crashingClient,
+    stopN1,
   };
 }

@@ -66,7 +66,8 @@ export async function moveVolume(
       `volume "${volumeName}" is neither a local-path nor a replicated volume. If it is a local volume that you created, copy its directory yourself and run "wherry volume adopt"`,
     );
   for (const member of members) {
-    const [hold, move] = [holdOf(member), moveRecordOf(member)];
+    const hold = holdOf(member);
+    const move = moveRecordOf(member);
     // Skip replicated volumes here, because the switchover checks their holds itself.
     if (hold !== undefined && !isReplicated(member) && (move?.to !== to || move.cancelled))
       throw volumeHeldError(member.metadata.name, hold);

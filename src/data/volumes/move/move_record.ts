@@ -35,7 +35,8 @@ export type MoveRecord = z.infer<typeof MoveRecord>;
 export function locationOf(
   volume: Observed<PersistentVolume>,
 ): { readonly nodeName: string; readonly path: string } | undefined {
-  const [imageVolume, path] = [imageVolumeOf(volume), volume.spec.local?.path];
+  const imageVolume = imageVolumeOf(volume);
+  const path = volume.spec.local?.path;
   if (imageVolume === undefined) return localPathLocation(volume);
   return path?.endsWith(`/${imageVolume.dockerVolume}/_data`) ? { nodeName: imageVolume.node, path } : undefined;
 }

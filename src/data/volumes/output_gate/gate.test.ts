@@ -46,7 +46,8 @@ async function setUp(sim: Simulation, fields: Partial<ReplicaRecord>) {
   standby.handle(listPoolVolumesOperation, () => (world.isStandbyUp ? Promise.resolve([]) : new Promise(() => {})));
   standby.start();
   const context = {
-    ...{ clock, log },
+    clock,
+    log,
     client: new Client({ send: (call) => world.send(call), watch: (call, end) => api.watch(call, end) }),
     nodeRpc: createNodeRpcClient(async (request) => standby.open({ ...request, access: "servers" }), clock),
     pool: { sync: async () => void world.syncs++ },
@@ -67,7 +68,11 @@ async function setUp(sim: Simulation, fields: Partial<ReplicaRecord>) {
   const wait = (ms = 100) => sleep(clock, ms);
   await wait();
   return {
-    ...{ world, api, admin, wait, gate },
+    world,
+    api,
+    admin,
+    wait,
+    gate,
     inSync: () => api.stored(persistentVolumeKind).map((volume) => replicaRecordOf(volume)?.inSync === true),
     change: async (name: string, next: Partial<ReplicaRecord>) => {
       await changeRecord(admin, name, 0, (record) => ({ ...record, ...next }));
@@ -123,7 +128,8 @@ const inSync = { inSync: true } as const;
 
 gateTest("a closed gate confirms only after a round that began after the call", inSync, async (f) => {
   const endEarlierRound = f.gate()?.beginRound();
-  const [first, second] = [f.flush(), f.flush()];
+  const first = f.flush();
+  const second = f.flush();
   endEarlierRound?.("delivered");
   await f.wait();
   expect([first.result, f.gate()?.needsRound]).toEqual(["waiting", true]);
@@ -145,7 +151,8 @@ gateTest("without inSync, a flush syncs the pool, until two rounds have closed t
 });
 
 gateTest("a round that began while the gate was open does not close it", {}, async (f) => {
-  const [endFirst, endSecond] = [f.gate()?.beginRound(), f.gate()?.beginRound()];
+  const endFirst = f.gate()?.beginRound();
+  const endSecond = f.gate()?.beginRound();
   endFirst?.("delivered");
   endSecond?.("delivered");
   await f.wait();

@@ -86,7 +86,8 @@ export class Gate {
   /** Call this before the volumes are compared or snapshotted. The result takes the round's outcome. */
   beginRound(): (outcome: RoundOutcome) => void {
     const { clock } = this.#context;
-    const [number, beganAtMs] = [++this.#lastBegun, clock.monotonicMs()];
+    const number = ++this.#lastBegun;
+    const beganAtMs = clock.monotonicMs();
     return (outcome) => {
       if (outcome === "failed") this.#lastRound = "failed";
       else this.#lastDelivered = Math.max(this.#lastDelivered, number);

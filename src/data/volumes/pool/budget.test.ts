@@ -54,7 +54,8 @@ test("the pool does not oscillate between growing and shrinking", () => {
         const poolFreeGiB = poolTotalGiB * freeShare;
         const inputAfterResize = (delta: number) =>
           budgetInput(poolTotalGiB + delta, poolFreeGiB + delta, diskFreeGiB - delta);
-        const [growth, shrink] = [planGrowth(inputAfterResize(0)), planShrink(inputAfterResize(0))?.bytes ?? 0];
+        const growth = planGrowth(inputAfterResize(0));
+        const shrink = planShrink(inputAfterResize(0))?.bytes ?? 0;
         if (growth > 0) expect([shrink, planShrink(inputAfterResize(growth / gibibyte))]).toEqual([0, undefined]);
         if (shrink > 0) expect(planGrowth(inputAfterResize(-shrink / gibibyte))).toBe(0);
       }

@@ -101,7 +101,8 @@ const copyHysteresisBytes = ({ space }: BudgetInput, reserveBytes: number) =>
 export function planBudget(input: BudgetInput): PoolBudget {
   const { space, volumes, disk, headroomBytes, incomingBytes = 0 } = input;
   const growable = disk === undefined ? 0 : growableBytes(disk);
-  const [availableBytes, capacityBytes] = [space.freeBytes + growable, space.totalBytes + growable];
+  const availableBytes = space.freeBytes + growable;
+  const capacityBytes = space.totalBytes + growable;
   // Estimate how much more space the volumes could use. Each volume may grow to its size limit. Even a full volume is
   // assumed to need another quarter of its limit, because overwriting snapshotted data allocates new blocks.
   const demandBytes = volumes.reduce(

@@ -169,7 +169,8 @@ export function poolContract(
   });
 
   test("incoming copies and restores never use the space reserved for the node's own volumes", async () => {
-    const [[a], smallNodeFixture] = [nodes(), await smallNode()];
+    const [a] = nodes();
+    const smallNodeFixture = await smallNode();
     await smallNodeFixture.pool.create("own", limitBytes);
     const onePercentBytes = Math.floor((await smallNodeFixture.pool.budget()).availableBytes / 100);
     await smallNodeFixture.pool.setLimit("own", 35 * onePercentBytes);

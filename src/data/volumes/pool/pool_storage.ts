@@ -37,7 +37,8 @@ export function poolStoragePlugin(options: PoolStorageOptions): StoragePlugin {
     const volume = await client.get(persistentVolumeKind, { name });
     // The replica record is the volume's replication state. A hold blocks pods from using the volume during an
     // operation such as a restore. Both are stored in annotations.
-    const [replicaRecord, hold] = [replicaRecordOf(volume), holdOf(volume)];
+    const replicaRecord = replicaRecordOf(volume);
+    const hold = holdOf(volume);
     const problem = hold === undefined ? whyNotMountable(replicaRecord, nodeName) : describeHold(hold);
     if (problem !== undefined) throw new VolumeError(name, problem);
     if (!(await pool.hasData(name)))

@@ -90,11 +90,9 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   volumes.on({ add: onVolume, update: onVolume });
 
   const reconcile = async (key: string) => {
-    const [claim, volume, deletedVolume] = [
-      claims.byKey(key),
-      volumes.byKey(key),
-      deletedVolumesOfOtherHolders.get(key),
-    ];
+    const claim = claims.byKey(key);
+    const volume = volumes.byKey(key);
+    const deletedVolume = deletedVolumesOfOtherHolders.get(key);
     if (claim !== undefined) await (awaitsProvisioningOnNode(claim, nodeName) ? provision : expand)(options, claim);
     else if (deletedVolume !== undefined) {
       // If a PersistentVolume with the same name but a new UID exists, `wherry undelete` has re-created the volume.

@@ -53,7 +53,8 @@ export async function planReleaseData(
     );
   const app = { objects: record.objects, project: rollback.bundle.project };
   const own = items.filter((item) => isRestorableItem(item) && belongsTo(app, item));
-  const [replaced, kept]: [Item[], Item[]] = [[], []];
+  const replaced: Item[] = [];
+  const kept: Item[] = [];
   const code = own.filter(({ path = "" }) => codePaths.includes(path));
   for (const item of own.filter((one) => !code.includes(one))) {
     const { chosen, missing } = contents.chooseForGroup([item]);

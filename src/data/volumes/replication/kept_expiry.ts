@@ -34,7 +34,8 @@ export async function expireKeptData(
   for (; !signal.aborted; await sleepUntilNextTick(clock, checkEveryMs, signal))
     for (const volume of volumes.list())
       try {
-        const [{ name }, record] = [volume.metadata, replicaRecordOf(volume)];
+        const { name } = volume.metadata;
+        const record = replicaRecordOf(volume);
         const noted = record && (await keptInSync(pool, name));
         for (const { name: snapshot } of noted?.size ? await pool.snapshots(name) : []) {
           const keptAtMs = noted?.get(snapshot);

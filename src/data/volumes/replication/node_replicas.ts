@@ -174,7 +174,8 @@ export class NodeReplicas {
    * otherwise lose too many writes. The lease then expires, and the volume's pods are frozen so that they stop writing.
    */
   mayRenewLease(volume: Volume): boolean {
-    const [{ name }, record] = [volume.metadata, replicaRecordOf(volume)];
+    const { name } = volume.metadata;
+    const record = replicaRecordOf(volume);
     if (record === undefined || !isProtected(record)) return true;
     const copiedUntilMs = this.#senders.get(name)?.copiedUntilMs ?? this.#formerlyCopiedUntilMs.get(name) ?? -Infinity;
     return this.#context.clock.monotonicMs() - copiedUntilMs < replicationParameters(volume).maxLossMs;

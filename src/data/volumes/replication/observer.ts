@@ -289,7 +289,8 @@ export class Observer {
   #nodeState(node: Observed<Node>, group: ReplicaGroup, starting: ReplicaGroup): NodeState {
     const { name } = node.metadata;
     const ready = readyConditionOf(node);
-    const [isServer, isReady] = [this.#options.isServer(name), ready?.status === "True"];
+    const isServer = this.#options.isServer(name);
+    const isReady = ready?.status === "True";
     const obstacle =
       isServer && isReady
         ? obstacleOn(starting, node, this.#placement.whyUnschedulable(starting, name, { ignoreCordon: true }))

@@ -33,7 +33,8 @@ export interface StartCheck {
   readonly problem: string | undefined;
 }
 
-const [quietWaitMs, longestImageWaitMs] = [4000, 15 * 60_000];
+const quietWaitMs = 4000;
+const longestImageWaitMs = 15 * 60_000;
 
 /** Checks whether the workloads of the member's group would start on the node, which fetches their images for that. */
 export async function checkStartOn(

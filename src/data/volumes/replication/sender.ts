@@ -171,7 +171,8 @@ export class Sender {
   }
 
   #lastCopyTimestamp(): string | undefined {
-    const [{ clock }, { confirmedRound }] = [this.#context, this.#copier];
+    const { clock } = this.#context;
+    const { confirmedRound } = this.#copier;
     return confirmedRound && formatTime(clock.now() - (clock.monotonicMs() - confirmedRound.upToDateAtMs));
   }
 

@@ -20,7 +20,8 @@ interface Answer {
 type Holder = Pick<FetchImagesRequest, "from" | "isFromDown">;
 
 const waitMs = 1000;
-const [fetchingPollMs, settledPollMs] = [2000, 25_000];
+const fetchingPollMs = 2000;
+const settledPollMs = 25_000;
 
 export class StandbyImages {
   readonly #nodeRpc: NodeRpcClient;

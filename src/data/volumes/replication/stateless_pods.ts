@@ -42,7 +42,8 @@ export async function moveStatelessPods(
   nodes.on({ add: onNode, update: onNode, delete: ({ metadata }) => void lostAtMs.delete(metadata.name) });
 
   const reconcile = async (name: string) => {
-    const [node, sinceMs] = [nodes.byKey(name), lostAtMs.get(name)];
+    const node = nodes.byKey(name);
+    const sinceMs = lostAtMs.get(name);
     if (node === undefined || sinceMs === undefined) return undefined;
     const leftMs = sinceMs + fencingMs - clock.monotonicMs();
     if (leftMs > 0) return { requeueAfterMs: Math.ceil(leftMs) };

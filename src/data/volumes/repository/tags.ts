@@ -87,7 +87,8 @@ export function parseSnapshotLabels(snapshots: readonly Snapshot[]): LabelledSna
   return snapshots.flatMap((snapshot) => {
     if (!snapshot.tags.includes(formatTag)) return [];
     const entries = snapshot.tags.map((tag) => {
-      const [key, value] = [tag.slice(0, tag.indexOf("=")), tag.slice(tag.indexOf("=") + 1)];
+      const key = tag.slice(0, tag.indexOf("="));
+      const value = tag.slice(tag.indexOf("=") + 1);
       return [key, encodedKeys.includes(key) ? decode(value) : value];
     });
     const { data: label } = SnapshotLabel.safeParse(Object.fromEntries(entries));

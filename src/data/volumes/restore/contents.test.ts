@@ -18,14 +18,12 @@ const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "d
  */
 const volumeSnapshot = (name: string, day: number, consistency: Consistency = "frozen", overrides = {}) =>
   snapshot(`${name}${day}${consistency[0]}`, {
-    ...{
-      kind: "volume",
-      backup: backupOnDay(day),
-      node: "n1",
-      volume: `pv-${name}`,
-      claim: `shop/${name}`,
-      consistency,
-    },
+    kind: "volume",
+    backup: backupOnDay(day),
+    node: "n1",
+    volume: `pv-${name}`,
+    claim: `shop/${name}`,
+    consistency,
     ...overrides,
   });
 
@@ -46,7 +44,8 @@ const itemsOf = (names: readonly string[], overrides = {}) =>
     claims: names.map((name) => claim(name, overrides)),
     pods: [pod("db", podSpec(names))],
   });
-const [oneVolume, twoVolumes] = [itemsOf(["data"]), itemsOf(["data", "wal"])];
+const oneVolume = itemsOf(["data"]);
+const twoVolumes = itemsOf(["data", "wal"]);
 const chosenSnapshotIds = (contents: BackupContents, items = twoVolumes) =>
   [...contents.chooseForGroup(items).chosen.values()].map(({ snapshot }) => snapshot.id);
 
@@ -141,7 +140,8 @@ test("matches a Dockerfile VOLUME's PVC by service and path, and gives an extra 
     );
     return { namespace: "shop", claims, items: takeInventory({ claims, volumes }) };
   };
-  const [old, live] = [imageVolumes({ first: "a", second: "b" }), imageVolumes({ fresh: "x" })];
+  const old = imageVolumes({ first: "a", second: "b" });
+  const live = imageVolumes({ fresh: "x" });
   const members = partitionIntoGroups(matchMembers(old.items, live), live).flat();
   const targets = members.map(
     ({ saved, claimName }) => `${saved?.claim?.metadata.name} ${claimName} ${saved && slotFor(saved, live)}`,

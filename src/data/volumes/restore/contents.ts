@@ -190,7 +190,8 @@ export class BackupContents {
     const backups = [...new Set(this.#snapshots.map(({ backup }) => backup))];
     const scores = backups.map((backup) => score(copiesInBackup(backup)));
     const bestBackup = backups[scores.indexOf(Math.max(...scores))] ?? this.#requestedBackup;
-    const [chosen, missing] = [new Map<string, ChosenSnapshot>(), new Map<string, MissingData>()];
+    const chosen = new Map<string, ChosenSnapshot>();
+    const missing = new Map<string, MissingData>();
     for (const [item, all] of copies) {
       const saved = all.find(isFromBackup(bestBackup));
       if (saved === undefined) missing.set(item.id, this.#whyMissing(item, all));

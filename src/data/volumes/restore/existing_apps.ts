@@ -32,7 +32,8 @@ export async function findRemovedObjects(client: Client, namespace: string, save
   const { items } = await client.listAll(configMapKind, { namespace, labelSelector: recordLabel });
   const existing = items.flatMap((live) => {
     const earlier = objects.find(({ kind, metadata }) => kind === "ConfigMap" && metadata?.name === live.metadata.name);
-    const [before, now] = [parseRecord(earlier), parseRecord(anyObject(live))];
+    const before = parseRecord(earlier);
+    const now = parseRecord(anyObject(live));
     const isUp = now?.services.some(({ isRemoved }) => !isRemoved);
     return isUp || newestReleaseOf(earlier) !== newestReleaseOf(live) ? { before, now, isUp } : [];
   });

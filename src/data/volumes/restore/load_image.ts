@@ -20,7 +20,8 @@ export async function loadSavedImage(
   const label = parseSnapshotLabels([snapshot])[0]?.label;
   const { exact, digest, origin, tag } = label?.kind === "image" ? label : {};
   const name = exact ?? image;
-  const [present, tagged] = [await runtime.imageStatus(name), await runtime.imageStatus(image)];
+  const present = await runtime.imageStatus(name);
+  const tagged = await runtime.imageStatus(image);
   if (present === undefined)
     await (exact === undefined
       ? runtime.loadImage(read(), signal)

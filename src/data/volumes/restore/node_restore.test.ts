@@ -37,7 +37,8 @@ function writeTree(root: string, tree: Tree): string {
 function readTree(root: string, prefix = ""): Tree {
   if (!fs.existsSync(root)) return {};
   const entries = fs.readdirSync(root, { withFileTypes: true }).flatMap((entry) => {
-    const [path, name] = [join(root, entry.name), prefix + entry.name];
+    const path = join(root, entry.name);
+    const name = prefix + entry.name;
     if (entry.isDirectory()) return Object.entries(readTree(path, `${name}/`));
     return [[name, entry.isFile() ? fs.readFileSync(path, "utf8") : "a link"]];
   });
@@ -61,7 +62,11 @@ function createHost(overrides: Partial<NodeRestoreOptions> = {}) {
   const trashed: Tree[] = [];
   const trashedClaimNames: (string | undefined)[] = [];
   const options: NodeRestoreOptions = {
-    ...{ nodeName: "n1", clock: realClock, random: realRandom, log: silentLog, restic: copyingRestic },
+    nodeName: "n1",
+    clock: realClock,
+    random: realRandom,
+    log: silentLog,
+    restic: copyingRestic,
     // Skip syncing, because it takes seconds on a busy test host.
     files: { ...realRestoreFiles, sync: async () => {} },
     directories: { setQuota: async () => false },

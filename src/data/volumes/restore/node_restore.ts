@@ -128,7 +128,9 @@ export class NodeRestore {
         };
         await write();
         const base = {
-          ...{ repository: request.repository, signal: context.signal, report: context.report },
+          repository: request.repository,
+          signal: context.signal,
+          report: context.report,
           root: entry === undefined ? root : `${root}/${entry}`,
           restage: () => files.remove(output).then(write),
         };
@@ -157,7 +159,8 @@ export class NodeRestore {
   stageCopy({ target: requested, path, entry }: CopyRequest) {
     const { files, protectedDirectories } = this.#options;
     return this.#exclusively(requested.volume, async () => {
-      const [target, source] = [await this.#resolve(requested), await files.resolve(path)];
+      const target = await this.#resolve(requested);
+      const source = await files.resolve(path);
       const protectedPaths = await Promise.all(
         ((await protectedDirectories?.()) ?? []).map((each) => files.resolve(each)),
       );

@@ -31,7 +31,8 @@ const originalOf = ({ number, restores = number }: Release) => restores;
 
 /** The last release that began after the backup's, and before the time that a database's log is replayed to. */
 function releaseInLog(liveRecord: unknown, savedRecord: unknown, time: string | undefined): Release | undefined {
-  const [savedMs, replayedMs] = [Date.parse(releasesIn(savedRecord)[0]?.at ?? ""), Date.parse(time ?? "")];
+  const savedMs = Date.parse(releasesIn(savedRecord)[0]?.at ?? "");
+  const replayedMs = Date.parse(time ?? "");
   return releasesIn(liveRecord).find(({ at }) => savedMs < Date.parse(at) && Date.parse(at) < replayedMs);
 }
 
@@ -66,7 +67,8 @@ export async function findOtherReleases(
   const [replayedTo] = plan?.groups.flat().flatMap(({ data }) => data?.replay?.time ?? []) ?? [];
   return (await listRecords(client, namespace)).flatMap((live) => {
     const earlier = configMapNamed(saved, live.metadata.name);
-    const [record, releases] = [parseRecord(anyObject(live)), releasesIn(live)];
+    const record = parseRecord(anyObject(live));
+    const releases = releasesIn(live);
     const upgraded = record && upgradedService(earlier && parseRecord(anyObject(earlier.object)), record);
     // The old version's log ends after its upgrade has begun.
     const before =

@@ -77,7 +77,8 @@ export function planRepins(objects: WorkloadObjects, nodeMapFor: (spec: Spec, na
 
 export async function applyRepin(client: Client, { resource, namespace, name, fields }: Repin): Promise<void> {
   const patch = { spec: { template: { spec: JSON.parse(JSON.stringify(fields)) } } };
-  const [object, type] = [{ namespace, name }, "application/merge-patch+json"] as const;
+  const object = { namespace, name } as const;
+  const type = "application/merge-patch+json";
   const patchers = {
     deployments: () => client.patch(deploymentKind, object, type, patch),
     statefulSets: () => repinStatefulSet(client, object, patch),

@@ -58,7 +58,8 @@ export async function replacePath(
   // If a parent directory is missing, restore it from the backup too, so that it gets its original owner and mode.
   const depth = existingPrefix === "" ? 0 : existingPrefix.split("/").length;
   const parts = path.split("/").slice(0, depth + 1);
-  const [replacedPath, parent] = [parts.join("/"), parts.slice(0, -1).join("/")];
+  const replacedPath = parts.join("/");
+  const parent = parts.slice(0, -1).join("/");
   // Move the restored entry to a temporary name first. `move` may fall back to a slow copy, and the old entry should
   // stay intact until that copy is complete.
   const temporaryPath = `${volumeRoot}/.wherry-restore`;

@@ -37,7 +37,8 @@ export async function restoreGroup(
   stageFunctions: readonly (() => Promise<StagedMember>)[],
   onLeftOnHold?: () => Promise<void>,
 ): Promise<RestoredMember[]> {
-  const [staged, newlyHeld]: [StagedMember[], StagedMember[]] = [[], []];
+  const staged: StagedMember[] = [];
+  const newlyHeld: StagedMember[] = [];
   const restored: RestoredMember[] = [];
   let isCommitting = false;
   try {

@@ -272,7 +272,8 @@ export function describeNamespacePlan({ origin, dataPlan, images, warnings }: Na
 
 /** Lists the objects that the restore would create, and those that already exist, as "PLURAL/NAME". */
 export async function previewObjects(client: Client, { namespace, restorable }: NamespacePlan) {
-  const [toCreate, unchanged]: [string[], string[]] = [[], []];
+  const toCreate: string[] = [];
+  const unchanged: string[] = [];
   for (const each of restorable) {
     const present = await getIfExists(client, kindOf(each), { namespace, name: nameOf(each) });
     (present === undefined ? toCreate : unchanged).push(objectDisplayName(each));
@@ -369,7 +370,8 @@ async function restoreImages(
 export function changedSecretText(secret: RestorableObject, hasReleaseAdvice = false): string | undefined {
   const labelOf = (name: string) => fieldOf(secret.object, "metadata", "labels", name);
   if (labelOf(releaseLabel) !== undefined) return undefined;
-  const [app, { namespace }] = [labelOf(composeProjectLabel), metadataOf(secret.object)];
+  const app = labelOf(composeProjectLabel);
+  const { namespace } = metadataOf(secret.object);
   if (app !== undefined && hasReleaseAdvice) return undefined;
   return app === undefined
     ? `WARNING: ${objectDisplayName(secret)} has changed since the backup. If the restored data needs its old values, delete it and restore again`

@@ -237,7 +237,8 @@ const replayTargetOf = ({ replay }: AnyRestoreRequest) => replay && (replay.at ?
 export const wasReplayingToEnd = (volume: Volume): boolean => holdOf(volume)?.data?.replay === "end";
 
 function holdRequest(request: AnyRestoreRequest, data: Readonly<Record<string, string>>): HoldRequest {
-  const [{ path, finishCommand, runId }, replay] = [request, replayTargetOf(request)];
+  const { path, finishCommand, runId } = request;
+  const replay = replayTargetOf(request);
   const reason = `${path ?? "its data"} is being restored from ${"trashId" in request ? "the trash" : "a backup"}`;
   return {
     operation: restoreOperationName,

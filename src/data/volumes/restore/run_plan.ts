@@ -213,7 +213,8 @@ export async function runPlan(
 ): Promise<void> {
   const runs: GroupRun[] = [];
   for (const group of plan.groups.filter(hasWrites)) runs.push(await prepareRun(context, backupReader, plan, group));
-  let [finishedCount, changedGroupCount] = [0, 0];
+  let finishedCount = 0;
+  let changedGroupCount = 0;
   let stopListening: (() => void) | undefined;
   const interruptionNotes = () =>
     runs

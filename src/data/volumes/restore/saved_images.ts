@@ -24,7 +24,9 @@ export function imagesOfWorkloads(
     .map(({ object }) => object)
     .filter((one) => imageNamesOf(one).length > 0 && fieldOf(one, "metadata", "ownerReferences") === undefined);
   const all = contents?.images(() => true) ?? [];
-  const [saved, namedByTag, missing] = [new Set<SavedImage>(), new Set<SavedImage>(), [] as MissingImage[]];
+  const saved = new Set<SavedImage>();
+  const namedByTag = new Set<SavedImage>();
+  const missing = [] as MissingImage[];
   for (const { name, exact } of imagesUsedBy(workloads)) {
     const found = all.find(({ names }) => names.some((one) => normalizedName(one) === normalizedName(name)));
     const image = exact?.image ?? name;

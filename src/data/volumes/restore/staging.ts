@@ -41,7 +41,8 @@ export async function withProgress(
   { signal, report }: OperationContext<RestoreProgress>,
   work: (onProgress: (doneBytes: number) => void) => Promise<void>,
 ): Promise<void> {
-  const [startedMs, freeBefore] = [clock.monotonicMs(), await files.freeBytes(directory)];
+  const startedMs = clock.monotonicMs();
+  const freeBefore = await files.freeBytes(directory);
   const stopReporting = childAbortController(signal);
   let reportedBytes: number | undefined;
   const reporting = (async () => {

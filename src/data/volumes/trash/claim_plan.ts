@@ -246,7 +246,8 @@ function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): Cl
 
 function planSwap(volume: Volume, entry: NodeTrashEntry, { outdatedNodes }: TrashContents): ClaimDataPlan {
   const { nodeName } = entry;
-  const [node, claim] = [nodeOfVolume(volume), volume.spec.claimRef];
+  const node = nodeOfVolume(volume);
+  const claim = volume.spec.claimRef;
   if (node !== nodeName)
     return missingBecause(
       `its data is on node ${nodeName}, but the volume that replaced it is on node ${node}. First run "wherry volume move ${claim?.name} -n ${claim?.namespace} --to ${nodeName}"`,
@@ -323,7 +324,11 @@ function planFromFallback(
   // Increase the epoch (the counter of holder changes), so that the old holder preserves its data if it returns.
   const promotedRecord: ReplicaRecord = {
     ...record,
-    ...{ epoch: record.epoch + 1, holder: nodeName, standby: undefined, state: "Promoting", reason: undefined },
+    epoch: record.epoch + 1,
+    holder: nodeName,
+    standby: undefined,
+    state: "Promoting",
+    reason: undefined,
     promotion: {
       from: holder,
       at: formatTime(nowMs),

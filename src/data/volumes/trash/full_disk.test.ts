@@ -69,7 +69,9 @@ describe.skipIf(!canRun)("the trash on a full ext4 disk (needs root)", () => {
   const namesInTrash = async () => (await trash.list()).map((entry) => entry.volume.metadata.name);
 
   test("purges only its oldest entry to make room for a deleted volume", async () => {
-    const [old, recent, last] = [createVolume("old"), createVolume("recent"), createVolume("last")];
+    const old = createVolume("old");
+    const recent = createVolume("recent");
+    const last = createVolume("last");
     await trash.put(old);
     await trash.put(recent);
     fillDisk();
@@ -88,7 +90,8 @@ describe.skipIf(!canRun)("the trash on a full ext4 disk (needs root)", () => {
   });
 
   test("keeps the data that a restore would replace and fails with ENOSPC, while existing entries stay recoverable", async () => {
-    const [deleted, replaced] = [createVolume("deleted"), createVolume("replaced", "restored")];
+    const deleted = createVolume("deleted");
+    const replaced = createVolume("replaced", "restored");
     const entry = await trash.put(deleted);
     fillDisk();
     await expect(trash.put(replaced)).rejects.toMatchObject({ code: "ENOSPC" });

@@ -48,7 +48,8 @@ export const releasedAtMsOf = ({ volume: { status } }: TrashEntry): number | und
 
 /** Whether the entries may come from the same deletion of a claim. Returns true if either time is unknown. */
 export function mayBeFromSameDeletion(a: TrashEntry, b: TrashEntry): boolean {
-  const [first, second] = [releasedAtMsOf(a), releasedAtMsOf(b)];
+  const first = releasedAtMsOf(a);
+  const second = releasedAtMsOf(b);
   return first === undefined || second === undefined || Math.abs(first - second) < sameDeletionWindowMs;
 }
 

@@ -12,14 +12,12 @@ const minuteMs = 60_000;
  */
 const entry = (id: string, releasedMinute: number, trashedMinute = releasedMinute) =>
   TrashEntry.parse({
-    ...{
-      version: 1,
-      id,
-      storage: poolStorageName,
-      originalPath: "/v",
-      path: "/t",
-      trashedAtMs: trashedMinute * minuteMs,
-    },
+    version: 1,
+    id,
+    storage: poolStorageName,
+    originalPath: "/v",
+    path: "/t",
+    trashedAtMs: trashedMinute * minuteMs,
     reason: id.startsWith("b") ? "replaced" : "deleted",
     volume: {
       metadata: { name: "v" },
@@ -29,8 +27,17 @@ const entry = (id: string, releasedMinute: number, trashedMinute = releasedMinut
   });
 
 const deletionSummary = (deletedMinute: number): DeletionSummary => ({
-  ...{ version: 1, id: "1", kind: "pvc", namespace: "default", name: "data", deletedAtMs: deletedMinute * minuteMs },
-  ...{ retentionMs: 1, objectCount: 1, omitted: [], parts: 1, bytes: 1 },
+  version: 1,
+  id: "1",
+  kind: "pvc",
+  namespace: "default",
+  name: "data",
+  deletedAtMs: deletedMinute * minuteMs,
+  retentionMs: 1,
+  objectCount: 1,
+  omitted: [],
+  parts: 1,
+  bytes: 1,
   claims: [{ name: "data", uid: "uid", volumeName: "v" }],
 });
 

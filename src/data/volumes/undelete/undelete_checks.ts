@@ -124,16 +124,12 @@ function volumesOutOfStepWithFallback({ claims, namespaceState, sources }: Undel
   };
   if (!claims.some(({ claim }) => typeof dataTimeOf(claim.metadata.name) === "number")) return [];
   const deletedWorkloads = workloadsOf({
-    ...{
-      pods: objectsOfPlural("pods"),
-      deployments: objectsOfPlural("deployments"),
-      statefulSets: objectsOfPlural("statefulsets"),
-    },
-    ...{
-      daemonSets: objectsOfPlural("daemonsets"),
-      cronJobs: objectsOfPlural("cronjobs"),
-      claims: objectsOfPlural("persistentvolumeclaims"),
-    },
+    pods: objectsOfPlural("pods"),
+    deployments: objectsOfPlural("deployments"),
+    statefulSets: objectsOfPlural("statefulsets"),
+    daemonSets: objectsOfPlural("daemonsets"),
+    cronJobs: objectsOfPlural("cronjobs"),
+    claims: objectsOfPlural("persistentvolumeclaims"),
   });
   return [...namespaceState.workloads, ...deletedWorkloads].flatMap(({ namespace, claims: names }) => {
     const fallbackTimeMs = names.map(dataTimeOf).find((time) => typeof time === "number");

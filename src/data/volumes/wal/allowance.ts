@@ -1,7 +1,8 @@
 /** Divides a disk's room among the buffers of a node's databases. See "The buffer" in DESIGN.md. */
 
 /** The allowance changes in steps, because each change is a write to the volume. */
-const [stepKib, maxKib] = [64 * 1024, 2 * 1024 * 1024];
+const stepKib = 64 * 1024;
+const maxKib = 2 * 1024 * 1024;
 
 /** The limit of one buffer, given what it and each of the others use. All figures are in KiB. */
 export function allowanceOf(roomKib: number, usedKib: number, othersKib: readonly number[]): number {

@@ -13,7 +13,9 @@ test("a bucket gets encrypted segments only beside the repository, and none pass
     ...segmentAt(hour, series.repeat(16)),
     digest: archive.digestOf(content),
   });
-  const [first, second, foreign] = [segmentOf(1, "a"), segmentOf(2, "a"), segmentOf(1, "b")];
+  const first = segmentOf(1, "a");
+  const second = segmentOf(2, "a");
+  const foreign = segmentOf(1, "b");
   await expect(archive.write(first, content)).rejects.toThrow("lacks the cluster's backups");
 
   bucket.put(`a/${repositoryName("secret")}/config`);

@@ -143,7 +143,8 @@ export async function withArchive<T>(
 
 /** A log has 4 GiB, so it ends after a power of two of segments. A replay does not rely on this. */
 export function follows(previous: string, next: string): boolean {
-  const [before, step] = [BigInt(`0x${previous}`), BigInt(`0x${next}`) - BigInt(`0x${previous}`)];
+  const before = BigInt(`0x${previous}`);
+  const step = BigInt(`0x${next}`) - BigInt(`0x${previous}`);
   const count = (before & 0xffffffffn) + 1n;
   return step === 1n || (step + count - 1n === 1n << 32n && count >= 4n && (count & (count - 1n)) === 0n);
 }

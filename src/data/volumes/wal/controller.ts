@@ -36,7 +36,9 @@ export interface WalControllerOptions extends VolumeCluster {
 }
 
 /** The shorter interval applies to a new container, and for a while to a series that waits for its first base. */
-const [syncMs, hurriedSyncMs, hurryMs] = [15_000, 5000, 5 * 60_000];
+const syncMs = 15_000;
+const hurriedSyncMs = 5000;
+const hurryMs = 5 * 60_000;
 /** Lets a Deployment's changes share one sync. */
 const settleMs = 500;
 /** A backup freezes the app, so it waits for a trial, but not for one that is stuck. */
@@ -127,7 +129,8 @@ export class WalController {
       target !== undefined && hasContinuousBackupMark(one) && !isCopy(one) && !isOutOfReach(one);
     const requests = new Map<string, SyncRequest>();
     for (const deployment of databases) {
-      const [database, pod] = [databaseIdOf(deployment), runningPodOf(deployment, input)];
+      const database = databaseIdOf(deployment);
+      const pod = runningPodOf(deployment, input);
       if (pod?.spec.nodeName === undefined) continue;
       const request = requests.get(pod.spec.nodeName) ?? { assignments: [], removals: [] };
       requests.set(pod.spec.nodeName, request);
@@ -155,11 +158,14 @@ export class WalController {
     const statuses: WalStatus[] = [];
     const finished = [...this.#finishedBackups];
     for (const deployment of databases.filter((one) => !isCopy(one))) {
-      const [database, { namespace = "" }] = [databaseIdOf(deployment), deployment.metadata];
-      const [app, service] = [labelOf(deployment, composeProjectLabel), labelOf(deployment, composeServiceLabel)];
+      const database = databaseIdOf(deployment);
+      const { namespace = "" } = deployment.metadata;
+      const app = labelOf(deployment, composeProjectLabel);
+      const service = labelOf(deployment, composeServiceLabel);
       const state = this.#states.get(database) ?? new DatabaseState();
       const pod = runningPodOf(deployment, input);
-      const [isRunning, isQueued] = [pod !== undefined, pod !== undefined && isInRestartQueue(pod, clock.now())];
+      const isRunning = pod !== undefined;
+      const isQueued = pod !== undefined && isInRestartQueue(pod, clock.now());
       const isOfApp = (one: Observed<Deployment>) =>
         one.metadata.namespace === namespace && labelOf(one, composeProjectLabel) === app;
       const { release, isOnTrial } = await this.#readRelease(namespace, app);

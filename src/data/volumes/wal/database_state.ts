@@ -61,7 +61,9 @@ export interface FinishedBackup {
 
 const maxCauseChars = 500;
 const minuteMs = 60_000;
-const [behindMs, noBaseMs, dayMs] = [5 * minuteMs, 60 * minuteMs, 1440 * minuteMs];
+const behindMs = 5 * minuteMs;
+const noBaseMs = 60 * minuteMs;
+const dayMs = 1440 * minuteMs;
 /** The time from a backup to the next extra one, by the number of misses. Each may freeze the database in vain. */
 const extraDelaysMs = [minuteMs, 5 * minuteMs, 60 * minuteMs];
 

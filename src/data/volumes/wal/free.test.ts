@@ -7,14 +7,18 @@ import { dropSegments, type FreeInput, planFree } from "./free.ts";
 import { baseAt, segmentAt, startMs, timeAt } from "./history.test_support.ts";
 import { verifyLogs } from "./verify.ts";
 
-const [a, b, orphan] = ["a".repeat(16), "b".repeat(16), "c".repeat(16)];
+const a = "a".repeat(16);
+const b = "b".repeat(16);
+const orphan = "c".repeat(16);
 const hours = { [a]: [0, 1, 2], [b]: [3, 4, 5, 6, 7, 8, 9], [orphan]: [10] };
 const segments = Object.entries(hours).flatMap(([series, all]) =>
   all.map((hour) => ({ ...segmentAt(hour, series), digest: "0".repeat(32) })),
 );
 const input: FreeInput = {
   bases: [baseAt(1, { series: a }), baseAt(4, { series: b }), baseAt(7, { series: b })],
-  ...{ segments, running: ["shop/db"], hasAllManifests: true },
+  segments,
+  running: ["shop/db"],
+  hasAllManifests: true,
 };
 const hoursOf = (all: readonly { name: string }[]) => all.map(({ name }) => Number.parseInt(name.slice(8), 16));
 
@@ -38,7 +42,8 @@ test("a full bucket is freed, wherever a first attempt has stopped, and another 
       for (const segment of segments) await archive.write(segment, Buffer.alloc(1000));
       return archive;
     };
-    const [own, other] = [await open("own"), await open("other")];
+    const own = await open("own");
+    const other = await open("other");
     const quota = bucket.keys().length;
     let allowed = deletions;
     bucket.intercept = ({ method }) => {

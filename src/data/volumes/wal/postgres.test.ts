@@ -35,12 +35,17 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL)", (
   let assignment: Assignment;
   let shipping: NodeShipping;
   let wal: WalBase;
-  let [roomBytes, destinationRoomBytes] = [2 ** 33, 2 ** 33];
+  let roomBytes = 2 ** 33;
+  let destinationRoomBytes = 2 ** 33;
   const progress: string[] = [];
-  const [stopped, warnings] = [new AbortController(), [] as string[]];
+  const stopped = new AbortController();
+  const warnings = [] as string[];
   const times = { inBase: "", beforeTable: "", beforeDatabase: "" };
   const log: NodeShippingEffects["log"] = {
-    ...{ debug() {}, info() {}, error() {}, with: () => log },
+    debug() {},
+    info() {},
+    error() {},
+    with: () => log,
     warn: (_, fields) => void warnings.push(JSON.stringify(fields)),
   };
   const effects = { clock, disk, random, log, httpClient: { fetch: () => Promise.reject(new Error("no network")) } };
@@ -85,7 +90,10 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL)", (
     const replayed = await replayLog(
       { ...effects, containers, files: { kindOf: async () => "directory" }, findImage: async () => "postgres" },
       {
-        ...{ repository: assignment.repository, root: copy.directory, restage, signal: stopped.signal },
+        repository: assignment.repository,
+        root: copy.directory,
+        restage,
+        signal: stopped.signal,
         report: (one) => void progress.push(describeProgress(one)),
         replay: { wal, backup: "the-base", time: "", ...options },
       },
@@ -129,7 +137,11 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL)", (
     const roomOf: NodeShippingEffects["roomOf"] = async ({ path }) => (path ? destinationRoomBytes : roomBytes);
     shipping = new NodeShipping({ ...effects, runtime, roomOf }, stopped.signal);
     assignment = {
-      ...{ database: "shop/db", podUid: "p", container: "db", image: "postgres", isEnded: false },
+      database: "shop/db",
+      podUid: "p",
+      container: "db",
+      image: "postgres",
+      isEnded: false,
       repository: { to: `${root}/backups`, password: "secret" },
       mounts: [{ mountPath: server.directory, subPath: "", saved: { item: "data", place: "here", location: {} } }],
     };
@@ -210,7 +222,8 @@ describe.skipIf(!hasPostgres)("the log of a real database (needs PostgreSQL)", (
     const [file = "", next = ""] = files()
       .filter((one) => one.slice(17, 41) > wal.segment)
       .slice(1);
-    const [path, name] = [`${logDirectory()}/${file}`, file.slice(17, 41)];
+    const path = `${logDirectory()}/${file}`;
+    const name = file.slice(17, 41);
     const content = readFileSync(path);
     rmSync(path);
     const stopped = (state: string) => ({

@@ -101,7 +101,8 @@ test.each([
 
 test("extra backups do not use up the policy, and the previous release does not take them for backups", () => {
   const owner = { cluster: "0123abcd", writer: "4567cdef" };
-  const [old, nightly] = [backupName(startMs, owner), backupName(startMs + hourMs, owner)];
+  const old = backupName(startMs, owner);
+  const nightly = backupName(startMs + hourMs, owner);
   const [extra = "", latestBackup = ""] = [2, 3].map((hour) =>
     backupName(startMs + hour * hourMs, { ...owner, isExtra: true }),
   );

@@ -41,7 +41,8 @@ const archiveLimitMs = 120_000;
 const blankLimitS = 90;
 /** A segment that was read back so recently is not looked for again, which saves a third of a backlog's requests. */
 const justStoredMs = 500;
-const [firstRetryMs, maxRetryMs] = [2000, 60_000];
+const firstRetryMs = 2000;
+const maxRetryMs = 60_000;
 
 /** The data does not continue the series. The message says why. */
 class SeriesEnded extends Error {}
@@ -83,7 +84,8 @@ export class Shipper {
   /** What a copy of the item that begins now would be a base of. */
   baseOf(item: string): Omit<WalBase, "capturedAt"> | undefined {
     if (this.#data?.item !== item || this.#confirmed === undefined || this.#last === undefined) return undefined;
-    const [{ database, image, imageDigest }, { dataPath, user }] = [this.assignment, this.#data];
+    const { database, image, imageDigest } = this.assignment;
+    const { dataPath, user } = this.#data;
     return { database, image, imageDigest, dataPath, user, series: this.#last.series, segment: this.#last.name };
   }
 
@@ -113,7 +115,10 @@ export class Shipper {
     await feeder.ask("install");
     /** The readings whose segments are not stored yet, oldest first. */
     const readings: { readonly atMs: number; readonly closed: string }[] = [];
-    let [isProven, closed, dueMs, readMs] = [isContinued, "", 0, Number.NEGATIVE_INFINITY];
+    let isProven = isContinued;
+    let closed = "";
+    let dueMs = 0;
+    let readMs = Number.NEGATIVE_INFINITY;
     for (;;) {
       const waitS = Math.max(0, Math.ceil((dueMs - clock.monotonicMs()) / 1000));
       const offer = await feeder.ask(`next ${waitS}`, waitS * 1000 + 60_000);
@@ -127,7 +132,8 @@ export class Shipper {
       const mayRest = isDue && this.#effects.isMemoryShort?.() && clock.monotonicMs() < readMs + restMs;
       if (isDue && !(mayRest && (await feeder.ask("changed")) === "no")) {
         readMs = clock.monotonicMs();
-        const [atMs, answer] = [clock.now(), await feeder.ask("read")];
+        const atMs = clock.now();
+        const answer = await feeder.ask("read");
         if (answer !== "" && !/^[0-9A-F]{24}$/.test(answer))
           throw new BackupError("its feeder printed no segment name");
         // The first reading always closes a new segment.
@@ -148,7 +154,9 @@ export class Shipper {
   /** Continues the series, or starts one. Unless `isContinued`, the buffer must still show the last stored segment. */
   async #attach(feeder: Conversation) {
     const { random, allowanceKib } = this.#effects;
-    const [identity, directory, user] = [await feeder.line(), await feeder.line(), await feeder.line()];
+    const identity = await feeder.line();
+    const directory = await feeder.line();
+    const user = await feeder.line();
     const [headSeries, headPlace, headName, headDigest, headOrigin] = (await feeder.line()).split(":");
     const [mount] = this.assignment.mounts
       .filter(({ mountPath }) => isWithin(`${directory}/pg_wal`, mountPath))

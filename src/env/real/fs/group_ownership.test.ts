@@ -11,7 +11,8 @@ const groupAndMode = (path: string) => {
 
 test("applyFsGroup sets the group recursively, but with onRootMismatch skips a volume whose root already matches", async () => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-group-"));
-  const [volume, outside] = [join(tempDir, "volume"), join(tempDir, "outside")];
+  const volume = join(tempDir, "volume");
+  const outside = join(tempDir, "outside");
   const [subdirectory, file, executable] = ["inner", "inner/file", "program"].map((name) => join(volume, name));
   try {
     mkdirSync(join(volume, "inner"), { recursive: true });

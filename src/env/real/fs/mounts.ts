@@ -106,7 +106,8 @@ export function isSharedOrSlaveMount(path: string): Promise<boolean> {
  */
 async function hasPropagation(rawPath: string, pattern: RegExp): Promise<boolean> {
   const path = await canonicalPath(rawPath);
-  let [longestMountPoint, hasTag] = ["", false];
+  let longestMountPoint = "";
+  let hasTag = false;
   for (const line of (await readFile("/proc/self/mountinfo", "utf8")).split("\n")) {
     const fields = line.split(" ");
     const mountPoint = unescapePath(fields[4] ?? "");

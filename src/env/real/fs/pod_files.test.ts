@@ -65,7 +65,8 @@ test("shareMounts fails if its bind mount would hide existing mounts below the d
 
 test("mountDevice formats only a blank device, and only once (needs root)", async () => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  const [image, target] = [join(tempDir, "image"), join(tempDir, "target")];
+  const image = join(tempDir, "image");
+  const target = join(tempDir, "target");
   writeFileSync(image, Buffer.alloc(8 * 2 ** 20));
   const device = spawnSync("losetup", ["--find", "--show", image], { encoding: "utf8" }).stdout.trim();
   expect(device).toStartWith("/dev/loop");
@@ -94,7 +95,8 @@ test("mountDevice formats only a blank device, and only once (needs root)", asyn
 
 test("a directory is moved together with the mounts below it (needs root)", async () => {
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  const [from, to] = [join(tempDir, "pods"), join(tempDir, "kubelet")];
+  const from = join(tempDir, "pods");
+  const to = join(tempDir, "kubelet");
   mkdirSync(join(from, "memory"), { recursive: true });
   expect(spawnSync("mount", ["-t", "tmpfs", "tmpfs", join(from, "memory")]).status).toBe(0);
   writeFileSync(join(from, "memory", "file"), "here");
@@ -139,7 +141,8 @@ async function withVolume(runTest: (paths: { volume: string; pod: string; target
   const tempDir = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   // Use shared mount propagation, as systemd does for the root file system.
   expect(spawnSync("mount", ["-t", "tmpfs", "--make-shared", "tmpfs", tempDir]).status).toBe(0);
-  const [volume, pod] = [join(tempDir, "volume"), join(tempDir, "link", "pod")];
+  const volume = join(tempDir, "volume");
+  const pod = join(tempDir, "link", "pod");
   for (const path of [join(volume, "sub"), join(tempDir, "data", "pod")]) mkdirSync(path, { recursive: true });
   symlinkSync(join(tempDir, "data"), join(tempDir, "link"));
   writeFileSync(join(volume, "sub", "file"), "kept");

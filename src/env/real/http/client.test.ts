@@ -33,7 +33,8 @@ test("the CLI uses HTTP_PROXY except for loopback addresses, and servers use it 
     const address = server.address();
     return { server, port: typeof address === "object" && address !== null ? address.port : 0 };
   };
-  const [proxy, target] = [await serveText("by the proxy"), await serveText("directly")];
+  const proxy = await serveText("by the proxy");
+  const target = await serveText("directly");
   const before = process.env.HTTP_PROXY;
   process.env.HTTP_PROXY = `127.0.0.1:${proxy.port}`;
   try {
@@ -57,7 +58,8 @@ test("a server is trusted if caPem holds either the issuing CA or the server's c
   const ca = await pki.createCa("hooks-ca", 1);
   const issue = (dnsNames: readonly string[]) =>
     pki.issue(ca, { commonName: "hook", dnsNames: [...dnsNames], usages: ["server"], validDays: 1 });
-  const [serverCertificate, otherCertificate] = [await issue(["hook.example"]), await issue(["hook.example"])];
+  const serverCertificate = await issue(["hook.example"]);
+  const otherCertificate = await issue(["hook.example"]);
   const server = createHttpsServer(
     { cert: serverCertificate.certificatePem, key: serverCertificate.privateKeyPem },
     (_, response) => response.end(),

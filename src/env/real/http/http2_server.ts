@@ -165,7 +165,8 @@ class Exchange implements StreamOwner {
   }
 
   async #respond(response: Response): Promise<void> {
-    const [http2, stream] = [this.#http2, this.#stream];
+    const http2 = this.#http2;
+    const stream = this.#stream;
     const headers = encodeHeaderList(headersOf(response));
     if (this.#head.method === "HEAD" || stream.isClosed) {
       await response.body?.cancel();
@@ -187,7 +188,8 @@ class Exchange implements StreamOwner {
 
   /** Streams the response body, with backpressure. */
   async #streamBody(body: ReadableStream<Uint8Array>): Promise<void> {
-    const [http2, stream] = [this.#http2, this.#stream];
+    const http2 = this.#http2;
+    const stream = this.#stream;
     const yieldAfter = createChunkYielder();
     const { done, cancel } = pipeBody(body, (chunk) => {
       http2.send(stream, chunk);

@@ -7,7 +7,8 @@ import { type Libc, loadLibc } from "./libc.ts";
 const sockaddrLength = abi["sizeof(struct sockaddr_ll)"];
 const arpProtocol = 0x0806;
 const arpPacketLength = 28;
-const [requestOperation, replyOperation] = [1, 2];
+const requestOperation = 1;
+const replyOperation = 2;
 const broadcastMac = [255, 255, 255, 255, 255, 255];
 
 export interface NetworkInterface {

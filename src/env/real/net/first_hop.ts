@@ -47,7 +47,8 @@ export async function reachesFirstHop({ from, to, bytes, attempts }: FirstHopPro
     if (libc.bind(fd, socketAddress(from), 16) < 0) throw new Error(`Cannot send from ${from}`);
     sequence = (sequence + 1) & 0xffff;
     const message = encodeEcho(process.pid & 0xffff, sequence, bytes - ipHeaderBytes);
-    const [packet, sender] = [Buffer.alloc(128), new Uint8Array(16)];
+    const packet = Buffer.alloc(128);
+    const sender = new Uint8Array(16);
     const receive = () =>
       libc.recvfrom(fd, packet, packet.length, abi.MSG_DONTWAIT, sender, Uint8Array.from([16, 0, 0, 0]));
     for (let attempt = 0; attempt < attempts; attempt++) {

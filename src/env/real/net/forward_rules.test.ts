@@ -2,9 +2,15 @@ import { expect, test } from "bun:test";
 import { bridgesInDockerChains, hasOwnerRuleFrom, ownerRules, planForwardRules } from "./forward_rules.ts";
 
 const own = (match: string) => `${match} -m comment --comment "wherry pods" -j ACCEPT`;
-const [internal, first, second, old] = [own("-d internal"), own("-i first"), own("-o second"), own("-o old")];
+const internal = own("-d internal");
+const first = own("-i first");
+const second = own("-o second");
+const old = own("-o old");
 const proxy = "-m connmark -m comment --comment wherry-proxy -j ACCEPT";
-const [jump, docker, drop, reject] = ["-j DOCKER-USER", "-o docker0 -j DOCKER", "-i eth0 -j DROP", "-j REJECT"];
+const jump = "-j DOCKER-USER";
+const docker = "-o docker0 -j DOCKER";
+const drop = "-i eth0 -j DROP";
+const reject = "-j REJECT";
 const wanted = { comment: "wherry pods", beforeOwner: [internal], afterOwner: [first, second] };
 
 type Chains = Record<string, string[]>;

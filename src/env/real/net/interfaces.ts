@@ -17,7 +17,8 @@ let cache: { readonly fibTrie: string; readonly atMs: number; readonly interface
  * minute.
  */
 export function cachedInterfaces(): Interfaces {
-  const [fibTrie, atMs] = [realKernelFiles.read("/proc/net/fib_trie"), performance.now()];
+  const fibTrie = realKernelFiles.read("/proc/net/fib_trie");
+  const atMs = performance.now();
   if (fibTrie === undefined) return networkInterfaces();
   if (cache?.fibTrie !== fibTrie || atMs - cache.atMs > maxAgeMs)
     cache = { fibTrie, atMs, interfaces: networkInterfaces() };

@@ -14,7 +14,8 @@ interface ListeningPort {
 
 /** The start of Linux's ephemeral port range. A UDP socket in that range is a client, not a server. */
 const firstEphemeralPort = 32_768;
-const [tcpListenState, udpUnconnectedState] = ["0A", "07"];
+const tcpListenState = "0A";
+const udpUnconnectedState = "07";
 
 /** A network device that listens on a UDP port in the ephemeral range, where the socket table cannot show a server. */
 export interface Tunnel {

@@ -8,7 +8,10 @@ import { ipv4Octets } from "../../../lib/ipv4.ts";
 import { abi } from "../linux_abi.ts";
 import { type Libc, loadLibc } from "./libc.ts";
 
-const [echoRequest, echoReply, destinationUnreachable, fragmentationNeeded] = [8, 0, 3, 4];
+const echoRequest = 8;
+const echoReply = 0;
+const destinationUnreachable = 3;
+const fragmentationNeeded = 4;
 const ipHeaderBytes = 20;
 /** The packet size that every IPv4 host must accept. */
 const minMtu = 576;
@@ -66,7 +69,8 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
     // Never fragment, and ignore the cached path MTU.
     libc.setsockopt(fd, abi.IPPROTO_IP, abi.IP_MTU_DISCOVER, Uint8Array.from([abi.IP_PMTUDISC_PROBE, 0, 0, 0]), 4);
     const probe = (size: number) => sendProbe(libc, fd, address, size);
-    let [largestArrived, smallestLost] = [minMtu, linkMtu + 1];
+    let largestArrived = minMtu;
+    let smallestLost = linkMtu + 1;
     for (let probeSize = linkMtu; smallestLost - largestArrived > 1;) {
       const result = await probe(probeSize);
       if (result === true) largestArrived = probeSize;
@@ -93,7 +97,8 @@ let sequence = 0;
 async function sendProbe(libc: Libc, fd: number, address: string, size: number): Promise<boolean | number> {
   const to = Uint8Array.from([abi.AF_INET, 0, 0, 0, ...ipv4Octets(address), 0, 0, 0, 0, 0, 0, 0, 0]);
   const id = process.pid & 0xffff;
-  const [packet, from] = [new Uint8Array(2048), new Uint8Array(16)];
+  const packet = new Uint8Array(2048);
+  const from = new Uint8Array(16);
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
     sequence = (sequence + 1) & 0xffff;
     const probeSequence = sequence;

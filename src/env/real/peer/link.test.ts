@@ -86,10 +86,8 @@ describe("the real link", () => {
   };
 
   test("the log identifies a peer by its name, or by its key if it has none", async () => {
-    const [a, b] = [
-      await open(deciderIdentity, [followerIdentity.publicKeySha256]),
-      await open(followerIdentity, [deciderIdentity.publicKeySha256]),
-    ];
+    const a = await open(deciderIdentity, [followerIdentity.publicKeySha256]);
+    const b = await open(followerIdentity, [deciderIdentity.publicKeySha256]);
     a.network.setPeers([{ publicKey: b.key, addresses: [addressOf(b)], name: "boat" }]);
     await waitUntilConnected(a, b);
     expect(a.log.filter((line) => line.includes("peer connected"))).toEqual([expect.stringContaining("peer=boat")]);
@@ -102,7 +100,8 @@ describe("the real link", () => {
       const request = { commonName: "n", usages: ["server", "client"] as const, validDays: 1 };
       return pkiAtYear.issue(await pkiAtYear.createCa("unknown CA", 1), request);
     };
-    const [expired, notYetValid] = [await issueInYear(2001), await issueInYear(2090)];
+    const expired = await issueInYear(2001);
+    const notYetValid = await issueInYear(2090);
     const infos = await Promise.all([expired, notYetValid].map(({ certificatePem }) => pki.inspect(certificatePem)));
     expect(infos[0]?.notAfter).toBeLessThan(realClock.now());
     expect(infos[1]?.notBefore).toBeGreaterThan(realClock.now());

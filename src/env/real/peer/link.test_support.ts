@@ -23,7 +23,8 @@ import { realPeerLink } from "./link.ts";
  * with the lower hash decides which connection to keep.
  */
 export async function twoIdentities(): Promise<[PeerIdentity, PeerIdentity]> {
-  const [one, other] = [await pki.createPeerIdentity("one"), await pki.createPeerIdentity("other")];
+  const one = await pki.createPeerIdentity("one");
+  const other = await pki.createPeerIdentity("other");
   return one.publicKeySha256 < other.publicKeySha256 ? [one, other] : [other, one];
 }
 

@@ -311,7 +311,8 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const candidate = this.#candidates.get(connection);
     if (this.#isClosed || candidate === undefined) return;
     const { publicKey, address } = connection;
-    const [localClusterId, peerClusterId] = [this.#options.clusterId(), connection.hello?.clusterId];
+    const localClusterId = this.#options.clusterId();
+    const peerClusterId = connection.hello?.clusterId;
     if (localClusterId !== undefined && peerClusterId !== undefined && localClusterId !== peerClusterId) {
       const reason = `it belongs to cluster ${peerClusterId}, but this is cluster ${localClusterId}`;
       if (!connection.isOutgoing) this.#logRejection(publicKey, address, reason);

@@ -25,7 +25,8 @@ function createPair({ isDecidingSide }: { readonly isDecidingSide: boolean }) {
 
 test("the deciding side drops a second connection if the first still responds to a probe", () => {
   const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide: true });
-  const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
+  const firstConnection = createConnection("c1");
+  const secondConnection = createConnection("c2");
   localPair.helloReceived(firstConnection);
   localPair.helloReceived(secondConnection);
   expect(localPair.connections()).toEqual([firstConnection, secondConnection]);
@@ -94,7 +95,8 @@ test.each([true, false])(
   "a peer that moved to another host is accepted once its old connection closes (this side decides: %p)",
   (isDecidingSide) => {
     const { actions, createConnection, pair: localPair } = createPair({ isDecidingSide });
-    const [firstConnection, thirdConnection] = [createConnection("c1"), createConnection("c3", "i2", "h2")];
+    const firstConnection = createConnection("c1");
+    const thirdConnection = createConnection("c3", "i2", "h2");
     for (const connection of [firstConnection, createConnection("c2", "i2", "h2"), thirdConnection]) {
       if (connection === thirdConnection) localPair.onConnectionLost(firstConnection);
       localPair.helloReceived(connection);
@@ -107,7 +109,8 @@ test.each([true, false])(
 
 test("the non-deciding side uses a connection only after the peer chooses it", () => {
   const { actions, createConnection, pair: nonDecidingPair } = createPair({ isDecidingSide: false });
-  const [firstConnection, secondConnection] = [createConnection("c1"), createConnection("c2")];
+  const firstConnection = createConnection("c1");
+  const secondConnection = createConnection("c2");
   expect(nonDecidingPair.hasNoConnections).toBe(true);
   nonDecidingPair.helloReceived(firstConnection);
   nonDecidingPair.helloReceived(secondConnection);

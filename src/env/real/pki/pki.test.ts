@@ -46,14 +46,16 @@ test("a peer identity has a self-signed certificate that never expires, and incl
 });
 
 test("different keys have different hashes", async () => {
-  const [one, two] = [await pki.createCa("a", 1), await pki.createCa("a", 1)];
+  const one = await pki.createCa("a", 1);
+  const two = await pki.createCa("a", 1);
   const hash = async (pem: string) => (await pki.inspect(pem)).publicKeySha256;
   expect(await hash(one.certificatePem)).toBe(await hash(one.certificatePem));
   expect(await hash(one.certificatePem)).not.toBe(await hash(two.certificatePem));
 });
 
 test("a key matches only its own certificate, and invalid PEM matches nothing", async () => {
-  const [one, two] = [await pki.createCa("a", 1), await pki.createCa("a", 1)];
+  const one = await pki.createCa("a", 1);
+  const two = await pki.createCa("a", 1);
   expect(await pki.keyMatchesCertificate(one)).toBe(true);
   expect(await pki.keyMatchesCertificate({ ...one, privateKeyPem: two.privateKeyPem })).toBe(false);
   expect(await pki.keyMatchesCertificate({ ...one, privateKeyPem: "" })).toBe(false);

@@ -53,7 +53,8 @@ function parseAmounts(text: string): Readonly<Record<string, string>> {
 function addAmounts(a: Readonly<Record<string, string>>, b: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(
     Object.entries(a).map(([name, text]) => {
-      const [extra, used] = [tryParseQuantity(text), tryParseQuantity(b[name] ?? "0")];
+      const extra = tryParseQuantity(text);
+      const used = tryParseQuantity(b[name] ?? "0");
       return [name, extra === undefined || used === undefined ? text : formatQuantity(addQuantities(used, extra))];
     }),
   );

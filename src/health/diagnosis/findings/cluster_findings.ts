@@ -228,7 +228,8 @@ function nodeFindings({ metadata: { name, annotations }, status, spec }: Observe
  * `maxBehindMs` is much larger because Leases are renewed only periodically, so the renewal time lags even if both
  * clocks are correct.
  */
-const [maxAheadMs, maxBehindMs] = [5000, 60_000];
+const maxAheadMs = 5000;
+const maxBehindMs = 60_000;
 
 function clockFindings({ leases, nodes, nowMs }: ClusterSnapshot): Finding[] {
   return leases.flatMap(({ metadata: { name }, spec }): Finding[] => {

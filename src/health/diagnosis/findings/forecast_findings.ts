@@ -22,8 +22,10 @@ export function daysUntilFull({ availableBytes, growthBytesPerDay }: DiskForecas
  */
 const minSampleMinutes = 120;
 /** In the first minutes, the growth is mostly image pulls, so it is reported only if the disk is nearly full. */
-const [firstMinutes, firstMinutesHorizonDays] = [40, 2 / 24];
-const [urgentDays, warningDays] = [3, 14];
+const firstMinutes = 40;
+const firstMinutesHorizonDays = 2 / 24;
+const urgentDays = 3;
+const warningDays = 14;
 
 export function diskForecastFindings(nodes: Forecast["nodes"]): Finding[] {
   return nodes.flatMap(({ name, disks, watchedMinutes }) =>

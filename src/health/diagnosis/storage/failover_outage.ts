@@ -11,14 +11,16 @@ export function failoverOutage(
   { volumes = [], pods, leases, nowMs }: Pick<ClusterSnapshot, "volumes" | "pods" | "leases" | "nowMs">,
 ): Pick<Finding, "sinceMs" | "untilMs"> {
   const outages = volumes.flatMap((volume) => {
-    const [{ promotion, holder } = {}, { namespace, name } = {}] = [replicaRecordOf(volume), volume.spec.claimRef];
+    const { promotion, holder } = replicaRecordOf(volume) ?? {};
+    const { namespace, name } = volume.spec.claimRef ?? {};
     if (promotion?.kind !== "automatic" || about !== `${namespace} on ${promotion.from}`) return [];
     const users = pods.filter(
       (pod) =>
         pod.metadata.namespace === namespace &&
         pod.spec.volumes?.some((one) => one.persistentVolumeClaim?.claimName === name),
     );
-    const [atMs, contactMs = 0] = [Date.parse(promotion.at), lastContactMs(leases, promotion.from)];
+    const atMs = Date.parse(promotion.at);
+    const contactMs = lastContactMs(leases, promotion.from) ?? 0;
     const readyMs = users
       .filter((pod) => pod.spec.nodeName === holder && isReady(pod) && !isSucceededOrDeleting(pod))
       .map(

@@ -187,7 +187,8 @@ describe("backups", () => {
   });
 
   test("a legacy schedule without volume backups is reported only if volumes exist", () => {
-    const [volumes, backups] = [[volume({}, localSpecOnN1)], scheduleStatus({ volumes: undefined })];
+    const volumes = [volume({}, localSpecOnN1)];
+    const backups = scheduleStatus({ volumes: undefined });
     expect(findingsFor({ volumes, backups })).toMatchObject([
       { id: "VolumesNotBackedUp", severity: "medium", command: "wherry backup schedule --volumes" },
     ]);

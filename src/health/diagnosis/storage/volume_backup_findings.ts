@@ -203,7 +203,8 @@ function verificationFindings(schedule: ScheduleState, items: readonly ItemProte
         autoFixable: false,
       },
     ];
-  const [lastBackupMs, unverifiedSinceMs] = [timeMs(lastBackupAt), timeMs(lastVerifiedAt ?? scheduleSavedAt)];
+  const lastBackupMs = timeMs(lastBackupAt);
+  const unverifiedSinceMs = timeMs(lastVerifiedAt ?? scheduleSavedAt);
   const hasData = items.some(({ lastGoodMs }) => lastGoodMs !== undefined);
   if (
     !hasData ||

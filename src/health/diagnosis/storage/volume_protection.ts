@@ -123,7 +123,8 @@ export function listItemProtections({
     .filter(({ coverage }) => coverage.action !== "system")
     .map((item) => {
       const { id, kind, title, namespace, path } = item;
-      const [claim, workload] = [boundClaimOf(item), workloadOf(item)];
+      const claim = boundClaimOf(item);
+      const workload = workloadOf(item);
       return { id, kind, title, namespace, path, claim, workload, ...protectionOf(item, itemStatuses, backups) };
     });
 }

@@ -37,7 +37,8 @@ test("numbered lines come back once each across rotations, removals and interrup
       if (step % 2 === 1) container.rotate();
       if (step % 5 === 4) {
         // The archiver is killed before its commit: its blocks are written, and the last one only in part.
-        const [{ directory }, saved] = [node.paths, join(node.root, "saved")];
+        const { directory } = node.paths;
+        const saved = join(node.root, "saved");
         cpSync(directory, saved, { recursive: true });
         node.archive();
         for (const name of ["index.json", "spool"])
@@ -279,7 +280,8 @@ test.skipIf(process.getuid?.() !== 0)(
     using _ = { [Symbol.dispose]: () => void execFileSync("umount", [directory]) };
     using node = new TestNode({ directory });
     Object.assign(node.paths, { directory });
-    const [removed, noisy] = [await node.container("a"), await node.container("b", { namespace: "noisy" })];
+    const removed = await node.container("a");
+    const noisy = await node.container("b", { namespace: "noisy" });
     removed.write(numbered(0, 10));
     await removed.remove();
     for (const part of range(10, 16)) noisy.write(noise(part));

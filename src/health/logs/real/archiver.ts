@@ -80,7 +80,8 @@ export function archive(task: ArchiveTask): number {
   for (const source of sources.filter(({ id }) => task.sourceIds?.includes(id) ?? true)) {
     const opened = source.open();
     const before = { files: [...index.files], gaps: index.gaps };
-    let [length, lacksRoom] = [0, false];
+    let length = 0;
+    let lacksRoom = false;
     const result = opened.read(index.positions[source.id], {
       lines(lines) {
         for (const text of lines.texts) length += text.length;

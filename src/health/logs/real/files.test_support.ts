@@ -11,8 +11,12 @@ import { RealNodeLogs, type RealNodeLogsOptions } from "./node_logs.ts";
 import { search } from "./searcher.ts";
 
 export const wholeQuery: NodeQuery = {
-  ...{ namespace: "shop", order: "oldest", limit: 5000, starts: [] },
-  ...{ sinceUs: 0, untilUs: Number.MAX_SAFE_INTEGER },
+  namespace: "shop",
+  order: "oldest",
+  limit: 5000,
+  starts: [],
+  sinceUs: 0,
+  untilUs: Number.MAX_SAFE_INTEGER,
 };
 
 export class TestNode implements Disposable {

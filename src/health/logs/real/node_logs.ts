@@ -54,7 +54,8 @@ const pollMs = 2000;
 /** A source is archived when this much is new, because a search must parse all that is new. */
 const dueBytes = 512 << 10;
 /** A removed container and a new file of requests count as at least this much, so that they do not pile up. */
-const [minRemovedBytes, minRequestFileBytes] = [dueBytes / 50, dueBytes / 8];
+const minRemovedBytes = dueBytes / 50;
+const minRequestFileBytes = dueBytes / 8;
 /** The proxy limits its rate, so its files are measured only at every fifth poll. */
 const pollsPerRequestPoll = 5;
 const maxArchiveIntervalMs = 4 * 3_600_000;
@@ -65,7 +66,8 @@ const maxLinks = 12;
 const maxLost = 1000;
 /** Deleting this much would save no disk, and the newest lines may show what fills it. */
 const minKeptBytes = 16 << 20;
-const [maxRunningSearches, maxWaitingSearches] = [2, 16];
+const maxRunningSearches = 2;
+const maxWaitingSearches = 16;
 /** A line is in its file this long after its time. */
 const settleMs = { output: 500, requests: requestFlushMs + 1000 } as const;
 

@@ -35,7 +35,8 @@ export async function search(task: SearchTask): Promise<NodePage> {
   const overlaps = ({ fromUs, toUs }: Period) => toUs >= query.sinceUs && fromUs < query.untilUs;
   const report: GapRecorder = (reason, period) => {
     if (!overlaps(period)) return;
-    const [fromMs, toMs] = [period.fromUs / 1000, period.toUs / 1000];
+    const fromMs = period.fromUs / 1000;
+    const toMs = period.toUs / 1000;
     // The limit deletes the oldest lines first, so what it has deleted is one period.
     const at = reason === "limit" ? gaps.findIndex((gap) => gap.reason === reason) : -1;
     const [earlier] = at < 0 ? [] : gaps.splice(at, 1);
@@ -83,7 +84,8 @@ function openConsistently(task: SearchTask, isWanted: (stream: StreamId) => bool
 }
 
 function readAt(path: string, offset: number, length: number): Buffer {
-  const [fd, bytes] = [openSync(path, "r"), Buffer.allocUnsafe(length)];
+  const fd = openSync(path, "r");
+  const bytes = Buffer.allocUnsafe(length);
   try {
     return bytes.subarray(0, readSync(fd, bytes, 0, length, offset));
   } finally {
@@ -99,7 +101,8 @@ function fileBlocks(path: string, file: ArchiveFile, report: GapRecorder): Block
     try {
       for (let offset = 0; offset < file.bytes;) {
         const { header, bodyOffset } = decodeHeader(readAt(path, offset, maxHeaderBytes));
-        const [start, length] = [offset + bodyOffset, header.timesBytes + header.textBytes];
+        const start = offset + bodyOffset;
+        const length = header.timesBytes + header.textBytes;
         const load = async () => decodeBody(header, readAt(path, start, length));
         found.push({
           header,

@@ -263,7 +263,8 @@ function validateMounts(container: AnyContainer, { volumes }: ContainerValidatio
   return errors;
 }
 
-const [maxRules, maxExitCodes] = [20, 255];
+const maxRules = 20;
+const maxExitCodes = 255;
 
 function validateRestartPolicy({ restartPolicy, restartPolicyRules: rules = [] }: DeepReadonly<Container>, at: string) {
   const errors = [...checkOneOf(restartPolicy, ["Always", "Never", "OnFailure"], `${at}.restartPolicy`, "optional")];

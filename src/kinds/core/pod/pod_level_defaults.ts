@@ -13,10 +13,8 @@ export function applyPodLevelResourceDefaults(spec: PodSpec): void {
   if (resources === undefined || Object.keys({ ...requests, ...limits }).length === 0) return;
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const withoutPodResources = { ...spec, resources: undefined };
-  const [containerRequests, containerLimits] = [
-    podResources(withoutPodResources, "requests"),
-    podResources(withoutPodResources, "limits"),
-  ];
+  const containerRequests = podResources(withoutPodResources, "requests");
+  const containerLimits = podResources(withoutPodResources, "limits");
 
   for (const name of ["cpu", "memory"]) {
     const totalRequest = containerRequests.get(name);

@@ -165,7 +165,8 @@ export function validateResize(spec: Spec, old: Spec): Errors {
 }
 
 function checkContainerOrder(spec: Spec, old: Spec, list: "containers" | "initContainers"): Errors {
-  const [after, before] = [spec[list] ?? [], old[list] ?? []];
+  const after = spec[list] ?? [];
+  const before = old[list] ?? [];
   if (after.length !== before.length)
     return [forbiddenValue(`spec.${list}`, `${list} may not be added or removed on resize`)];
   return after.flatMap(({ name }, index) =>

@@ -80,7 +80,8 @@ function checkResourceConstraints(item: Item, name: string, path: string): Error
     return values !== undefined && Object.hasOwn(values, name) ? values[name] : undefined;
   };
   for (const [lowerField, upperField, errorField, valueField, text] of orderingRules) {
-    const [low, high] = [quantityIn(lowerField), quantityIn(upperField)];
+    const low = quantityIn(lowerField);
+    const high = quantityIn(upperField);
     if (low === undefined || high === undefined || compareQuantities(parseQuantity(low), parseQuantity(high)) <= 0)
       continue;
     errors.push(
@@ -95,7 +96,8 @@ function checkResourceConstraints(item: Item, name: string, path: string): Error
       `${path}.maxLimitRequestRatio[${name}]`,
     ),
   );
-  const [limit, request] = [quantityIn("default"), quantityIn("defaultRequest")];
+  const limit = quantityIn("default");
+  const request = quantityIn("defaultRequest");
   if (limit !== undefined && request !== undefined && limit !== request && !isOvercommittable(name))
     errors.push(
       invalidValue(

@@ -238,7 +238,8 @@ function reorder(
   originalList: readonly unknown[],
   keyOf: KeyOf,
 ): unknown[] {
-  const [indexInOrder, indexInOriginal] = [createIndexLookup(order, keyOf), createIndexLookup(originalList, keyOf)];
+  const indexInOrder = createIndexLookup(order, keyOf);
+  const indexInOriginal = createIndexLookup(originalList, keyOf);
   const listedItems: { readonly item: unknown; readonly position: number }[] = [];
   const unlistedItems: unknown[] = [];
   for (const item of items) {

@@ -59,7 +59,8 @@ export async function withTrueOomFlag(
 ): Promise<InspectedContainer> {
   const { Id, State } = inspected;
   if (!State.OOMKilled || State.Status !== "exited") return inspected;
-  const [endMs, nowMs] = [Date.parse(State.FinishedAt), clock.now()];
+  const endMs = Date.parse(State.FinishedAt);
+  const nowMs = clock.now();
   const [since, until] = [endMs - exitAfterKillMs, nowMs].map((ms) => (ms / 1000).toFixed(3));
   const query = { since, until, filters: { container: [Id], event: ["oom"] } };
   const kills = await connection

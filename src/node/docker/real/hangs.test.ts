@@ -150,11 +150,24 @@ test("SELinux options are accepted whether or not Docker has SELinux", async () 
   respond = ({ url = "" }) => (url.includes("/info") ? { ...info, SecurityOptions } : inspectResponse("created"));
   const create = (...seLinuxLabel: string[]) =>
     createRuntime().createContainer("sandbox", {
-      ...{ pod: { namespace: "n", name: "p", uid: "u" }, name: "c", attempt: 0, image: "nginx", labels: {} },
-      ...{ env: [], mounts: [], stdin: false, stdinOnce: false, tty: false, resources: { oomScoreAdjust: 0 } },
+      pod: { namespace: "n", name: "p", uid: "u" },
+      name: "c",
+      attempt: 0,
+      image: "nginx",
+      labels: {},
+      env: [],
+      mounts: [],
+      stdin: false,
+      stdinOnce: false,
+      tty: false,
+      resources: { oomScoreAdjust: 0 },
       security: {
-        ...{ privileged: false, readOnlyRootFilesystem: false, noNewPrivileges: false },
-        ...{ supplementalGroups: [], addCapabilities: [], dropCapabilities: [] },
+        privileged: false,
+        readOnlyRootFilesystem: false,
+        noNewPrivileges: false,
+        supplementalGroups: [],
+        addCapabilities: [],
+        dropCapabilities: [],
         seccompProfile: "default",
         seLinuxLabel,
       },

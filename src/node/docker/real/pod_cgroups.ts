@@ -148,11 +148,9 @@ const minSqueezedBytes = 16 * 2 ** 20;
 export async function squeezeCgroup(directory: string): Promise<void> {
   const read = (file: string) => readFile(`${directory}/${file}`, "utf8");
   const write = (file: string, value: string) => writeFile(`${directory}/${file}`, value);
-  const [stat, memoryMax, swapMax] = [
-    await read("memory.stat"),
-    await read("memory.max"),
-    await read("memory.swap.max"),
-  ];
+  const stat = await read("memory.stat");
+  const memoryMax = await read("memory.max");
+  const swapMax = await read("memory.swap.max");
   const { anon = 0, shmem = 0 } = parseFlatKeyed(stat);
   try {
     await write("memory.swap.max", "0");

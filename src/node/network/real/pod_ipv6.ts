@@ -124,7 +124,8 @@ export class PodIpv6 {
   }
 
   async #maintain(shouldCheckRules: boolean): Promise<string[]> {
-    const [wasOn, hasGateway] = [this.isOn, isPodIpv6On()];
+    const wasOn = this.isOn;
+    const hasGateway = isPodIpv6On();
     if (!wasOn && !hasGateway && hostIpv6Addresses().length === 0) return [];
     const isForwarding = readSetting("all/forwarding") === "1";
     this.#ownsForwarding ??= await hasOwnerAlias();

@@ -88,10 +88,8 @@ export async function addTunnelFirewallRules(
 ): Promise<{ addedRules: string[]; problems: string[] }> {
   const trialSources = trialAddresses.map((address) => ({ address, port: wireguard.port }));
   const sources = [...allowedSourcesOf(nodePaths), ...trialSources];
-  const [addedRules, problems]: [string[], string[]] = [
-    (await updateVxlanFilter(nodePaths)) ? [`nft table ${tableName}`] : [],
-    [],
-  ];
+  const addedRules: string[] = (await updateVxlanFilter(nodePaths)) ? [`nft table ${tableName}`] : [];
+  const problems: string[] = [];
   if (sources.length === 0) return { addedRules, problems };
   for (const chain of await listChains()) {
     if (chain.hook !== "input" || chain.family === "ip6") continue;

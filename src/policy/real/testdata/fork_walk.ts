@@ -9,8 +9,14 @@ import { KernelForks } from "../kernel_forks.ts";
 
 const sh = (script: string) => execFileSync("sh", ["-ec", script], { encoding: "utf8", stdio: "pipe" });
 
-const [web, db, original, outside, node] = ["10.42.0.2", "10.42.0.3", "10.42.0.4", "192.0.2.7", "192.0.2.1"];
-const [ownService, originalService, dns] = ["10.43.0.3", "10.43.0.4", "10.43.0.10"];
+const web = "10.42.0.2";
+const db = "10.42.0.3";
+const original = "10.42.0.4";
+const outside = "192.0.2.7";
+const node = "192.0.2.1";
+const ownService = "10.43.0.3";
+const originalService = "10.43.0.4";
+const dns = "10.43.0.10";
 const hosts = new Map(
   [web, db, original, outside].map((address) => [address, spawn("unshare", ["-n", "sleep", "600"])]),
 );

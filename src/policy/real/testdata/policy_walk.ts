@@ -34,7 +34,8 @@ try {
   run("ip", "link", "set", "lo", "up");
   run("sysctl", "-q", "-w", "net.ipv4.ip_forward=1");
   for (const [at, child] of namespaceProcesses.entries()) {
-    const [address = "", link] = [hostAddresses[at], `link${at}`];
+    const address = hostAddresses[at] ?? "";
+    const link = `link${at}`;
     while (run("readlink", `/proc/${child.pid}/ns/net`) === run("readlink", "/proc/self/ns/net")) run("true");
     run("ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", String(child.pid));
     run("ip", "link", "set", link, "up");

@@ -30,7 +30,8 @@ let lastRead: Promise<void> = Promise.resolve();
 
 /** Yields the conntrack entries in batches. Readers take turns, because they share the socket. */
 export const readKernelFlows: ReadFlows = async function* () {
-  const [previous, turn] = [lastRead, Promise.withResolvers<void>()];
+  const previous = lastRead;
+  const turn = Promise.withResolvers<void>();
   lastRead = turn.promise;
   try {
     await previous;

@@ -19,10 +19,13 @@ export interface Flow {
 
 const conntrackSubsystem = 1;
 const [getMessageType, deleteMessageType] = [1, 2].map((message) => conntrackSubsystem * 256 + message);
-const [ipv4, ipv6] = [2, 10];
+const ipv4 = 2;
+const ipv6 = 10;
 const protocols = { tcp: 6, udp: 17 } as const;
 /** CTA_STATUS, CTA_STATUS_MASK and the status bit IPS_SEEN_REPLY. */
-const [statusAttribute, statusMaskAttribute, seenReplyBit] = [3, 26, 2];
+const statusAttribute = 3;
+const statusMaskAttribute = 26;
+const seenReplyBit = 2;
 
 export const listFlowsRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv4 });
 export const listIpv6FlowsRequest = netlinkMessage({ type: getMessageType ?? 0, flags: dumpFlag, family: ipv6 });

@@ -49,7 +49,8 @@ test("applying the diff of two states to the first state produces the second sta
 });
 
 test("the full state must be sent if the base generation differs, a non-list field changes, or a list is unsorted", () => {
-  const [from, to] = [state(1, []), state(2, [listener("a", 1)])];
+  const from = state(1, []);
+  const to = state(2, [listener("a", 1)]);
   const change = changeBetween(from, to);
   expect(change).toMatchObject({ from: 1, to: 2, listeners: { put: [{ key: "a" }], drop: [] } });
   if (change !== undefined) expect(() => applyStateChange(state(7, []), change)).toThrow("send the full state");

@@ -683,10 +683,12 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
     const { accessLog, requestCounter, requestLog } = this.#dependencies;
     const nowMs = this.#dependencies.monotonicMs();
     const durationMs = nowMs - this.#startedMs;
-    const [status, sentBytes] = [this.#status, this.#sentBytes];
+    const status = this.#status;
+    const sentBytes = this.#sentBytes;
     if (accessLog.isEnabled(nowMs))
       accessLog.add(this.#client, this.#request, { status, sentBytes, durationMs, route: this.#liveRoute?.key ?? "-" });
-    const [route, metrics] = [this.#route, this.#liveRoute?.metrics];
+    const route = this.#route;
+    const metrics = this.#liveRoute?.metrics;
     if (route === undefined || metrics === undefined) return;
     const wallMs = this.#dependencies.nowMs();
     // The proxy's own redirect says nothing about a path, and a client that leaves during its upload has not waited.

@@ -282,7 +282,8 @@ describe.each([
   test("is verified against the route's CA and server name", async () => {
     const tlsFixture = new HttpFixture(socketProvider);
     fixture.addCleanup(() => tlsFixture.close());
-    const [ca, otherCa] = [await pki.createCa("ca", 1), await pki.createCa("other", 1)];
+    const ca = await pki.createCa("ca", 1);
+    const otherCa = await pki.createCa("other", 1);
     const pair = await pki.issue(ca, { commonName: "db", dnsNames: ["db.example"], usages: ["server"], validDays: 1 });
     const { createSecureServer } = await import("node:http2");
     const server = createSecureServer({ cert: pair.certificatePem, key: pair.privateKeyPem });

@@ -20,10 +20,8 @@ describe.each([
   afterEach(() => fixture.close());
 
   test("routes requests by host and path", async () => {
-    const [shop, api] = [
-      fixture.startBackend(() => new Response("shop")),
-      fixture.startBackend(() => new Response("api")),
-    ];
+    const shop = fixture.startBackend(() => new Response("shop"));
+    const api = fixture.startBackend(() => new Response("api"));
     await fixture.apply({
       "shop.example": [{ path: { type: "prefix", value: "/api" }, to: [api] }, { to: [shop] }],
     });

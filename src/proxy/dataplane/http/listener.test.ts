@@ -41,7 +41,8 @@ describe("certificates", () => {
   const keyPair = (name: string, ...hosts: string[]) => ({ hosts, ...createSelfSigned(name, Date.now()) });
 
   test("are chosen by server name, with a self-signed fallback", async () => {
-    const [shop, wildcard] = [keyPair("shop", "shop.example.com"), keyPair("wild", "*.example.com")];
+    const shop = keyPair("shop", "shop.example.com");
+    const wildcard = keyPair("wild", "*.example.com");
     const broken = { ...keyPair("broken", "broken.example"), key: shop.key };
     await fixture.apply({ "": [] }, [broken, wildcard, shop]);
     expect(await handshake("shop.example.com")).toBe("shop TLSv1.3");
@@ -76,7 +77,8 @@ describe("listening ports", () => {
       monotonicMs: () => realClock.monotonicMs() + skippedMs,
       schedule: (delayMs, callback) => realClock.schedule(Math.min(delayMs, 1000), callback),
     });
-    const [takenPort, unusedPort] = [await freePort(), await freePort()];
+    const takenPort = await freePort();
+    const unusedPort = await freePort();
     const otherProcess = Bun.spawn([
       process.execPath,
       "-e",
@@ -202,7 +204,8 @@ test("no request fails while one proxy takes over from another", async () => {
   });
   await until(() => successes > 100, "responses");
   // Hand over in both directions several times, because failures can occur only during the handover.
-  let [serving, next] = [fixture, successor];
+  let serving = fixture;
+  let next = successor;
   for (let handover = 0; handover < 6; handover++) {
     serving.ingressProxy.handOver();
     await next.ingressProxy.apply(state).opened;

@@ -252,7 +252,8 @@ test.each([
 ])("at the limit on %s, the app's next write is not sent, and no other request waits", async (_, settings, text) => {
   fixture.settings = settings;
   await apply();
-  const [leaver] = [send(), send()];
+  const leaver = send();
+  send();
   await answer(text);
   await answer(text);
   await send().waitForText("retry-after: 5");

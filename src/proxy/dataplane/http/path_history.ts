@@ -33,12 +33,17 @@ export interface Outcome {
 const patienceMs = 10_000;
 /** Older responses count less above this number, so that a path can change its habit. */
 const maxResponses = 1000;
-const [maxPaths, maxVisitors, maxScannedPaths, maxPathLength] = [500, 50, 200, 150];
+const maxPaths = 500;
+const maxVisitors = 50;
+const maxScannedPaths = 200;
+const maxPathLength = 150;
 /** A visitor who breaks more paths that have never worked is a scanner, except on a path that they keep asking for. */
-const [maxBrokenPaths, minRepeats] = [3, 10];
+const maxBrokenPaths = 3;
+const minRepeats = 10;
 const visitMs = 5 * 60_000;
 /** Failures that go on for longer are an outage. A longer pause counts as `maxPauseMs`, so a scanner may come back. */
-const [maxExcusedMs, maxPauseMs] = [150_000, 30_000];
+const maxExcusedMs = 150_000;
+const maxPauseMs = 30_000;
 const fileExtension = /\.[a-z]\w*$/i;
 const ids = /\/(?:\d+|[\da-f-]{16,})(?=\/|$)/g;
 /** Such as /orders/ORD-B1. These paths share their history, but a scanner may try several of them. */

@@ -140,7 +140,9 @@ function http2Outcomes(received: string): Record<number, string> {
   for (let at = 0; at + 9 <= bytes.length;) {
     const end = at + 9 + bytes.readUIntBE(at, 3);
     if (end > bytes.length) break;
-    const [type, flags = 0, stream] = [bytes[at + 3], bytes[at + 4], bytes.readUInt32BE(at + 5)];
+    const type = bytes[at + 3];
+    const flags = bytes[at + 4] ?? 0;
+    const stream = bytes.readUInt32BE(at + 5);
     const record = (text: string) => {
       outcomes[stream] = `${outcomes[stream] ?? ""} ${text}`.trim();
     };

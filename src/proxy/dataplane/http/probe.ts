@@ -56,7 +56,8 @@ export async function probePod(
   { address, port, host, path }: PodProbe,
   { clock, socketProvider }: ProbeDependencies,
 ): Promise<ProbeResult> {
-  const [connect, deadlineMs] = [connectorTo({ address, port }, socketProvider), clock.monotonicMs() + probeTimeoutMs];
+  const connect = connectorTo({ address, port }, socketProvider);
+  const deadlineMs = clock.monotonicMs() + probeTimeoutMs;
   const { headers: _, ...result } = await send(connect, requestHead(host, path), clock, deadlineMs);
   return result;
 }

@@ -160,7 +160,8 @@ class Visit {
   #hopTo(url: URL, first: Hop): Hop | undefined {
     if (!/^https?:$/.test(url.protocol)) return undefined;
     if (installerPath.test(url.pathname) && !installerPath.test(this.#probe.path)) return undefined;
-    const [host, isSecure] = [url.hostname, url.protocol === "https:"];
+    const host = url.hostname;
+    const isSecure = url.protocol === "https:";
     const head = requestHead(url.host, url.pathname + url.search);
     const cookies = [...this.#cookies.values()].flatMap(({ domain, pair }) => (isWithin(host, domain) ? pair : []));
     const headers = cookies.length > 0 ? [...head.headers, "cookie", cookies.join("; ")] : head.headers;

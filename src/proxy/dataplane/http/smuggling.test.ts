@@ -185,7 +185,8 @@ test("forwards exactly the authorised HTTP/2 requests, however the bytes are spl
 test("forwards only authorised requests from corrupted HTTP/1.1 input", async () => {
   const property = fc.asyncProperty(requests, edits, chunkSizes, async (requestList, edits, chunkSizes) => {
     const input = applyEdits(requestList.map(asHttp1).join(""), edits);
-    const [whole, split] = [await sendThroughProxy(input, []), await sendThroughProxy(input, chunkSizes)];
+    const whole = await sendThroughProxy(input, []);
+    const split = await sendThroughProxy(input, chunkSizes);
     expectAuthorised([...whole.forwarded, ...split.forwarded]);
     const completeRequests = ({ forwarded }: typeof whole) =>
       forwarded.filter(({ isComplete }) => isComplete).map(summary);

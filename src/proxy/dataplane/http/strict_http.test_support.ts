@@ -34,10 +34,8 @@ export function readStrictly(text: string, kind: "request" | "response"): Strict
   const [line = "", ...lines] = text.slice(0, headEnd).split("\r\n");
   if (!startLinePatterns[kind].test(line)) throw new Error(`invalid first line ${JSON.stringify(line)}`);
   const fields = readFields(lines);
-  const [lengths, codings] = [
-    headerValuesOf({ fields }, "content-length"),
-    headerValuesOf({ fields }, "transfer-encoding"),
-  ];
+  const lengths = headerValuesOf({ fields }, "content-length");
+  const codings = headerValuesOf({ fields }, "transfer-encoding");
   const hasValidFraming =
     lengths.every((length) => /^\d+$/.test(length)) && codings.every((coding) => coding === "chunked");
   if (!hasValidFraming || lengths.length + codings.length > 1) throw new Error(`ambiguous framing in ${line}`);
@@ -53,7 +51,8 @@ export function readStrictly(text: string, kind: "request" | "response"): Strict
 
 /** Decodes a chunked body. `after` is the text that follows the body, or undefined if the body is incomplete. */
 function readChunks(text: string): { body: string; after: string | undefined } {
-  let [body, rest] = ["", text];
+  let body = "";
+  let rest = text;
   while (rest !== "") {
     const [line, digits = ""] = /^([0-9a-f]+)\r\n/.exec(rest) ?? [];
     if (line === undefined) throw new Error(`invalid chunk ${JSON.stringify(rest)}`);

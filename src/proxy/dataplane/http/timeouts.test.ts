@@ -18,7 +18,9 @@ import {
 import { bunSocketProvider } from "./transport/wire_bun.ts";
 import { nodeSocketProvider } from "./transport/wire_node.ts";
 
-const [second, minute, hour] = [1000, 60_000, 3_600_000];
+const second = 1000;
+const minute = 60_000;
+const hour = 3_600_000;
 const getRequest = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const okResponse = "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ndone";
 
@@ -247,7 +249,8 @@ describe("a backend that accepts connections but never responds", () => {
     const clock = new SteppedClock();
     const fixture = new HttpFixture(bunSocketProvider, clock);
     try {
-      const [backend, mirrorBackend] = [await startRawBackend(fixture), await startRawBackend(fixture)];
+      const backend = await startRawBackend(fixture);
+      const mirrorBackend = await startRawBackend(fixture);
       const mirror = {
         type: "mirror",
         backend: { key: "copy", weight: 1, endpoints: [mirrorBackend], protocol: "http" },
@@ -255,10 +258,8 @@ describe("a backend that accepts connections but never responds", () => {
       await fixture.apply({ a: [{ to: [backend], protocol: "h2", filters: [mirror] }] });
       for (const index of [0, 1]) {
         const client = dial(fixture).send(getRequest);
-        const [server, mirrorConnection] = [
-          await waitForBackendToReceive(backend, "h2", index),
-          await waitForBackendToReceive(mirrorBackend, "\r\n\r\n", index),
-        ];
+        const server = await waitForBackendToReceive(backend, "h2", index);
+        const mirrorConnection = await waitForBackendToReceive(mirrorBackend, "\r\n\r\n", index);
         clock.advance(61 * second);
         await Promise.all([
           client.waitForText("HTTP/1.1 504 "),

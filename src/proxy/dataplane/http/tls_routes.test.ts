@@ -15,11 +15,9 @@ function keyPairFor(host: string) {
   if ("problem" in found) throw new Error(found.problem);
   return { hosts: [host], certificate: found.certificate, key: found.key, cert: found.certificate };
 }
-const [proxyPair, podPair, clientPair] = [
-  keyPairFor("*.example.com"),
-  keyPairFor("pod.internal"),
-  keyPairFor("client.internal"),
-];
+const proxyPair = keyPairFor("*.example.com");
+const podPair = keyPairFor("pod.internal");
+const clientPair = keyPairFor("client.internal");
 
 let fixture: HttpFixture;
 afterEach(() => fixture?.close());

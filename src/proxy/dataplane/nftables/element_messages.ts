@@ -9,7 +9,8 @@ import { type ElementChange, tableName } from "./table.ts";
 
 const ipv4Family = 2;
 const nftablesSubsystem = 10;
-const [batchBegin, batchEnd] = [0x10, 0x11];
+const batchBegin = 0x10;
+const batchEnd = 0x11;
 const [newElementsType, deleteElementsType] = [12, 14].map((message) => nftablesSubsystem * 256 + message);
 const verdicts: Readonly<Record<string, number>> = { drop: 0, jump: -3, goto: -4 };
 const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };

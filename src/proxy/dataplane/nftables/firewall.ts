@@ -67,7 +67,8 @@ export async function addAcceptRules(address: string, withIpv6: boolean): Promis
     const forwardRules = { comment, beforeOwner: [], afterOwner: [forwardedRule] };
     if (proxyAddress !== undefined && (await placeForwardRules(tool, ruleset, forwardRules).catch(() => false)))
       changes.add(`rule in ${family}' FORWARD`);
-    const [missing, outdated] = [missingRules(ruleset, proxyAddress), outdatedRules(ruleset)];
+    const missing = missingRules(ruleset, proxyAddress);
+    const outdated = outdatedRules(ruleset);
     if (missing.length > 0 && (await changeRules(tool, "-I", missing).catch(() => undefined)) === undefined) return;
     if (outdated.length > 0) await changeRules(tool, "-D", outdated).catch(() => undefined);
     if (missing.length > 0) changes.add(`rule in ${family}' INPUT`);

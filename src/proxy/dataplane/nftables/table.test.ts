@@ -214,7 +214,8 @@ describe("stale kernel entries", () => {
     elementsFor(listenerAt("10.43.0.5", endpoints, { protocol: "UDP", ...overrides }));
   const frontend = { address: "10.43.0.5", protocol: "udp", port: 80 };
   const staleFlowsAfterChange = (from: readonly Element[], to: readonly Element[]) => {
-    const [before, after] = [tableSpec({ a: from }), tableSpec({ a: to })];
+    const before = tableSpec({ a: from });
+    const after = tableSpec({ a: to });
     return staleFlows(changedElements(before, after), baseSpec.privateAddress);
   };
 
@@ -245,7 +246,8 @@ describe("stale kernel entries", () => {
     const stickyElements = (endpoints = [pod(5)], overrides: Partial<Listener> = { affinitySeconds: 60 }) =>
       elementsFor(listenerAt("10.43.0.5", endpoints, overrides));
     const staleAffinitiesAfterChange = (from: readonly Element[], to: readonly Element[]) => {
-      const [before, after] = [tableSpec({ a: from }), tableSpec({ a: to })];
+      const before = tableSpec({ a: from });
+      const after = tableSpec({ a: to });
       return staleAffinities(changedElements(before, after));
     };
     const tcp = { ...frontend, protocol: "tcp" };

@@ -2,10 +2,8 @@ import { expect, test } from "bun:test";
 import { proxyProtocolHeader } from "./proxy_protocol.ts";
 
 test("PROXY protocol v1 and v2 headers contain the client and destination addresses", () => {
-  const [client, server] = [
-    { address: "192.0.2.7", port: 50_000 },
-    { address: "10.43.0.9", port: 443 },
-  ];
+  const client = { address: "192.0.2.7", port: 50_000 };
+  const server = { address: "10.43.0.9", port: 443 };
   expect(Buffer.from(proxyProtocolHeader(1, client, server)).toString()).toBe(
     "PROXY TCP4 192.0.2.7 10.43.0.9 50000 443\r\n",
   );

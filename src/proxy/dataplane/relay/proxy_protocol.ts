@@ -6,7 +6,9 @@ import type { EndpointAddress } from "../../state.ts";
 
 const signature = [0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a];
 /** The fixed fields of a version 2 header. 0x21 means version 2 and the PROXY command. */
-const [versionAndCommand, tcpOverIpv4, tcpOverIpv6] = [0x21, 0x11, 0x21];
+const versionAndCommand = 0x21;
+const tcpOverIpv4 = 0x11;
+const tcpOverIpv6 = 0x21;
 
 const ipv6Octets = (address: string) => [
   ...Buffer.from((parseIp(address)?.value ?? 0n).toString(16).padStart(32, "0"), "hex"),

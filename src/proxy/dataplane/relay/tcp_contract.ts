@@ -154,7 +154,8 @@ export function tcpContract(name: string, sockets: TcpSockets): void {
     });
 
     test("a dead backend is skipped, and not retried immediately", async () => {
-      const [dead, alive] = [await deadEndpoint(), await startBackendThatSends("alive")];
+      const dead = await deadEndpoint();
+      const alive = await startBackendThatSends("alive");
       const listener = await startProxy([dead, alive]);
       for (let n = 0; n < 4; n++) expect(await readAll(await connectClient(listener.port))).toBe("alive");
     });

@@ -106,16 +106,19 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     });
 
     test("a client keeps its endpoint, and new clients are distributed round robin", async () => {
-      const [a, b] = [await startEchoServer("a"), await startEchoServer("b")];
+      const a = await startEchoServer("a");
+      const b = await startEchoServer("b");
       const udpProxy = await startProxy([a.endpoint, b.endpoint]);
-      const [sender, secondSender] = [await createClient(), await createClient()];
+      const sender = await createClient();
+      const secondSender = await createClient();
       const first = await sender.request(udpProxy.port, "");
       expect(await secondSender.request(udpProxy.port, "")).not.toBe(first);
       for (let n = 0; n < 5; n++) expect(await sender.request(udpProxy.port, "")).toBe(first);
     });
 
     test("after its endpoint is removed, a client's next datagram goes to another endpoint", async () => {
-      const [a, b] = [await startEchoServer("a"), await startEchoServer("b")];
+      const a = await startEchoServer("a");
+      const b = await startEchoServer("b");
       const udpProxy = await startProxy([a.endpoint]);
       const sender = await createClient();
       expect(await sender.request(udpProxy.port, "")).toBe("a");
@@ -153,7 +156,8 @@ export function udpContract(name: string, sockets: UdpSockets): void {
         else reply();
       });
       const udpProxy = await startProxy([{ address, port: slowServer.port }]);
-      const [closing, remaining] = [await createClient(), await createClient()];
+      const closing = await createClient();
+      const remaining = await createClient();
       for (let n = 0; n < 5; n++) closing.send(udpProxy.port, "later");
       await until(() => pending.length === 5);
       closing.close();
@@ -178,7 +182,8 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       const clock = new VirtualClock();
       const server = await startEchoServer("");
       const udpProxy = await startProxy([server.endpoint], { clock });
-      const [idle, active] = [await createClient(), await createClient()];
+      const idle = await createClient();
+      const active = await createClient();
       await idle.request(udpProxy.port, "once");
       await active.request(udpProxy.port, "1");
       await clock.advance(45_000);
@@ -193,11 +198,11 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     test("listeners share a flow limit but evict only their own flows", async () => {
       const budget = { limit: 2, openFlows: 0 };
       const server = await startEchoServer("");
-      const [first, second] = [
-        await startProxy([server.endpoint], { budget }),
-        await startProxy([server.endpoint], { budget }),
-      ];
-      const [a, b, c] = [await createClient(), await createClient(), await createClient()];
+      const first = await startProxy([server.endpoint], { budget });
+      const second = await startProxy([server.endpoint], { budget });
+      const a = await createClient();
+      const b = await createClient();
+      const c = await createClient();
       await a.request(first.port, "1");
       await b.request(first.port, "1");
       await c.request(first.port, "1");
@@ -214,7 +219,9 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       const clock = new VirtualClock();
       const server = await startEchoServer("");
       const udpProxy = await startProxy([server.endpoint], { clock, maxFlows: 2 });
-      const [a, b, c] = [await createClient(), await createClient(), await createClient()];
+      const a = await createClient();
+      const b = await createClient();
+      const c = await createClient();
       await a.request(udpProxy.port, "1");
       await clock.advance(10);
       await b.request(udpProxy.port, "1");

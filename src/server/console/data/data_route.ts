@@ -26,7 +26,10 @@ export function dataRoute(
   const load = async () => {
     const { DataService } = await import("./data_service.ts");
     return new DataService({
-      ...{ ...env, store, nodeName, stopSignal },
+      ...env,
+      store,
+      nodeName,
+      stopSignal,
       log: env.log.with({ area: "console" }),
       clusterId: () => formatHexId(store.status().clusterId),
       authorizer: api.core.authorizer,

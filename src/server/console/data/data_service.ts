@@ -156,7 +156,10 @@ export class DataService {
     const { clock, random, disk, stopSignal } = this.#options;
     return {
       ...volumeClusterFromApi(api, clock),
-      ...{ random, disk, stopSignal, destinations: this.#destinations },
+      random,
+      disk,
+      stopSignal,
+      destinations: this.#destinations,
       createArchive: (hasVolumeData) =>
         api.stream({ method: "GET", path: backupApiPath(hasVolumeData), accept: "*/*" }, stopSignal),
       withDecryptionLock: (work) => {

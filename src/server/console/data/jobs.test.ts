@@ -36,7 +36,8 @@ function fakeCluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
 test("every server reports a job's progress and result", async () => {
   await simulate(1, async (sim) => {
     const { server, state } = fakeCluster(sim);
-    const [first, second] = [server("n1"), server("n2")];
+    const first = server("n1");
+    const second = server("n2");
     await first.jobs.start(jobInfo, async ({ print, warn, showProgress }) => {
       await warn("an early warning");
       for (let line = 0; line < 150; line++) await print(`line ${line}`);
@@ -64,7 +65,8 @@ test("every server reports a job's progress and result", async () => {
 test("a job is reported as interrupted if its server stops", async () => {
   await simulate(1, async (sim) => {
     const { server, state } = fakeCluster(sim);
-    const [first, second] = [server("n1"), server("n2")];
+    const first = server("n1");
+    const second = server("n2");
     await first.jobs.start(jobInfo, neverFinishes);
     first.stop();
     expect([await server("n1").jobState(), await second.jobState()]).toEqual(["interrupted", "running"]);

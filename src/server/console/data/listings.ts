@@ -54,7 +54,11 @@ async function bindMountsOf({ client }: VolumeCluster, namespace: string, projec
   return listItemProtections({ volumes, claims, pods, backupObjects: await readBackupObjects(client, workloads) })
     .filter((item) => item.namespace === namespace && item.id.startsWith(`bind-mount/${namespace}/${project}/`))
     .map(({ path = "", node, backup, lastGoodMs }) => ({
-      ...{ name: path, isBindMount: true, namespace, node, phase: "Bound" },
+      name: path,
+      isBindMount: true,
+      namespace,
+      node,
+      phase: "Bound",
       lastGoodBackup: lastGoodMs === undefined ? undefined : rfc3339(lastGoodMs),
       lastBackupResult: backup === "none" ? undefined : backup,
     }));
@@ -73,7 +77,11 @@ export async function visibleTrash(
     .map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, recordSummary, entries }) => {
       const sizes = entries.flatMap(({ bytes }) => bytes ?? []);
       return {
-        ...{ id, kind, namespace, name, reason },
+        id,
+        kind,
+        namespace,
+        name,
+        reason,
         deletedAt: rfc3339(deletedAtMs),
         expiresAt: rfc3339(expiresAtMs),
         objects: recordSummary?.objectCount ?? 0,
@@ -86,8 +94,17 @@ export async function visibleTrash(
   for (const { id, namespace, app, service, stoppedMs, expiresMs, count: fileCount, bytes } of savedFiles)
     if (isVisibleAt(namespace, stoppedMs))
       items.push({
-        ...{ id, kind: "files", namespace, name: `${app}/${service}`, reason: "deleted", objects: 0, volumes: [] },
-        ...{ deletedAt: rfc3339(stoppedMs), expiresAt: rfc3339(expiresMs), fileCount, bytes },
+        id,
+        kind: "files",
+        namespace,
+        name: `${app}/${service}`,
+        reason: "deleted",
+        objects: 0,
+        volumes: [],
+        deletedAt: rfc3339(stoppedMs),
+        expiresAt: rfc3339(expiresMs),
+        fileCount,
+        bytes,
       });
   const warnings = [...unreachableNodes].map(
     ([node, error]) => `cannot read the trash of ${isFiltered ? "a node" : `node ${node}: ${error}`}`,

@@ -33,7 +33,9 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
     };
     showProgress({ text: "Saving the cluster's objects" });
     const { report } = await takeBackup({
-      ...{ ...context, signal, destination: destinations.open(schedule, signal) },
+      ...context,
+      signal,
+      destination: destinations.open(schedule, signal),
       encryption: withLowWorkFactor(schedule.encryption),
       builtIn: schedule.builtIn,
       volumes: volumes

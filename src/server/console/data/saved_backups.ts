@@ -47,7 +47,9 @@ export function createRestoreContext(
   { print, warn, showProgress } = silentOutput,
 ): RestoreContext {
   return {
-    ...{ ...context, print, warn },
+    ...context,
+    print,
+    warn,
     formatError: (error, action) => `${action === undefined ? "" : `${action}: `}${describeError(error)}`,
     progress: (label) => ({
       show: (progress) =>

@@ -101,7 +101,8 @@ scenario("`deploy` sets exclusions only on a new volume", async (shop, cluster) 
   expect(await job.mustFail(`annotate --overwrite pvc files ${exclude}=/cache`)).toContain('is "/cache,*.log"');
   await job.mustRun(`annotate --overwrite pvc files ${exclude}=*.log,/cache`);
   const claim = {
-    ...{ apiVersion: "v1", kind: "PersistentVolumeClaim" },
+    apiVersion: "v1",
+    kind: "PersistentVolumeClaim",
     metadata: { name: "scratch", annotations: { "wherry.io/backup": "false" } },
     spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
   };

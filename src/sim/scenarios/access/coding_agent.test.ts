@@ -17,7 +17,9 @@ async function asPerson(shop: Shop, line: string): Promise<string> {
 const files = (LEVEL: string, fields: object = {}) =>
   composeFile(
     service("web", {
-      ...{ command: "sim listen 0.0.0.0:80 200", expose: [80], ...fields },
+      command: "sim listen 0.0.0.0:80 200",
+      expose: [80],
+      ...fields,
       environment: { PROJECT: "shop", SERVICE: "web", LEVEL },
     }),
   );

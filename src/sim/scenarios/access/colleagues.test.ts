@@ -40,7 +40,10 @@ scenario("a colleague keeps the mounted files that Git ignores, and a job's repl
     "conf/routes": version,
   });
   const own = (text: string) => ({
-    ...{ "settings.php": text, "site.ini": text, "conf/db.ini": text, "dist/index": text },
+    "settings.php": text,
+    "site.ini": text,
+    "conf/db.ini": text,
+    "dist/index": text,
     ".env": `KEY=${text}`,
   });
   const live = () => mounted(shop, "/conf/routes", "/conf/db.ini", "/conf/debug.ini", "/www/index");

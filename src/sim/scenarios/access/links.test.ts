@@ -31,7 +31,11 @@ function accessOf({ clock }: Simulation, servers: readonly SimulatedNode[]) {
     return { status, token, reason };
   };
   return {
-    ...{ n1, n2, n3, admin, login },
+    n1,
+    n2,
+    n3,
+    admin,
+    login,
     invite: async (name: string, fields: object = {}) =>
       codeOfLink((await admin.json<Invitation>("POST", accountsPath, { name, role: "admin", ...fields })).link ?? "") ??
       "",
@@ -68,7 +72,8 @@ onThreeServers("a link that is reused, expired, replaced or altered is refused",
   const { token } = await login(n1, code, retryId);
   expect(await statusOf(n3, token)).toBe(200);
 
-  const [replaced, short] = [await invite("bob"), await invite("bob", { ttlSeconds: 60 })];
+  const replaced = await invite("bob");
+  const short = await invite("bob", { ttlSeconds: 60 });
   await sleep(clock, 121_000);
   expect(await login(n1, code, retryId)).toMatchObject({ reason: "LinkUsed" });
   expect(await login(n1, replaced)).toMatchObject({ reason: "LinkUnknown" });
@@ -95,7 +100,8 @@ onThreeServers(
   "a revocation ends tokens, links and watches on every server within two seconds",
   async (access, sim) => {
     const { n1, n2, n3, admin, login, invite, statusOf, open } = access;
-    const [ada, bob] = [(await login(n1, await invite("ada"))).token, (await login(n1, await invite("bob"))).token];
+    const ada = (await login(n1, await invite("ada"))).token;
+    const bob = (await login(n1, await invite("bob"))).token;
     const unused = await invite("ada");
     const openWatches = new Set<string>();
     for (const [name, server, token] of [

@@ -44,12 +44,10 @@ scenario("`view` reads logs and releases, but no variable's value, and changes n
     "compose.yaml": JSON.stringify({
       services: {
         web: {
-          ...{
-            image,
-            expose: [80],
-            command: "sim print started sleep 86400000 print ${WORD}-argument",
-            configs: ["site"],
-          },
+          image,
+          expose: [80],
+          command: "sim print started sleep 86400000 print ${WORD}-argument",
+          configs: ["site"],
           environment: { LITERAL: "hunter2-literal", FROM_FILE: "${WORD}" },
           labels: {
             note: "${WORD}-label",
@@ -115,10 +113,8 @@ scenario("`view` sees neither the commands nor the build arguments of a Git sour
     ...["--build-arg", "TOKEN=hunter2", "--schedule", "tidy=0 3 * * * sim print hunter2", "--probe", "/?key=hunter2"],
   ];
   expect(await cluster.wherry(projectDir, ["source", "add", url, ...flags], 600_000)).toMatchObject({ code: 0 });
-  const [viewer, job] = [
-    await Job.invite(shop, "ada --app shop --role view"),
-    await Job.invite(shop, "github --app shop --role deploy"),
-  ];
+  const viewer = await Job.invite(shop, "ada --app shop --role view");
+  const job = await Job.invite(shop, "github --app shop --role deploy");
   expect(await viewer.mustRun("source show shop")).toContain("tidy=0 3 * * * (hidden)");
   for (const line of ["source show shop", "get --raw /wherry/v1/sources/shop", "get --raw /wherry/v1/sources"]) {
     expect(await job.mustRun(line)).toContain("hunter2");
@@ -341,10 +337,8 @@ scenario("an invitation closes no connection silently, and what is refused later
 
 scenario("a restored app does not bring back revoked access, and a copy gets none", async (shop, cluster) => {
   await deployShopAndBlog(shop, cluster);
-  const [revoked, kept] = [
-    await Job.invite(shop, "ada --app shop --role deploy"),
-    await Job.invite(shop, "bob --app shop --role view"),
-  ];
+  const revoked = await Job.invite(shop, "ada --app shop --role deploy");
+  const kept = await Job.invite(shop, "bob --app shop --role view");
   await shop.mustRun("backup now --to /mnt/backups");
   await shop.mustRun("access revoke ada");
   const again = await Job.invite(shop, "ada --app blog --role view");
@@ -534,10 +528,8 @@ scenario(
 
 scenario("an invitation ends with its app, and so does a followed log with the invitation", async (shop, cluster) => {
   await deployShopAndBlog(shop, cluster);
-  const [ada, bob] = [
-    await Job.invite(shop, "ada --app shop --role deploy"),
-    await Job.invite(shop, "bob --app shop --role view"),
-  ];
+  const ada = await Job.invite(shop, "ada --app shop --role deploy");
+  const bob = await Job.invite(shop, "bob --app shop --role view");
   const following = bob.run("logs shop --follow");
   await cluster.sleep(3000);
   await shop.mustRun("access revoke bob");

@@ -7,11 +7,9 @@ import { Job } from "./people.test_support.ts";
 scenario("a viewer gets no output of a run, and a user's runs end with their right to run", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, composeFile(service("web")));
   await shop.mustRun("deploy");
-  const [ada, bob, viewer] = [
-    await Job.invite(shop, "ada --app shop --role deploy"),
-    await Job.invite(shop, "bob --app shop --role deploy"),
-    await Job.invite(shop, "eve --app shop --role view"),
-  ];
+  const ada = await Job.invite(shop, "ada --app shop --role deploy");
+  const bob = await Job.invite(shop, "bob --app shop --role deploy");
+  const viewer = await Job.invite(shop, "eve --app shop --role view");
   const crash = (text: string) => ["sim", "print", text, "exit", "3"];
   const container = { name: "main", image, terminationMessagePolicy: "FallbackToLogsOnError" };
   const spec = (text: string) => ({ restartPolicy: "Never", containers: [{ ...container, command: crash(text) }] });

@@ -39,7 +39,8 @@ test("an app whose volumes are on two servers is converted with one short stop, 
     await site.only(n1, () => site.mustRun("deploy"));
     await site.writeCompose({ db: withVolume("data"), web: withVolume("files"), cache: service() }, volumes);
     await site.only(n2, () => site.mustRun("deploy --host web=shop.example.com"));
-    const [cache, oldDirectory = ""] = [idsOf(site, "cache"), site.running("db")[0]?.directory];
+    const cache = idsOf(site, "cache");
+    const oldDirectory = site.running("db")[0]?.directory ?? "";
 
     const unsupported = spyOn(n3.pool, "unsupportedReason").mockResolvedValue("install btrfs-progs");
     const refusal = await site.run("deploy --failover");
@@ -92,7 +93,8 @@ test("an app that starts too slowly for the conversion's wait is converted, and 
     const command = "sim sleep 80000 listen 0.0.0.0:3000 200 sleep 86400000";
     await site.writeCompose({ db: withVolume("data", { command }) }, { data: {} });
     await site.only(n1, () => site.mustRun("deploy --host db=shop.example.com"));
-    const [oldId, oldDirectory = ""] = [idsOf(site)[0], site.running("db")[0]?.directory];
+    const oldId = idsOf(site)[0];
+    const oldDirectory = site.running("db")[0]?.directory ?? "";
     const hasOldData = () => n1.files.directories.has(oldDirectory);
 
     const deploy = site.mustRun("deploy --failover");

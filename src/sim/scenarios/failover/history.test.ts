@@ -75,7 +75,10 @@ test("outages are told afterwards, although the leader changed during one and al
 
 /** The web service has printed one line. */
 const oneLine = (text: string): NodeLogs => ({
-  ...{ add: async () => {}, save: async () => {}, run: async () => {}, free: async () => {} },
+  add: async () => {},
+  save: async () => {},
+  run: async () => {},
+  free: async () => {},
   async search({ sinceUs, untilUs, app = "", stream, order, distinct }) {
     const lines =
       stream === "requests" || (order === "newest" && distinct) ? [] : [{ app, service: "web", atUs: sinceUs, text }];

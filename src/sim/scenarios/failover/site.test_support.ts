@@ -15,8 +15,11 @@ import { type Simulation, simulate } from "../../simulation.ts";
 export const runsAll = process.env.FAILOVER_TESTS === "all";
 
 export const service = (fields: object = {}) => ({
-  ...{ image: "nginx:1", restart: "always", expose: [3000] },
-  ...{ command: "sim sleep 500 listen 0.0.0.0:3000 200 sleep 86400000", ...fields },
+  image: "nginx:1",
+  restart: "always",
+  expose: [3000],
+  command: "sim sleep 500 listen 0.0.0.0:3000 200 sleep 86400000",
+  ...fields,
 });
 export const withVolume = (name: string, fields: object = {}) => service({ volumes: [`${name}:/data`], ...fields });
 
@@ -142,10 +145,8 @@ export class Site {
       for (const { node, name, directory } of this.running()) {
         if (directory === undefined) continue;
         expect(this.running(name), `the writers of ${name}`).toHaveLength(1);
-        const [count, acknowledged = 0] = [
-          Number(node.files.text(`${directory}/count`) ?? 0),
-          this.#acknowledged.get(name),
-        ];
+        const count = Number(node.files.text(`${directory}/count`) ?? 0);
+        const acknowledged = this.#acknowledged.get(name) ?? 0;
         if (this.mayLoseWrites) expect(count, `the data of ${name}`).toBeGreaterThan(0);
         else expect(count, `the data of ${name}`).toBe(acknowledged);
         void node.files.writeFile(`${directory}/count`, Buffer.from(`${count + 1}`), 0o644);

@@ -115,7 +115,8 @@ for (const restart of [undefined, "on-failure"])
   });
 
 function manifests(kind: string, { isBroken = false, step = "1", script = "1" } = {}) {
-  const [metadata, labels] = [{ name: "web", namespace: "shop" }, { app: "web" }];
+  const metadata = { name: "web", namespace: "shop" };
+  const labels = { app: "web" };
   const env = [{ name: "STEP", value: step }];
   const envFrom = [{ configMapRef: { name: "web" } }];
   const spec = {

@@ -37,7 +37,8 @@ scenario(
   "with one request in twenty failing, twenty good and bad deploys are told apart (slow)",
   async (shop, cluster) => {
     const { proxy } = cluster.node;
-    const [direct, random] = [proxy.statusAt, new SeededRandom(20)];
+    const direct = proxy.statusAt;
+    const random = new SeededRandom(20);
     // A bad version answers one request in twenty.
     const stray = (status: number | undefined) => (status && random.fraction() < 0.05 ? 700 - status : status);
     proxy.statusAt = (address, port) => stray(direct(address, port));

@@ -6,7 +6,8 @@ import { composeFile, projectDir, type Shop, scenario, service } from "../shop.t
 const crash = "sim print no-such-setting sleep 200 exit 1";
 const web = (command: string, more = {}) => service("web", { expose: [80], command, ...more });
 const db = (command: string, more = {}) => service("db", { expose: [5432], command, ...more });
-const [serves, listens] = ["listen 0.0.0.0:80 200", "listen 0.0.0.0:5432 200"];
+const serves = "listen 0.0.0.0:80 200";
+const listens = "listen 0.0.0.0:5432 200";
 
 /** Ends the command after `limitMs`. */
 async function deploy({ cluster }: Shop, services: Parameters<typeof composeFile>, flags = "", limitMs = 400_000) {

@@ -58,7 +58,8 @@ class Orders {
   }
 
   static async install(shop: Shop): Promise<Orders> {
-    const [orders, { cluster }] = [new Orders(shop), shop];
+    const orders = new Orders(shop);
+    const { cluster } = shop;
     const { docker, proxy } = cluster.node;
     for (const major of [17, 18]) docker.addRegistryImage(`postgres:${major}`);
     docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);

@@ -14,7 +14,8 @@ async function requestsOfChange(
   const text = `${composeFile(web, db)["compose.yaml"]}\nvolumes: {data: {}}`;
   await cluster.writeProjectFiles(projectDir, { "compose.yaml": text });
   const { http } = cluster.node;
-  const [requests, fetch] = [[] as string[], http.fetch];
+  const requests = [] as string[];
+  const fetch = http.fetch;
   http.fetch = async (port, request, peer) => {
     const { pathname, search } = new URL(request.url);
     const text = `${request.method} ${pathname}${search}`;

@@ -17,7 +17,8 @@ scenario(
     expect(await cluster.respondingService({ host: "a.test" })).toBe("shop/web");
     const hosts = cluster.node.proxy.state?.http?.listeners.flatMap((listener) => listener.hosts) ?? [];
     expect(JSON.stringify(hosts.find(({ name }) => name === "www.test"))).toMatch(/no-store.*nginxRedirect/);
-    const [containers, before] = [await shop.containerIds(), await ingresses()];
+    const containers = await shop.containerIds();
+    const before = await ingresses();
     expect(await shop.mustRun("deploy")).toContain("is up to date");
     await shop.mustRun("compose up -d");
     expect(await ingresses()).toBe(before);

@@ -16,7 +16,8 @@ scenario("only a deploy follows a moved tag, and only if the owner has moved it"
   await cluster.writeProjectFiles(projectDir, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
   await shop.mustRun("compose up -d");
   await cluster.sleep(2000);
-  const [first, containers] = [await runningId(shop), await shop.containerIds()];
+  const first = await runningId(shop);
+  const containers = await shop.containerIds();
 
   // A plain pod pulls the registry's new image, and so moves the node's tag.
   const pulled = `sha256:${"2".repeat(64)}`;
@@ -78,11 +79,9 @@ scenario(
       docker.movedTags.set(tag, `sha256:${digit.repeat(64)}`);
       docker.registryPlatforms.set(tag, { architecture });
     };
-    const [one, two, three] = [
-      "registry.example.com/web:1",
-      "registry.example.com/web:2",
-      "registry.example.com/web:3",
-    ];
+    const one = "registry.example.com/web:1";
+    const two = "registry.example.com/web:2";
+    const three = "registry.example.com/web:3";
     publish(one, "1", "amd64");
     expect((await deploy({ image: one })).code).toBe(0);
     const containers = await shop.containerIds();
@@ -131,7 +130,8 @@ scenario("an image that an earlier release has named by its ID is found, and is 
   await cluster.writeProjectFiles(projectDir, composeFile(service("web")));
   // The simulated images have no content digest, as an empty inspection had none.
   await shop.mustRun("deploy");
-  const [id, containers] = [await runningId(shop), await shop.containerIds()];
+  const id = await runningId(shop);
+  const containers = await shop.containerIds();
   const inspect = docker.image.bind(docker);
   spyOn(docker, "image").mockImplementation((name) => {
     const found = inspect(name);

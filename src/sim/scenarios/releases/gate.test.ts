@@ -27,7 +27,8 @@ async function deploy(shop: Shop, texts: Record<string, string>, command = `depl
 function watchBackends({ cluster }: Shop): Set<string> {
   const { proxy } = cluster.node;
   const current = () => JSON.stringify(cluster.backendsOf({ host }));
-  const [seen, apply] = [new Set([current()]), proxy.apply.bind(proxy)];
+  const seen = new Set([current()]);
+  const apply = proxy.apply.bind(proxy);
   proxy.apply = (state) => apply(state).then(() => void seen.add(current()));
   return seen;
 }
@@ -111,7 +112,8 @@ function connectFront({ cluster }: Shop) {
 /** Returns each change of the pages that visitors can reach from now on. */
 function watchPages({ cluster }: Shop, pages: () => unknown[]): string[] {
   const { proxy } = cluster.node;
-  const [changes, apply] = [[pages().join()], proxy.apply.bind(proxy)];
+  const changes = [pages().join()];
+  const apply = proxy.apply.bind(proxy);
   proxy.apply = async (state) => {
     await apply(state);
     const now = pages().sort().join();
@@ -159,10 +161,12 @@ scenario("a tryout leaves all replicas of a service in use", async (shop) => {
 scenario("a service that speaks no HTTP replaces the old one only if the domain answers through it", async (shop) => {
   const { cluster } = shop;
   const { proxy } = cluster.node;
-  const [direct, pages] = [proxy.statusAt, connectFront(shop)];
+  const direct = proxy.statusAt;
+  const pages = connectFront(shop);
   expect(await deploy(shop, fpm(200))).toEndWith("exit code 0");
 
-  const [seen, apply] = [new Set(), proxy.apply.bind(proxy)];
+  const seen = new Set();
+  const apply = proxy.apply.bind(proxy);
   const observe = () => (proxy.state?.http?.heldServices?.length ? "held" : pages().sort().join() || "down");
   proxy.apply = (state) => apply(state).then(() => void seen.add(observe()));
   expect(await deploy(shop, fpm(500))).toMatch(/app.*kept from visitors.*through it.*status 500.*Rolled back/s);
@@ -202,7 +206,8 @@ scenario("a service that speaks no HTTP replaces the old one only if the domain 
 
   // If a connection to a refused pod stays open, the failing domain must not make that pod count as a repair.
   await cluster.sleep(70_000);
-  const [good, close] = [addresses()[0]?.address ?? "", podNetwork.closeConnections.bind(podNetwork)];
+  const good = addresses()[0]?.address ?? "";
+  const close = podNetwork.closeConnections.bind(podNetwork);
   podNetwork.closeConnections = async (pid, connections) => (pid === pidAt(good) ? close(pid, connections) : undefined);
   expect(await deploy(shop, fpm(500))).toContain("Rolled back");
   expect(direct(good, 9001)).toBe(202);
@@ -226,7 +231,9 @@ scenario("a bad version is kept out even if the old one was failing when the dep
   const version = (command: string) => composeFile(service("web", { command, expose: [80] }));
   await deploy(shop, version("sim listen 0.0.0.0:80 200"));
   await shop.cluster.sleep(70_000);
-  const [backends, direct, untilMs] = [watchBackends(shop), proxy.statusAt, shop.cluster.clock.now() + 10_000];
+  const backends = watchBackends(shop);
+  const direct = proxy.statusAt;
+  const untilMs = shop.cluster.clock.now() + 10_000;
   proxy.statusAt = (address, port) =>
     direct(address, port) && (shop.cluster.clock.now() < untilMs ? 500 : direct(address, port));
   expect(await deploy(shop, version("sim sleep 20000 listen 0.0.0.0:80 500"))).toContain("Rolled back");

@@ -20,7 +20,8 @@ const app = (web: string, db = listen(0)) => ({
 async function watch({ cluster }: Shop, work: () => Promise<unknown>) {
   const { proxy } = cluster.node;
   const phases: string[] = [];
-  let [heldMs, isDone] = [0, false];
+  let heldMs = 0;
+  let isDone = false;
   const working = work()
     .then(() => cluster.sleep(8000))
     .finally(() => {

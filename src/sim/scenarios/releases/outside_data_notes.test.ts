@@ -14,12 +14,17 @@ const notice = { paths: [uploads.path], text: "shop has data", advice: "To keep 
 const summary: FilesSummary = {
   apps: [
     {
-      ...{ name: "shop", namespace: "shop", isDockerfileApp: true, hasOnlySavedFiles: true },
+      name: "shop",
+      namespace: "shop",
+      isDockerfileApp: true,
+      hasOnlySavedFiles: true,
       data: [{ ...uploads, kinds: ["picture"], containers: 1, count: 2, bytes: 3000, isDismissed: false }],
       notices: [{ code: "DataOutsideVolumes", ...notice }],
     },
   ],
-  ...{ unsupported: [], silentNodes: [], retentionMs: 7 * 86_400_000 },
+  unsupported: [],
+  silentNodes: [],
+  retentionMs: 7 * 86_400_000,
 };
 
 function answerSummaries({ cluster: { node } }: Shop, answer: () => Promise<Response>): void {

@@ -5,7 +5,8 @@ import { Job } from "../access/people.test_support.ts";
 import { composeFile, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const environment = { PROJECT: "shop", SERVICE: "web", LEVEL: "${LEVEL:-0}", BUCKET: "${BUCKET:-none}" };
-const [good, bad] = ["sim", "sim exit 1"];
+const good = "sim";
+const bad = "sim exit 1";
 
 async function deploy(shop: Shop, command: string, flags = "") {
   await shop.cluster.writeProjectFiles(projectDir, composeFile(service("web", { command, environment })));

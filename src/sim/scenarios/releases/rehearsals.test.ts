@@ -70,7 +70,8 @@ const expectNoFork = async (shop: Shop) => expect(await shop.mustRun("get namesp
 
 scenario("a migration that fails on the real rows is stopped, and production is not touched", async (shop) => {
   await install(shop);
-  const [containers, starts] = [await shop.containerIds(), watchStarts(shop)];
+  const containers = await shop.containerIds();
+  const starts = watchStarts(shop);
   const { code, output } = await deploy(shop, files("2", { migration: "print duplicate-key exit 3" }));
   expect(code).toBe(1);
   expect(output).toMatch(/rehearsal of shop has failed: service migrate.*\nLast log lines:\n +duplicate-key\n/);
@@ -270,7 +271,8 @@ scenario("an unchanged service is excused only if it failed before the update to
   const version = (LEVEL: string) =>
     composeFile(service("db", { environment: { PROJECT: "shop", LEVEL } }), service("web"), service("worker"));
   await deploy(shop, version("1"), "deploy --rehearse");
-  const [{ docker }, production] = [cluster.node, await shop.containerIds()];
+  const { docker } = cluster.node;
+  const production = await shop.containerIds();
   cluster.onStart(({ id, environment: { SERVICE, LEVEL } }, running) => {
     if (SERVICE === "worker") docker.kill(id, 1);
     if (LEVEL !== "3" && !running.some(({ environment }) => environment.LEVEL === "3")) return;

@@ -21,7 +21,9 @@ const serviceWithLevel = (name: string, level: string, more: object = {}) =>
   service(name, { environment: { PROJECT: "shop", SERVICE: name, LEVEL: level }, ...more });
 const deployment = (level: string, namespace = "shop") =>
   JSON.stringify({
-    ...{ apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "web", namespace } },
+    apiVersion: "apps/v1",
+    kind: "Deployment",
+    metadata: { name: "web", namespace },
     spec: {
       selector: { matchLabels: { app: "web" } },
       template: {
@@ -30,7 +32,8 @@ const deployment = (level: string, namespace = "shop") =>
           terminationGracePeriodSeconds: 1,
           containers: [
             {
-              ...{ name: "web", image },
+              name: "web",
+              image,
               env: Object.entries({ PROJECT: "shop", SERVICE: "web", LEVEL: level }).map(([name, value]) => ({
                 name,
                 value,
@@ -274,7 +277,8 @@ scenario(
     await deploy({ level: "2", unused: "3" });
     await shop.mustRun("rollout restart deployment/web -n shop");
     expect(await shop.levelEnvByService()).toEqual({ web: "2" });
-    const [ids, imageId] = [await shop.containerIds(), cluster.node.docker.image(image)?.id];
+    const ids = await shop.containerIds();
+    const imageId = cluster.node.docker.image(image)?.id;
     await shop.mustRun("rollback shop");
     expect(await shop.containerIds()).toEqual(ids);
     cluster.node.docker.moveTag(image);

@@ -7,7 +7,9 @@ const files = {
   "server.js": "",
   Procfile: "worker: node worker.js\n",
   ".gitignore": "*.log\n",
-  ...{ ".env": "KEY=1", ".npmrc": "token", "debug.log": "" },
+  ".env": "KEY=1",
+  ".npmrc": "token",
+  "debug.log": "",
 };
 const context = [".gitignore", "Procfile", "package.json", "server.js"].map((path) => `context/${path}`);
 

@@ -112,7 +112,8 @@ scenario("a restart ends when the old container has gone, or fails and leaves on
 scenario("two versions share the data in an image's VOLUME, and so does a later stop-first", async (shop) => {
   const version = (level: number, command?: string) => dockerfile(level, command, "VOLUME /media");
   await deploy(shop, version(1), `${host} --with postgres`);
-  const [before, ids] = [await claims(shop), await shop.containerIds()];
+  const before = await claims(shop);
+  const ids = await shop.containerIds();
   expect(await deploy(shop, version(1))).toMatchObject({ ending: "up to date" });
   expect(await shop.containerIds()).toEqual(ids);
   expect(await deploy(shop, version(2, answers(500)))).toMatchObject({ ending: "Rolled back", wasDown: false });

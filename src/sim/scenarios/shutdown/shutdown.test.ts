@@ -177,7 +177,8 @@ for (const [seconds, isComplete] of [
       onSite(async (site) => {
         const { holder, standby } = await deploy(site);
         const { pool } = standby;
-        const [receive, arrival] = [pool.receive.bind(pool), Promise.withResolvers<void>()];
+        const receive = pool.receive.bind(pool);
+        const arrival = Promise.withResolvers<void>();
         pool.receive = (...args) => arrival.promise.then(() => receive(...args));
         await site.until("a late copy", async () => (await recordOf(site))?.state === "Behind");
         void site.sleep(seconds * 1000).then(arrival.resolve);

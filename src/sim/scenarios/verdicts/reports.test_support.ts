@@ -91,7 +91,10 @@ export class Reports {
       pods: (await client.list(podKind, shop)).items,
       services: (await client.list(serviceKind, shop)).items,
       ingresses: (await client.list(ingressKind, shop)).items,
-      ...{ statefulSets: [], daemonSets: [], jobs: [], cronJobs: [] },
+      statefulSets: [],
+      daemonSets: [],
+      jobs: [],
+      cronJobs: [],
     };
     const read = async (path: string) => JSON.parse(await this.#shop.mustRun(`get --raw ${path}?namespace=shop`)).items;
     const apps = appsOf(objects, cluster.nowMs(), {

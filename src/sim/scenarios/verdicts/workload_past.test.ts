@@ -8,7 +8,10 @@ scenario("the past of a workload and its Service is found, although their names 
   const queries: NodeQuery[] = [];
   await node.stop();
   node.nodeLogs = {
-    ...{ add: async () => {}, save: async () => {}, run: async () => {}, free: async () => {} },
+    add: async () => {},
+    save: async () => {},
+    run: async () => {},
+    free: async () => {},
     async search(query) {
       queries.push(query);
       return { lines: [], hasMore: false, groups: [], gaps: [], untilUs: query.untilUs };

@@ -15,12 +15,17 @@ export const claimSpec = (storageClassName: string) => ({
   resources: { requests: { storage: "1Gi" } },
 });
 export const claim = (name: string, storageClass = "local-path") => ({
-  ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name } },
+  apiVersion: "v1",
+  kind: "PersistentVolumeClaim",
+  metadata: { name },
   spec: claimSpec(storageClass),
 });
 export const replicatedStorageClass = {
-  ...{ apiVersion: "storage.k8s.io/v1", kind: "StorageClass", metadata: { name: "pool" } },
-  ...{ provisioner: "replicated.wherry.io", volumeBindingMode: "WaitForFirstConsumer" },
+  apiVersion: "storage.k8s.io/v1",
+  kind: "StorageClass",
+  metadata: { name: "pool" },
+  provisioner: "replicated.wherry.io",
+  volumeBindingMode: "WaitForFirstConsumer",
 };
 export const composeLabels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
 
@@ -128,7 +133,17 @@ export async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string
     for (const { node, file } of mounts()) await node.files.writeFile(file, Buffer.from(text), 0o644);
   };
   return {
-    ...{ nodes, clock, complete, start, tryWherry, wherry, apply, until, fileContents, volumes, write },
+    nodes,
+    clock,
+    complete,
+    start,
+    tryWherry,
+    wherry,
+    apply,
+    until,
+    fileContents,
+    volumes,
+    write,
     /** Waits until the pod runs with this text in every volume. */
     waitForContents: (text: string, nodeName?: string) =>
       until(

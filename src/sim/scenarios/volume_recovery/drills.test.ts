@@ -116,7 +116,8 @@ scenario("a drill names an image that the owner has left out", async (_, cluster
 scenario("a drill proves another app's path and an image named by digest, but not a moved tag", async (_, cluster) => {
   const { run, backUp } = await setUp(cluster);
   const { docker } = cluster.node;
-  const [tag, digest] = ["local:1", `registry.example.com/db@sha256:${"7".repeat(64)}`];
+  const tag = "local:1";
+  const digest = `registry.example.com/db@sha256:${"7".repeat(64)}`;
   docker.addImage(tag);
   docker.addRegistryImage("registry.example.com/db:1");
   const blog = { host: "node", project: "blog" } as const;

@@ -31,7 +31,8 @@ test("a workload's local, anonymous and replicated volumes move together or not 
     await waitForContents("one", "n2");
     await waitForCopyOn("n1");
 
-    let [currentNode, otherNode] = ["n2", "n1"];
+    let currentNode = "n2";
+    let otherNode = "n1";
     for (const [index, killAfterMs] of [300, 900, 1500, 2500].entries()) {
       await tryWherry(`volume move data --to ${otherNode}`, { killAfterMs });
       await clock.advance(index * 100);

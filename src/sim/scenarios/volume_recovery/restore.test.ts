@@ -312,7 +312,10 @@ test.each(["configmaps", "persistentvolumes"])(
       await clock.advance(5000);
       await wherry("backup now --to /mnt/backups --volumes");
       const webhook = {
-        ...{ name: "policy.example.com", admissionReviewVersions: ["v1"], sideEffects: "None", failurePolicy: "Fail" },
+        name: "policy.example.com",
+        admissionReviewVersions: ["v1"],
+        sideEffects: "None",
+        failurePolicy: "Fail",
         clientConfig: { service: { namespace: "default", name: "policy" } },
         rules: [{ apiGroups: [""], apiVersions: ["v1"], operations: ["*"], resources: [plural] }],
       };

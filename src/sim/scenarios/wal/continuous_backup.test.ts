@@ -32,15 +32,20 @@ function shopObjects(storage: object, claimName = "data") {
     volumeMounts: [{ name: "data", mountPath: postgresMountPath }],
   };
   const podSpec = {
-    ...{ terminationGracePeriodSeconds: 1, nodeSelector: { "kubernetes.io/hostname": "n1" } },
-    ...{ containers: [container], volumes: [{ name: "data", ...storage }] },
+    terminationGracePeriodSeconds: 1,
+    nodeSelector: { "kubernetes.io/hostname": "n1" },
+    containers: [container],
+    volumes: [{ name: "data", ...storage }],
   };
   const claim = {
-    ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: claimName, namespace: "shop" } },
+    apiVersion: "v1",
+    kind: "PersistentVolumeClaim",
+    metadata: { name: claimName, namespace: "shop" },
     spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
   };
   const deployment = {
-    ...{ apiVersion: "apps/v1", kind: "Deployment" },
+    apiVersion: "apps/v1",
+    kind: "Deployment",
     metadata: { name: "db", namespace: "shop", labels, annotations: { [continuousBackupAnnotation]: "true" } },
     spec: {
       strategy: { type: "Recreate" },
@@ -105,7 +110,13 @@ function createHost(sim: Simulation, name: string, previous?: SimulatedNode, fla
     return log === undefined ? [] : (await list(`/${log}`)).map((file) => `/mnt/backups/${log}/${file}`);
   };
   return {
-    ...{ node, wherry, until, directory, status, list, segments },
+    node,
+    wherry,
+    until,
+    directory,
+    status,
+    list,
+    segments,
     start: () => clock.complete(node.start(), 60_000),
     rows: async (namespace?: string) =>
       postgres.read(await directory(namespace)).commits.flatMap(({ row }) => row ?? []),
@@ -464,7 +475,8 @@ test("a finished release gets an extra backup, which leaves the schedule as it i
   simulate(1, async (sim) => {
     const shop = await startShop(sim);
     const archives = async () => (await shop.list("")).filter((name) => name.endsWith(".age"));
-    const [before, schedule] = [await archives(), await shop.wherry("backup schedule")];
+    const before = await archives();
+    const schedule = await shop.wherry("backup schedule");
     await shop.recordRelease("shop", "unfinished");
     await sim.clock.advance(330_000);
     expect(await archives()).toEqual(before);

@@ -75,7 +75,8 @@ test("every planned move flushes the log and continues its series, also if the f
         site.mustRun(`drain ${name} --ignore-daemonsets`).then(() => site.mustRun(`uncordon ${name}`)),
       reboot: (holder) => site.shutDown(holder).then(() => site.powerOn()),
     };
-    const [written, times] = [[] as string[], new Map<string, string[]>()];
+    const written = [] as string[];
+    const times = new Map<string, string[]>();
     const write = async (row: string, waitMs?: number) => {
       written.push(row);
       times.set(await insert(row, waitMs), [...written]);
@@ -85,7 +86,9 @@ test("every planned move flushes the log and continues its series, also if the f
       for (const state of ["working", "hung"] as const) {
         await site.until("the standby", () => site.isArmed());
         await write(`${name}-${state}`, 0);
-        const [holder, before, startMs] = [holderOf(site), await stored(), site.sim.clock.now()];
+        const holder = holderOf(site);
+        const before = await stored();
+        const startMs = site.sim.clock.now();
         holder.postgres.feederFault = state === "hung" ? "" : undefined;
         const moving = move(holder);
         await site.until("the stop", () => !site.running("db").some(({ node }) => node === holder));

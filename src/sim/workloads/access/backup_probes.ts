@@ -9,10 +9,8 @@ const exclude = "wherry.io/backup-exclude";
 /** Adds a database with continuous backups, and an exclusion on the app's volume. */
 export async function backupProbes({ admin }: AccessCluster): Promise<[title: string, request: ApiRequest][]> {
   const core = `/api/v1/namespaces/${ownLocation.namespace}`;
-  const [claims, deployments] = [
-    `${core}/persistentvolumeclaims`,
-    `/apis/apps/v1/namespaces/${ownLocation.namespace}/deployments`,
-  ];
+  const claims = `${core}/persistentvolumeclaims`;
+  const deployments = `/apis/apps/v1/namespaces/${ownLocation.namespace}/deployments`;
   const annotated = (annotations: object) => ({ metadata: { annotations } });
   const labels = { "compose.wherry.io/project": "data" };
   const spec = { containers: [{ name: "db", image: "postgres:17", args: ["postgres", ...archiveArgs] }] };
@@ -24,7 +22,8 @@ export async function backupProbes({ admin }: AccessCluster): Promise<[title: st
   await admin.json("PATCH", `${claims}/${appName}`, annotated({ [exclude]: "/cache" }));
   const patch = (path: string, body: object): ApiRequest => ({ method: "PATCH", path: `${path}?dryRun=All`, body });
   const create = (path: string, body: object): ApiRequest => ({ method: "POST", path: `${path}?dryRun=All`, body });
-  const [claim, database] = [`${claims}/${appName}`, `${deployments}/db`];
+  const claim = `${claims}/${appName}`;
+  const database = `${deployments}/db`;
   const excluded = { "wherry.io/backup": "false" };
   const newClaim = {
     metadata: { name: "new", annotations: excluded },

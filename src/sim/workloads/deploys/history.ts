@@ -33,7 +33,8 @@ export class History {
 
   /** Returns a function that forgets all attempts noted after this call. */
   checkpoint(): () => void {
-    const [attempts, services] = [this.attempts.length, this.#services.length];
+    const attempts = this.attempts.length;
+    const services = this.#services.length;
     return () => {
       this.attempts.splice(attempts);
       this.#services.splice(services);
@@ -115,7 +116,8 @@ function risksOfService({ project, entryPoint }: Version, service: Service): str
 }
 
 function risksOfChange(old: ServiceVersion, next: Version, service: Service, prunes: boolean): string[] {
-  const [before, after] = [dataIdsByPath(old.project, old.service), dataIdsByPath(next.project, service)];
+  const before = dataIdsByPath(old.project, old.service);
+  const after = dataIdsByPath(next.project, service);
   const sharedData = [...before.values()].filter((data) => [...after.values()].includes(data));
   const isSameService = old.service.serviceId === service.serviceId;
   const isRemovedFromFile = !next.project.services.some(({ name }) => name === old.service.name);

@@ -129,7 +129,8 @@ export class Markers {
     for (const path of new Set([...serviceObservations.map((observation) => observation.path), ...mounts.keys()])) {
       if (isLossAllowed(path)) continue;
       const pathObservations = serviceObservations.filter((observation) => observation.path === path);
-      const [last, dataId] = [pathObservations.at(-1), mounts.get(path)];
+      const last = pathObservations.at(-1);
+      const dataId = mounts.get(path);
       // A renamed service without the mount looks like a new one. Its volume is kept, and checked if it is used again.
       const isExcused = last?.dataId.startsWith("anonymous")
         ? this.#confirmedEmpty.has(`${name}:${path}`)

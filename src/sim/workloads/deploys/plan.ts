@@ -94,11 +94,33 @@ export interface PlanLimits {
 type NonBuildEdit = Exclude<EditName, "code" | "break-build">;
 
 const editWeights: Readonly<Record<NonBuildEdit, number>> = {
-  ...{ "rename-service": 4, "add-service": 1, "remove-service": 1, image: 1, "mistype-image": 1, scale: 2 },
-  ...{ "add-mount": 2, "mount-existing": 1, "mount-shared": 1, "remove-mount": 1, "replace-mount": 2 },
-  ...{ "rename-volume-key": 2, "mark-external": 1, "list-image-volume": 2, "add-file": 3 },
-  ...{ "add-port": 1, "remove-port": 1, "change-port": 2, "move-port": 1, route: 1, login: 2 },
-  ...{ variable: 1, "change-password": 1, "unset-password": 1, release: 1, "slow-release": 1, "failing-release": 2 },
+  "rename-service": 4,
+  "add-service": 1,
+  "remove-service": 1,
+  image: 1,
+  "mistype-image": 1,
+  scale: 2,
+  "add-mount": 2,
+  "mount-existing": 1,
+  "mount-shared": 1,
+  "remove-mount": 1,
+  "replace-mount": 2,
+  "rename-volume-key": 2,
+  "mark-external": 1,
+  "list-image-volume": 2,
+  "add-file": 3,
+  "add-port": 1,
+  "remove-port": 1,
+  "change-port": 2,
+  "move-port": 1,
+  route: 1,
+  login: 2,
+  variable: 1,
+  "change-password": 1,
+  "unset-password": 1,
+  release: 1,
+  "slow-release": 1,
+  "failing-release": 2,
 };
 
 export function generatePlan(seed: number, { deploys, isRealCluster = false }: PlanLimits = {}): Plan {
@@ -190,7 +212,8 @@ const emptyProject = (): Project => ({
 
 export function initialProject({ storage, hasImageVolume, port, hasRoute, built }: Setup): Project {
   const project = emptyProject();
-  const [db, web] = [newService(0, "db"), newService(1, "web")];
+  const db = newService(0, "db");
+  const web = newService(1, "web");
   db.usesPassword = true;
   if (storage !== "none") db.mounts["/data"] = newMountSource(project, storage);
   if (hasImageVolume) db.image = "store:1";

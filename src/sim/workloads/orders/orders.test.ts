@@ -38,7 +38,8 @@ const standbyLeads: ShopOptions = { layout: { db: [1, 0], web: [1, 0] } };
 async function run(options: ShopOptions, scenario: Scenario): Promise<void> {
   await simulate(1, (sim) =>
     Shop.run(sim, options, (shop) => {
-      const [holder, standby] = [shop.nodes[options.layout.db[0]], shop.nodes[options.layout.db[1]]];
+      const holder = shop.nodes[options.layout.db[0]];
+      const standby = shop.nodes[options.layout.db[1]];
       const third = shop.nodes.find((node) => node !== holder && node !== standby) ?? holder;
       return scenario(shop, { holder, standby, third });
     }),

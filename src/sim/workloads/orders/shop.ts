@@ -273,7 +273,8 @@ export class Shop {
     await client.create(namespaceKind, { metadata: { name: namespace } });
     await client.create(storageClassKind, {
       metadata: { name: "shop" },
-      ...{ provisioner: replicatedDriver, volumeBindingMode: "WaitForFirstConsumer" },
+      provisioner: replicatedDriver,
+      volumeBindingMode: "WaitForFirstConsumer",
       parameters: { failoverAfter: "30s" },
     });
     for (const name of serviceNames) {

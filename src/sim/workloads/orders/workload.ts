@@ -103,13 +103,15 @@ class Faults {
 
   /** Injects one fault, or overlapping ones on different servers, and returns after they have ended. */
   async injectSome(kinds: readonly [Fault, ...Fault[]]): Promise<void> {
-    const [shop, random] = [this.#shop, this.#random];
+    const shop = this.#shop;
+    const random = this.#random;
     await shop.sleep(random.between(0, 25_000));
     const count = random.pick([1, 1, 1, 2, 2, 3]);
     const victims = shop.nodes.map((node) => ({ node, order: random.fraction() })).sort((a, b) => a.order - b.order);
     await Promise.all(
       victims.slice(0, count).map(async ({ node }, index) => {
-        const [fault, durationMs] = [random.pick(kinds), random.pick([3000, 12_000, 35_000, 60_000, 90_000])];
+        const fault = random.pick(kinds);
+        const durationMs = random.pick([3000, 12_000, 35_000, 60_000, 90_000]);
         if (index > 0) await shop.sleep(random.pick([0, random.between(0, 3000), random.between(0, 30_000)]));
         const isLoss = count === 1 && durationMs > longestConfirmationMs && ["power cut", "cable cut"].includes(fault);
         const records = isLoss ? await shop.records() : [];
@@ -136,7 +138,8 @@ class Faults {
   }
 
   async #inject(fault: Fault, node: SimulatedNode, durationMs: number): Promise<void> {
-    const [shop, random] = [this.#shop, this.#random];
+    const shop = this.#shop;
+    const random = this.#random;
     const { clock, trace } = shop.sim;
     const { network } = node.sharedNetwork;
     const others = shop.nodes.filter((other) => other !== node);

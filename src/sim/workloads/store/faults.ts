@@ -357,7 +357,8 @@ export class StoreFaults {
       inject: (random) => {
         const { machines } = this.#cluster;
         const index = random.below(machines.length);
-        const [firstMachine, secondMachine] = [machines[index], machines[(index + 1) % machines.length]];
+        const firstMachine = machines[index];
+        const secondMachine = machines[(index + 1) % machines.length];
         if (firstMachine === undefined || secondMachine === undefined || keptDown.has(firstMachine)) return undefined;
         keptDown.add(firstMachine);
         firstMachine.kill();

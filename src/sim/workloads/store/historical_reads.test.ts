@@ -16,7 +16,8 @@ test("the state at an old revision is rebuilt from watch events, ignoring duplic
   change(5, "a", undefined);
   expect(history.newestRevision).toBe(5);
   expect(expectedHistoricalRead(history, { ...allKeys, revision: 1 })).toEqual([]);
-  const [a, b] = ["a=2 created 3 changed 3 version 1", "b=3 created 2 changed 4 version 2"];
+  const a = "a=2 created 3 changed 3 version 1";
+  const b = "b=3 created 2 changed 4 version 2";
   expect(expectedHistoricalRead(history, { ...allKeys, revision: 4 })).toEqual([a, b]);
   const newestFirst = { by: "mod", order: "descend" } as const;
   expect(expectedHistoricalRead(history, { ...allKeys, revision: 4, sort: newestFirst, limit: 1 })).toEqual([b]);

@@ -188,7 +188,8 @@ function checkResponses(history: History, operations: readonly Operation[]): voi
     }
     advanceStateTo(outcome.revision);
     for (const key of action.type === "read" ? action.keys : []) {
-      const [returned, actual] = [outcome.seen?.get(key), state.get(key)];
+      const returned = outcome.seen?.get(key);
+      const actual = state.get(key);
       if (returned?.value !== actual?.value || returned?.modRevision !== actual?.modRevision)
         throwViolation(
           `a read at revision ${outcome.revision} saw ${key} as ${show(returned)}, it was ${show(actual)}`,

@@ -65,7 +65,8 @@ describe("a store of several members under faults", () => {
 
   test("a seed gives the same trace each time", async () => {
     const options = { members: 3, seconds: 10 };
-    const [one, other] = [await run(42, options), await run(42, options)];
+    const one = await run(42, options);
+    const other = await run(42, options);
     expect(other.hash).toBe(one.hash);
     expect((await run(43, options)).hash).not.toBe(one.hash);
   });

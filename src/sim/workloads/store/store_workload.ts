@@ -259,10 +259,8 @@ class StoreWorkload {
       await sleep(clock, random.between(500, 6000));
       if (clock.monotonicMs() > untilMs) return;
       const runningMembers = this.#cluster.machines.filter(({ isUp }) => isUp);
-      const [requester, machine] = [
-        runningMembers[random.below(runningMembers.length)],
-        runningMembers[random.below(runningMembers.length)],
-      ];
+      const requester = runningMembers[random.below(runningMembers.length)];
+      const machine = runningMembers[random.below(runningMembers.length)];
       if (requester === undefined || machine === undefined || this.#pendingRemovals.size > 0) continue;
       if (clock.monotonicMs() - this.#faults.lastBitRotAtMs < failureDetectionMs) continue;
       this.#pendingRemovals.add(machine);

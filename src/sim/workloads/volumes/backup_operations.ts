@@ -93,7 +93,8 @@ export async function restore(model: Model, { pick, only, interrupt }: Operation
   const volumeFlag = only !== undefined && isInstalled ? ` --volume ${claimNameOf(only)}` : "";
   const commandLine = `restore ${source} -n ${namespace}${volumeFlag} --in-place`;
   const mustSucceed = isComplete && source === backup.path && volumeFlag === "" && faults.isDestinationReadable;
-  const [wasHealthy, wasRunning] = [model.isHealthy && faults.taintedNode === undefined, await app.observe()];
+  const wasHealthy = model.isHealthy && faults.taintedNode === undefined;
+  const wasRunning = await app.observe();
 
   let result = await model.runInterruptible(commandLine, interrupt);
   if (!isInstalled && interrupt !== undefined) {

@@ -133,17 +133,20 @@ export class Backups {
       const timeMs = Date.parse(name.replace(archivePattern, "$1-$2-$3T$4:$5:$6Z"));
       const siblingFiles = files.filter((file) => file !== name && file.startsWith(name.replace(/tar\.gz\.age$/, "")));
       added.push({
-        ...{ path, timeMs, endedMs: cluster.nowMs(), versions: app.versionsSince(timeMs) },
+        path,
+        timeMs,
+        endedMs: cluster.nowMs(),
+        versions: app.versionsSince(timeMs),
         // Only a scheduled backup has a suffix (group 7) in its file name.
         scheduleNumber: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#scheduleNumber,
         isInterrupted: siblingFiles.length > 0 && !siblingFiles.some((file) => file.endsWith(".manifest")),
-        ...{
-          goodItems: await this.#verify(path),
-          volumesReportedGood: new Set(),
-          prunableItems: new Set(),
-          restoredVersions: new Map(),
-        },
-        ...{ isPinned: false, mayBeAffectedByPruning: false, exists: true },
+        goodItems: await this.#verify(path),
+        volumesReportedGood: new Set(),
+        prunableItems: new Set(),
+        restoredVersions: new Map(),
+        isPinned: false,
+        mayBeAffectedByPruning: false,
+        exists: true,
       });
     }
     this.all.push(...added);

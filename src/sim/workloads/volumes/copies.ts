@@ -149,7 +149,8 @@ export class Copies {
   async checkSnapshots(): Promise<void> {
     const { user, violations } = this.#dependencies;
     for (const [volume, snapshots] of Map.groupBy(this.snapshots, (each) => each.volume)) {
-      const [listed, stored] = [await user.snapshots(claimNameOf(volume)), await this.storedCopies()];
+      const listed = await user.snapshots(claimNameOf(volume));
+      const stored = await this.storedCopies();
       for (const { name, versions } of snapshots) {
         const row = listed?.find((each) => each.name === name);
         const copy = stored.find(({ node, path }) => node === row?.nodeName && path.startsWith(`${row.path}/`));

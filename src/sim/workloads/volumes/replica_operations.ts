@@ -12,7 +12,8 @@ type OperationOf<Type> = Extract<Operation, { type: Type }>;
 
 export async function takeSnapshot(model: Model, { volume }: OperationOf<"snapshot">): Promise<void> {
   const { cluster, user, copies, app, violations } = model;
-  const [name, startedMs] = [`step${violations.step}`, cluster.nowMs()];
+  const name = `step${violations.step}`;
+  const startedMs = cluster.nowMs();
   const { code } = await user.runAndRecord(`volume snapshot create ${claimNameOf(volume)} ${name} -n ${namespace}`);
   if (code === 0) copies.snapshots.push({ name, volume, versions: app.versionsSince(startedMs) });
 }

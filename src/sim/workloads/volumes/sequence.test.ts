@@ -16,8 +16,15 @@ setDefaultTimeout(simulationTimeoutMs);
 beforeAll(loadLazyModules);
 
 const simpleSetup: Setup = {
-  ...{ servers: 1, kind: "StatefulSet", volumes: ["data"], storage: "local-path", maxLossSeconds: 60 },
-  ...{ hasDump: false, hasExcludes: false, isBusy: false, restic: "0.14.0" },
+  servers: 1,
+  kind: "StatefulSet",
+  volumes: ["data"],
+  storage: "local-path",
+  maxLossSeconds: 60,
+  hasDump: false,
+  hasExcludes: false,
+  isBusy: false,
+  restic: "0.14.0",
 };
 const write: Operation = { type: "write" };
 const backup: Operation = { type: "backup", withVolumes: true };

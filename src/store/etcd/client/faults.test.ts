@@ -214,7 +214,8 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   });
 
   test("a second server takes over with a higher term when the leader closes", async () => {
-    const [first, second] = [await open(etcd.url, { name: "first" }), await open(etcd.url, { name: "second" })];
+    const first = await open(etcd.url, { name: "first" });
+    const second = await open(etcd.url, { name: "second" });
     const terms: (number | undefined)[][] = [[], []];
     first.onLeadership((term) => terms[0]?.push(term));
     await until(() => terms[0]?.at(-1) !== undefined);
@@ -267,7 +268,8 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
   });
 
   test("only one server compacts in each round", async () => {
-    const [store, other] = [await open(etcd.url), await open(etcd.url)];
+    const store = await open(etcd.url);
+    const other = await open(etcd.url);
     let isLeader = true;
     const createCompactor = (targetStore: Store) =>
       new EtcdCompaction({
@@ -277,7 +279,8 @@ describe.skipIf(Bun.which("etcd") === null)("The store on an etcd (needs etcd)",
         intervalMs: 3_600_000,
         isLeader: () => isLeader,
       });
-    const [firstCompactor, secondCompactor] = [createCompactor(store), createCompactor(other)];
+    const firstCompactor = createCompactor(store);
+    const secondCompactor = createCompactor(other);
     cleanups.push(async () => {
       firstCompactor.close();
       secondCompactor.close();

@@ -186,7 +186,8 @@ describe("Maintenance", () => {
     stream.halfClose();
     const all = Buffer.concat((await stream.remainingResponses()).map(({ blob }) => blob));
     expect(all.length % 512).toBe(32);
-    const [backup, hash] = [all.subarray(0, -32), all.subarray(-32)];
+    const backup = all.subarray(0, -32);
+    const hash = all.subarray(-32);
     expect(createHash("sha256").update(backup).digest().equals(hash)).toBe(true);
     const pieces: Uint8Array[] = [];
     for await (const piece of etcdServer.store.backup()) pieces.push(piece);

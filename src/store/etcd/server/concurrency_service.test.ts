@@ -48,7 +48,8 @@ describe("Lock", () => {
 
   test("a second client waits until the holder unlocks", async () => {
     const name = uniqueName();
-    const [firstLease, secondLease] = [await grantLease(), await grantLease()];
+    const firstLease = await grantLease();
+    const secondLease = await grantLease();
     const { key } = await callUnary(etcdServer, methods.lock, { name, lease: firstLease });
     expect(text(key)).toBe(`${text(name)}/${firstLease.toString(16)}`);
     // Locking again with the same lease returns the same key.
@@ -66,7 +67,8 @@ describe("Lock", () => {
 
   test("a timeout removes a waiter from the queue, and revoking a lease releases its lock", async () => {
     const name = uniqueName();
-    const [firstLease, secondLease] = [await grantLease(), await grantLease()];
+    const firstLease = await grantLease();
+    const secondLease = await grantLease();
     await callUnary(etcdServer, methods.lock, { name, lease: firstLease });
     const request = methods.lock.request.encode({ name, lease: secondLease });
     const timedOutRequest = etcdServer.channel.unary(methods.lock.path, request, { timeoutMs: 50 });
@@ -88,7 +90,8 @@ describe("Election", () => {
     });
     const observer = new TestStream(etcdServer, methods.observe);
     observer.send({ name });
-    const [firstLease, secondLease] = [await grantLease(), await grantLease()];
+    const firstLease = await grantLease();
+    const secondLease = await grantLease();
     const { leader } = await callUnary(etcdServer, methods.campaign, { name, lease: firstLease, value: bytes("one") });
     expect(text((await observer.next()).kv?.value)).toBe("one");
     const waiting = callUnary(etcdServer, methods.campaign, { name, lease: secondLease, value: bytes("two") });

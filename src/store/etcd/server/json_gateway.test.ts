@@ -46,7 +46,8 @@ class JsonLineReader {
 }
 
 test("put and range work under both /v3 and /v3beta", async () => {
-  const [key, value] = [base64("a"), base64("1")];
+  const key = base64("a");
+  const value = base64("1");
   const put = await post("/v3/kv/put", { key, value });
   expect([put.status, put.headers.get("content-type")]).toEqual([200, "application/json"]);
   const { header } = await put.json();
@@ -207,7 +208,8 @@ test("concurrent drained() calls share one set of event listeners", async () => 
   };
   fillWriteBuffer(stream);
   const listenerCounts = () => ["close", "drain"].map((event) => response?.listenerCount(event) ?? 0);
-  const [before, waits] = [listenerCounts(), Array.from({ length: 30 }, () => stream?.drained())];
+  const before = listenerCounts();
+  const waits = Array.from({ length: 30 }, () => stream?.drained());
   const addedListenerCount = Math.max(...listenerCounts().map((count, at) => count - (before[at] ?? 0)));
   expect(addedListenerCount).toBeLessThanOrEqual(1);
   client.resume();

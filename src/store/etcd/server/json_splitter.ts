@@ -1,7 +1,10 @@
 import { Buffer } from "node:buffer";
 import { MalformedJson } from "../protocol/json.ts";
 
-const [quote, backslash, openBrace, closeBrace] = [0x22, 0x5c, 0x7b, 0x7d];
+const quote = 0x22;
+const backslash = 0x5c;
+const openBrace = 0x7b;
+const closeBrace = 0x7d;
 
 /** Splits a stream of whitespace-separated JSON objects into the text of each object. */
 export class JsonSplitter {

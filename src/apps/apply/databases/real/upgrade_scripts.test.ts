@@ -37,8 +37,11 @@ async function prepare(sql: string, initdbArgs: { old?: string; new?: string } =
   }
   copyFileSync(entrypoint, join(root, "docker-entrypoint.sh"));
   const envOf = (version: "old" | "new") => ({
-    ...{ PATH: `${root}:${programs[version]}:/usr/sbin:/usr/bin:/bin`, PGDATA: join(root, version), LANG: "C.UTF-8" },
-    ...{ POSTGRES_USER: "App", POSTGRES_PASSWORD: "secret" },
+    PATH: `${root}:${programs[version]}:/usr/sbin:/usr/bin:/bin`,
+    PGDATA: join(root, version),
+    LANG: "C.UTF-8",
+    POSTGRES_USER: "App",
+    POSTGRES_PASSWORD: "secret",
     POSTGRES_INITDB_ARGS: `--no-sync ${initdbArgs[version] ?? ""}`,
     PGHOST: join(root, `${version}-socket`),
   });

@@ -9,7 +9,8 @@ import { blobPathOf, layerBlobsOf } from "../../../../lib/images/layers.ts";
 import { cachedImageArchive } from "./cached_image.ts";
 
 let root: string;
-const [base, top] = ["base", "header content padding"];
+const base = "base";
+const top = "header content padding";
 const config = Buffer.from(configOf("amd64", [base, top]));
 
 function write(path: string, content: string | Uint8Array): void {

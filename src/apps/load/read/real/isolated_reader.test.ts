@@ -64,7 +64,8 @@ function countingReader() {
 }
 
 test("a child that was started early serves one read", async () => {
-  const [{ prepare, read }, stop] = [countingReader(), new AbortController()];
+  const { prepare, read } = countingReader();
+  const stop = new AbortController();
   const pid = await prepare(stop.signal);
   expect(await read()).toBe(pid);
   const later = read();
@@ -74,7 +75,8 @@ test("a child that was started early serves one read", async () => {
 });
 
 test.each(["is not needed", "is killed"])("an early child that %s ends, and the next read works", async (fate) => {
-  const [{ prepare, read }, stop] = [countingReader(), new AbortController()];
+  const { prepare, read } = countingReader();
+  const stop = new AbortController();
   const pid = await prepare(stop.signal);
   if (fate === "is killed") process.kill(pid, "SIGKILL");
   else stop.abort();

@@ -106,7 +106,8 @@ async function readInChild(
   const deadline = clock.schedule(timeoutMs, () => killForExceeding(`more than ${timeoutMs / 1000} s`));
 
   const output: Buffer[] = [];
-  let [outputBytes, stderrText] = [0, ""];
+  let outputBytes = 0;
+  let stderrText = "";
   child.stdout.on("data", (chunk: Buffer) => {
     outputBytes += chunk.length;
     if (outputBytes > maxOutputBytes) killForExceeding(`more than ${maxOutputBytes >> 20} MiB for the result`);

@@ -15,8 +15,13 @@ test("the fields become the settings of a Dockerfile app, and values stay as the
   const environment = '# note\r\nexport A="x y"\nB=$(A)=$$';
   expect(requestOfImageForm({ ...emptyImageForm, ...fields, image, name: "shop", environment })).toEqual({
     ...imageAppFiles(image),
-    ...{ name: "shop", host: "shop.test", port: 81, tls: "internal" },
-    ...{ databases: { postgres: "" }, volumes: { "/srv": "data" }, variables: { A: "x y", B: "$(A)=$$" } },
+    name: "shop",
+    host: "shop.test",
+    port: 81,
+    tls: "internal",
+    databases: { postgres: "" },
+    volumes: { "/srv": "data" },
+    variables: { A: "x y", B: "$(A)=$$" },
   });
 });
 

@@ -46,7 +46,8 @@ function parseEnvironment(text: string): { readonly values: Map<string, string>;
 
 /** The preview checks the other fields. */
 export function imageFormErrors(form: ImageForm): ImageFormErrors {
-  const [port, mountPath] = [form.port.trim(), form.mountPath.trim()];
+  const port = form.port.trim();
+  const mountPath = form.mountPath.trim();
   const { badLine } = parseEnvironment(form.environment);
   const errors: ImageFormErrors = {};
   if (!isImageReference(form.image.trim())) errors.image = "Enter an image, such as nginx:1.27.";
@@ -62,7 +63,8 @@ export function imageFormErrors(form: ImageForm): ImageFormErrors {
 
 /** Returns the request of `wherry deploy --image`. The form must have no errors. */
 export function requestOfImageForm(form: ImageForm): DeployRequest {
-  const [host, mountPath] = [hostnameOf(form.host), form.mountPath.trim()];
+  const host = hostnameOf(form.host);
+  const mountPath = form.mountPath.trim();
   const settings = settingsOfForm({
     host,
     port: Number(form.port),

@@ -17,9 +17,15 @@ import {
 } from "./settings_form.ts";
 
 const before = {
-  ...{ host: "web=a.test", port: 8080, tls: "internal", domains: { "b.test": "api:81", "c.test": "" } },
-  ...{ redirects: { "www.test": "b.test" }, passwords: { "b.test": "ann:h" }, allowFrom: { "b.test": "::1" } },
-  ...{ schedules: { "web/odd": "CRON_TZ=UTC  @every 90s  ./odd" }, scale: { mail_worker: "0" } },
+  host: "web=a.test",
+  port: 8080,
+  tls: "internal",
+  domains: { "b.test": "api:81", "c.test": "" },
+  redirects: { "www.test": "b.test" },
+  passwords: { "b.test": "ann:h" },
+  allowFrom: { "b.test": "::1" },
+  schedules: { "web/odd": "CRON_TZ=UTC  @every 90s  ./odd" },
+  scale: { mail_worker: "0" },
 } satisfies SettingsForm;
 
 test("editing one row leaves every other value as the command line has set it", () => {
@@ -31,8 +37,10 @@ test("editing one row leaves every other value as the command line has set it", 
 test("a renamed domain keeps its redirect, password and allowed addresses", () => {
   expect(withDomain(before, "b.test", "api:81", "d.test")).toEqual({
     ...before,
-    ...{ domains: { "d.test": "api:81", "c.test": "" }, redirects: { "www.test": "d.test" } },
-    ...{ passwords: { "d.test": "ann:h" }, allowFrom: { "d.test": "::1" } },
+    domains: { "d.test": "api:81", "c.test": "" },
+    redirects: { "www.test": "d.test" },
+    passwords: { "d.test": "ann:h" },
+    allowFrom: { "d.test": "::1" },
   });
 });
 

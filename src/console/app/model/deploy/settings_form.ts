@@ -18,12 +18,33 @@ export type Entry = readonly [name: ListName, key: string] | readonly [name: Exc
 
 /** The type demands every setting, because a deploy from the console would remove one that the form lacks. */
 const shapes: { readonly [One in Name]-?: One extends ListName ? "list" : "value" } = {
-  ...{ port: "value", tls: "value", httpsRedirect: "value", requestLog: "value", probe: "value" },
-  ...{ startCommand: "value", procfile: "value", releaseTimeout: "value", releaseCommand: "value" },
-  ...{ buildContext: "value", target: "value", syncWrites: "value", failover: "value", continuousBackup: "value" },
-  ...{ buildArgs: "list", volumes: "list", databases: "list", schedules: "list", scale: "list", updateOrder: "list" },
-  ...{ memory: "list", cpus: "list" },
-  ...{ redirects: "list", passwords: "list", allowFrom: "list", host: "value", domains: "list" },
+  port: "value",
+  tls: "value",
+  httpsRedirect: "value",
+  requestLog: "value",
+  probe: "value",
+  startCommand: "value",
+  procfile: "value",
+  releaseTimeout: "value",
+  releaseCommand: "value",
+  buildContext: "value",
+  target: "value",
+  syncWrites: "value",
+  failover: "value",
+  continuousBackup: "value",
+  buildArgs: "list",
+  volumes: "list",
+  databases: "list",
+  schedules: "list",
+  scale: "list",
+  updateOrder: "list",
+  memory: "list",
+  cpus: "list",
+  redirects: "list",
+  passwords: "list",
+  allowFrom: "list",
+  host: "value",
+  domains: "list",
 };
 // Safe cast: these are the table's keys.
 const names = Object.keys(shapes) as Name[];
@@ -102,8 +123,11 @@ export function withoutDomain(form: SettingsForm, host: string, isDockerfileApp:
   ]);
   const keepsPort = isDockerfileApp || (change.host && change.port !== null);
   return {
-    ...{ ...form, ...Object.fromEntries(lists), host: change.host ?? undefined },
-    ...{ port: keepsPort ? form.port : undefined, tls: change.host ? form.tls : undefined },
+    ...form,
+    ...Object.fromEntries(lists),
+    host: change.host ?? undefined,
+    port: keepsPort ? form.port : undefined,
+    tls: change.host ? form.tls : undefined,
   };
 }
 

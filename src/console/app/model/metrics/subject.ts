@@ -38,7 +38,8 @@ export function subjectOfProject(
   apps: readonly App[],
 ): MetricsSubject {
   const subject = subjectOfWorkloads(namespace, apps);
-  const [isCompose, isWhole] = [origin === "compose", apps.length === all.length];
+  const isCompose = origin === "compose";
+  const isWhole = apps.length === all.length;
   return {
     ...subject,
     ...(isCompose && { app: name, names: isWhole ? undefined : subject.names }),

@@ -35,7 +35,9 @@ export interface TrafficGraph {
 
 export const boxWidth = 106;
 export const boxHeight = 44;
-const [columnGap, rowGap, layerGap] = [8, 14, 56];
+const columnGap = 8;
+const rowGap = 14;
+const layerGap = 56;
 
 export function keyOf(peer: TrafficPeer): string {
   return "name" in peer ? `${peer.kind}/${peer.namespace}/${peer.name}` : peer.kind;
@@ -71,7 +73,8 @@ export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], 
   return {
     boxes: [...boxes.values()],
     lines: edges.flatMap((call) => {
-      const [from, to] = [boxes.get(call.from), boxes.get(call.to)];
+      const from = boxes.get(call.from);
+      const to = boxes.get(call.to);
       return from === undefined || to === undefined ? [] : [lineOf(call, from, to)];
     }),
     height: Math.max(0, y - layerGap),
@@ -80,7 +83,8 @@ export function trafficGraphOf(keys: readonly string[], calls: readonly Call[], 
 
 function lineOf({ from, to, bytesPerSecond }: Call, start: Box, end: Box): Line {
   const pointsDown = end.y > start.y;
-  const [x1, x2] = [start.x + boxWidth / 2, end.x + boxWidth / 2];
+  const x1 = start.x + boxWidth / 2;
+  const x2 = end.x + boxWidth / 2;
   const y1 = pointsDown ? start.y + boxHeight : start.y;
   // Leave space for the arrowhead.
   const y2 = pointsDown ? end.y - 5 : end.y + boxHeight + 5;

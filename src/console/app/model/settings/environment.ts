@@ -51,7 +51,8 @@ export interface VariableEdit extends Pick<Variable, "name" | "kind" | "entry"> 
 }
 
 function referenceOf({ valueFrom }: EnvVar) {
-  const [secret, configMap] = [valueFrom?.secretKeyRef, valueFrom?.configMapKeyRef];
+  const secret = valueFrom?.secretKeyRef;
+  const configMap = valueFrom?.configMapKeyRef;
   const reference = secret ?? configMap;
   return (
     reference && ({ kind: secret ? "Secret" : "ConfigMap", name: reference.name ?? "", key: reference.key } as const)

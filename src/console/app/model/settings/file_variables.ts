@@ -30,7 +30,8 @@ export function fileVariablesOf({ files, paths }: Files): FileVariable[] {
         const written = node.source ?? String(node.value);
         const prefix = key === undefined ? /^[^=]+=/.exec(written)?.[0] : "";
         if (prefix === undefined || written.replaceAll("$$", "").includes("$")) return [];
-        const [service, name] = [String(serviceKey), key ?? prefix.slice(0, -1)];
+        const service = String(serviceKey);
+        const name = key ?? prefix.slice(0, -1);
         const value = written.slice(prefix.length).replaceAll("$$", "$");
         const place = { from: node.range[0], to: node.range[1], prefix };
         return [{ key: JSON.stringify([path, service, name]), path, service, name, value, place }];

@@ -69,8 +69,13 @@ interface LogSearchProps {
 
 function LogSearch({ scope, ...viewer }: LogSearchProps) {
   const [form, setForm] = useState({
-    ...{ text: "", since: "", until: "", kind: "output" },
-    ...{ regex: false, context: false, follow: true },
+    text: "",
+    since: "",
+    until: "",
+    kind: "output",
+    regex: false,
+    context: false,
+    follow: true,
   });
   const change = (fields: Partial<typeof form>) => setForm((old) => ({ ...old, ...fields }));
   const typed = [form.since, form.until];

@@ -168,7 +168,15 @@ function Metrics({ subject, releases = [], markers: ownMarkers = [], actions, no
         <div class="plots">
           {axis &&
             plots.map((plot) => (
-              <Plot key={plot.name} {...plot} {...{ axis, markers, selected, hintId }} onSelect={setSelected} />
+              <Plot
+                key={plot.name}
+                {...plot}
+                axis={axis}
+                markers={markers}
+                selected={selected}
+                hintId={hintId}
+                onSelect={setSelected}
+              />
             ))}
         </div>
         <ul class="marks">
@@ -190,7 +198,8 @@ function Metrics({ subject, releases = [], markers: ownMarkers = [], actions, no
       </Card>
       {selection && (
         <PeriodCard
-          {...{ subject, incidents }}
+          subject={subject}
+          incidents={incidents}
           period={selection}
           onClose={() => setSelected(undefined)}
           onZoom={zoomIn}

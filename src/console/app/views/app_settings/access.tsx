@@ -30,9 +30,11 @@ async function editPassword({ values, onChange }: Editor, hosts: readonly string
   const usersIn = (draft: Readonly<Record<string, string>>) =>
     rowsIn(draft).filter(({ user, password }, _, rows) => user || password || !rows.some((row) => row.user));
   const draft = await editRow<Record<string, string>>({
-    ...{ title: host ? texts.passwordFor(scopeOf(host)) : texts.addPassword, isNew: host === undefined },
+    title: host ? texts.passwordFor(scopeOf(host)) : texts.addPassword,
+    isNew: host === undefined,
     initial: {
-      ...{ host: host ?? everyDomain, count: `${saved.length || 1}` },
+      host: host ?? everyDomain,
+      count: `${saved.length || 1}`,
       ...Object.fromEntries(saved.map(([user = ""], at) => [`user ${at}`, user])),
     },
     problemsOf: (draft) =>
@@ -67,7 +69,8 @@ async function editAddresses({ values, onChange }: Editor, hosts: readonly strin
   const all = listOf(values, "allowFrom");
   const rangesIn = (text: string) => text.trim().split(/[\s,]+/);
   const draft = await editRow({
-    ...{ title: host ? texts.addressesFor(scopeOf(host)) : texts.addAddresses, isNew: host === undefined },
+    title: host ? texts.addressesFor(scopeOf(host)) : texts.addAddresses,
+    isNew: host === undefined,
     initial: { host: host ?? everyDomain, ranges: all.get(host ?? "")?.replaceAll(",", "\n") ?? "" },
     problemsOf: (draft) => {
       const invalid = rangesIn(draft.ranges).find((range) => !isAddressOrRange(range));

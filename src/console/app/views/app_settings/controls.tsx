@@ -79,12 +79,14 @@ interface TextProps extends ControlProps {
 
 export function Text({ label, hint, error, value, onChange, placeholder, type = "text" }: TextProps) {
   const props = {
-    ...{ ...plainTextInputProps, value, placeholder },
+    ...plainTextInputProps,
+    value,
+    placeholder,
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
       onChange(currentTarget.value),
   };
   return (
-    <Field {...{ label, hint, error }}>
+    <Field label={label} hint={hint} error={error}>
       {type === "lines" || value.includes("\n") ? (
         <textarea {...props} rows={2} />
       ) : (
@@ -109,7 +111,7 @@ export function Select({
   const titles = new Map(options.map((option) => (typeof option === "string" ? [option, option] : option)));
   if (!titles.has(value)) titles.set(value, value);
   return (
-    <Field {...{ label, hint, error }}>
+    <Field label={label} hint={hint} error={error}>
       <select value={value} onChange={({ currentTarget }) => onChange(currentTarget.value)}>
         {[...titles].map(([option, title]) => (
           <option key={option} value={option}>

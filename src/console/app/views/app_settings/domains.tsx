@@ -54,7 +54,9 @@ async function editDomain(editor: Editor, host?: string): Promise<void> {
   const mainHasService = parseDomainText(values.host ?? "").service !== undefined;
   const initial = { host: host ?? "", ...route, tls: values.tls ?? "auto", becomesMain: "" };
   const draft = await editRow<Record<keyof typeof initial, string>>({
-    ...{ title: host ?? texts.add, isNew: host === undefined, initial },
+    title: host ?? texts.add,
+    isNew: host === undefined,
+    initial,
     problemsOf: (draft) => ({
       host: hostProblem(editor, draft.host, host),
       port: portProblem(draft.port),
@@ -109,7 +111,8 @@ async function editDomain(editor: Editor, host?: string): Promise<void> {
 async function editRedirect(editor: Editor, targets: readonly string[], from?: string): Promise<void> {
   const { values, onChange } = editor;
   const draft = await editRow({
-    ...{ title: from ?? texts.addRedirect, isNew: from === undefined },
+    title: from ?? texts.addRedirect,
+    isNew: from === undefined,
     initial: { from: from ?? "", to: listOf(values, "redirects").get(from ?? "") ?? targets[0] ?? "" },
     problemsOf: (draft) => ({ from: hostProblem(editor, draft.from, from) }),
     fields: (bind) => (

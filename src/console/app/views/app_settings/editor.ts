@@ -39,7 +39,9 @@ export const servicesOf = (apps: readonly App[]): Service[] =>
     .filter(({ kind }) => kind !== "CronJob")
     .flatMap(({ kind, metadata, replicas, template, pods }) =>
       template.containers.map((container) => ({
-        ...{ name: container.name, copies: replicas, isOneShot: kind === "Job" },
+        name: container.name,
+        copies: replicas,
+        isOneShot: kind === "Job",
         ...(kind === "Deployment" &&
           describeLive({ metadata }, container, pods).engine === "postgres" && {
             hasContinuousBackup: hasContinuousBackupMark({ metadata }),

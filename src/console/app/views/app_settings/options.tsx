@@ -154,7 +154,9 @@ function BuildArguments({ editor }: EditorProps) {
   const all = listOf(values, "buildArgs");
   const edit = async (key?: string) => {
     const draft = await editRow({
-      ...{ title: key ?? add, isNew: key === undefined, initial: { name: key ?? "", value: all.get(key ?? "") ?? "" } },
+      title: key ?? add,
+      isNew: key === undefined,
+      initial: { name: key ?? "", value: all.get(key ?? "") ?? "" },
       problemsOf: ({ name }) => ({
         name: /^[^\s=]+$/.test(name) ? name !== key && all.has(name) && strings.isListed(name) : labels.badName,
       }),

@@ -29,7 +29,9 @@ async function editSchedule({ values, services, isDockerfileApp, onChange }: Edi
   const initial = { ...partsOf(key ?? onlyService), command, timeZone, ...timingOf(schedule) };
   const isAccepted = (name: string, cron: string) => typeof parseScheduledCommand(name, `${cron} a`) !== "string";
   const draft = await editRow({
-    ...{ title: key ? initial.name : texts.add, isNew: key === undefined, initial },
+    title: key ? initial.name : texts.add,
+    isNew: key === undefined,
+    initial,
     problemsOf: (draft) => ({
       name: isAccepted(draft.name.trim(), "@daily")
         ? keyOf(draft) !== key && all.has(keyOf(draft)) && strings.isListed(draft.name)

@@ -33,7 +33,9 @@ function rowOf(editor: Editor, name: string, hasLimitsOnly: boolean): Row {
     : services.find((one) => one.name === name)?.copies;
   const edit = async () => {
     const draft = await editRow({
-      ...{ title, isNew: false, initial },
+      title,
+      isNew: false,
+      initial,
       problemsOf: ({ scale, memory, cpus }) => ({
         scale: !/^(\d{0,3}|1000)$/.test(scale) && texts.badCopies,
         memory: memory.trim() !== "" && !isMemoryLimit(memory.trim()) && texts.badMemory,
@@ -64,7 +66,8 @@ function rowOf(editor: Editor, name: string, hasLimitsOnly: boolean): Row {
     initial.cpus && texts.cpuLimit(initial.cpus),
   ];
   return {
-    ...{ name: title, edit },
+    name: title,
+    edit,
     detail: details.filter(Boolean).join(" · ") || texts.noLimits,
     entries: edited.map((list) => [list, keyIn(list)]),
   };

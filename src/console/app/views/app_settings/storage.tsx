@@ -24,7 +24,8 @@ async function editDatabase(editor: Editor, name?: string): Promise<void> {
     : addableDatabases(editor);
   const options = names.map((one) => [one, databaseTexts.titleOf(one)] as const);
   const draft = await editRow({
-    ...{ title: name ? databaseTexts.titleOf(name) : databaseTexts.add, isNew: name === undefined },
+    title: name ? databaseTexts.titleOf(name) : databaseTexts.add,
+    isNew: name === undefined,
     initial: { name: name ?? options[0]?.[0] ?? "", version: listOf(values, "databases").get(name ?? "") ?? "" },
     problemsOf: ({ version }) => ({ version: !/^(\d[\w.-]{0,40})?$/.test(version.trim()) && databaseTexts.badVersion }),
     fields: (bind, draft) => (
@@ -72,7 +73,9 @@ async function editVolume({ values, before = {}, onChange }: Editor, path?: stri
   const all = listOf(values, "volumes");
   const initial = { path: path ?? "", ...mountOf(all.get(path ?? "") ?? "") };
   const draft = await editRow({
-    ...{ title: path ?? volumeTexts.add, isNew: path === undefined, initial },
+    title: path ?? volumeTexts.add,
+    isNew: path === undefined,
+    initial,
     problemsOf: (draft) => ({
       path: /^\/[^:]+$/.test(draft.path.trim())
         ? draft.path.trim() !== path && all.has(draft.path.trim()) && strings.isListed(draft.path)

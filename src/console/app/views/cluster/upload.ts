@@ -55,7 +55,8 @@ export async function uploadArchives(
   let node: string | undefined;
   for (const { file, sha256 } of archives) {
     // List the archives that were already uploaded, so that the server does not delete them.
-    const [size, checksumsToKeep] = [file.size, uploaded.map((one) => one.sha256)];
+    const size = file.size;
+    const checksumsToKeep = uploaded.map((one) => one.sha256);
     for (let offset = 0; offset < size; offset += chunkBytes) {
       onProgress((uploaded.length + offset / size) / archives.length);
       const data = await base64Of(file.slice(offset, offset + chunkBytes));

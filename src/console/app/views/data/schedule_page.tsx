@@ -43,11 +43,18 @@ function initialValues(current: ScheduleSummary | undefined) {
     type: current?.s3 === undefined ? "directory" : "bucket",
     path: current?.s3 === undefined ? (current?.to ?? "") : "",
     url: current?.s3 === undefined ? "" : current.to,
-    ...{ endpoint: "", region: "us-east-1", accessKeyId: "", ...current?.s3, secret: "" },
+    endpoint: "",
+    region: "us-east-1",
+    accessKeyId: "",
+    ...current?.s3,
+    secret: "",
     interval: Object.hasOwn(text.intervals, cron) ? cron : "custom",
     cron,
     drill: current?.drill ?? "",
-    ...{ last: `${last}`, daily: `${daily}`, weekly: `${weekly}`, monthly: `${monthly}` },
+    last: `${last}`,
+    daily: `${daily}`,
+    weekly: `${weekly}`,
+    monthly: `${monthly}`,
   };
 }
 

@@ -21,7 +21,8 @@ interface NewObject {
 
 /** The page #/create/API_VERSION/PLURAL, which creates an object from a YAML template. */
 export function CreateObject({ routeParams, namespace = "default" }: ViewProps) {
-  const [apiVersion, plural] = [routeParams[0] || "apps/v1", routeParams[1] || "deployments"];
+  const apiVersion = routeParams[0] || "apps/v1";
+  const plural = routeParams[1] || "deployments";
   const { kinds: servedKinds, isLoaded, failure } = useKinds();
   const kinds = servedKinds.filter(({ verbs }) => verbs.includes("create"));
   const selectedKind = kinds.find((kind) => kind.groupVersion === apiVersion && kind.plural === plural);

@@ -30,7 +30,8 @@ function bodyOf(request: object): string {
   return body;
 }
 
-const [maxBusyRetries, busyRetryDelayMs] = [60, 500];
+const maxBusyRetries = 60;
+const busyRetryDelayMs = 500;
 
 /** Retries while the server is busy, because a form's checks in the background can use up the user's request slots. */
 async function queryDeployApi<T>(action: string, request: object): Promise<T> {

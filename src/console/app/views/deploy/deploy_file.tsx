@@ -222,11 +222,9 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
       {!backLink && (
         <AllSettings
           editor={{
-            ...{
-              values: form,
-              onChange: (change) => update(settingsFormOf({ ...form, ...change })),
-              problem: rowProblem.problem,
-            },
+            values: form,
+            onChange: (change) => update(settingsFormOf({ ...form, ...change })),
+            problem: rowProblem.problem,
             services: services.map((name) => ({ name })),
             isDockerfileApp: inspection?.isDockerfileApp === true,
           }}

@@ -51,7 +51,8 @@ export function DeployImage({ cluster, nowMs }: ViewProps) {
     if (firstInvalidField !== undefined)
       return event.currentTarget.querySelector<HTMLElement>(`[name=${firstInvalidField}]`)?.focus();
     void action.run(async () => {
-      const [name, request] = [appNameOf(form), requestOfImageForm(form)];
+      const name = appNameOf(form);
+      const request = requestOfImageForm(form);
       const refuseName = (link: string) => {
         setExistingLink(link);
         setErrors({ name: texts.alreadyExists(name) });

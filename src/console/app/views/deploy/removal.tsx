@@ -48,7 +48,9 @@ export async function confirmAndRemove(removal: Removal): Promise<void> {
   // A user who may not delete volumes gets no checkbox.
   const withVolumes = isDeleted ? undefined : await loadRemovalOption(request, true).catch(() => undefined);
   let chosen = initial;
-  const text = <RemovalEffects {...removal} {...{ initial, withVolumes }} onChoose={(one) => (chosen = one)} />;
+  const text = (
+    <RemovalEffects {...removal} initial={initial} withVolumes={withVolumes} onChoose={(one) => (chosen = one)} />
+  );
   const dialog = { title: texts.confirmTitle(name), confirmLabel: texts.confirmLabel, typeToConfirm: name, text };
   if (!(await confirmAction(dialog))) return;
   const hashAtStart = location.hash;

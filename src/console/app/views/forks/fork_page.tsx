@@ -30,7 +30,11 @@ export function ForkPage({ routeParams: [namespace = "", app] }: ViewProps) {
   const host = values.host.trim();
   const create = async () => {
     const request: Api.ForkRequest = {
-      ...{ namespace, app, name: values.name.trim(), purpose: "fork", data: hasData ? "new-backup" : "none" },
+      namespace,
+      app,
+      name: values.name.trim(),
+      purpose: "fork",
+      data: hasData ? "new-backup" : "none",
       ttlMs: Number(values.hours) * 3_600_000 || undefined,
       ...(host !== "" && { hosts: [host], isPublic }),
     };

@@ -10,7 +10,8 @@ import { sendDataRequest } from "../data/requests.ts";
 import { strings } from "./strings.ts";
 
 const { backups: texts } = strings;
-const [backupsLink, scheduleLink] = [linkTo("data", "backups"), linkTo("data", "backups", "schedule")];
+const backupsLink = linkTo("data", "backups");
+const scheduleLink = linkTo("data", "backups", "schedule");
 
 interface BackupProps {
   readonly project: Project;

@@ -41,7 +41,8 @@ function runningRows({ project, cluster }: Props) {
   return {
     services: services.map(({ name, replicas }) => ({ name, detail: strings.services.count(replicas) })),
     databases: databases.map(({ name, image = "" }) => ({ name, detail: shortImage(image) })),
-    ...{ volumes, schedules },
+    volumes,
+    schedules,
   };
 }
 

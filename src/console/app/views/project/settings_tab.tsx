@@ -34,7 +34,9 @@ export function SettingsTab({ project, params: [step], cluster, nowMs }: Project
       <div class="deploy">
         <EditSavedFiles
           key={step}
-          {...{ namespace, step, nowMs }}
+          namespace={namespace}
+          step={step}
+          nowMs={nowMs}
           name={saved.name ?? ""}
           backLink={project.linkTo("settings")}
         />

@@ -79,7 +79,13 @@ export function useProject(project: Project): ProjectDetails {
   const editedSource = isCompose && may?.sync && may.readSecrets ? sources[0] : undefined;
   return {
     ...project,
-    ...{ apps, origins, sources, deployments, id, releases, editedSource },
+    apps,
+    origins,
+    sources,
+    deployments,
+    id,
+    releases,
+    editedSource,
     saved: saved.request,
     isEditable: isCompose && (editedSource ?? saved.request) !== undefined,
     isFork: isFork(useNamespace(namespace)),

@@ -30,7 +30,11 @@ export function useSettingsForm(project: ProjectDetails, nowMs: number, onDiscar
   const { planOf, showPreview, review, action } = useEdit(project, nowMs, discard);
   const isDockerfileApp = isDockerfileAppOf(project);
   const editor: Editor = {
-    ...{ before, values: after, problem, isDockerfileApp, services: servicesOf(project.apps) },
+    before,
+    values: after,
+    problem,
+    isDockerfileApp,
+    services: servicesOf(project.apps),
     onChange: (change) => setEdits(editedFields(before, settingsFormOf({ ...after, ...change }))),
   };
   const save = async (files?: AppEdit["files"]) => {

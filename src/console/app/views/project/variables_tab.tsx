@@ -165,7 +165,8 @@ function Editor({ project, nowMs }: ProjectTabProps) {
             return (
               <ValueRow
                 key={key}
-                {...{ name, note }}
+                name={name}
+                note={note}
                 value={edit ?? value}
                 placeholder={isSet ? texts.hiddenValue : ""}
                 // An empty input is never masked, so that it stays while the user types.
@@ -189,7 +190,7 @@ function Editor({ project, nowMs }: ProjectTabProps) {
         <summary>{texts.byService}</summary>
         <NamesByService project={project} />
       </details>
-      <SaveBar {...{ action, save, discard }} unsavedCount={edits.size} saveLabel={strings.preview}>
+      <SaveBar action={action} save={save} discard={discard} unsavedCount={edits.size} saveLabel={strings.preview}>
         {fileEdits.size > 0 && <p class="quiet">{texts.changesSavedFile}</p>}
       </SaveBar>
     </div>

@@ -97,7 +97,8 @@ export function DomainsCard({ namespace, apps, hasSettings, canEdit, editor, now
       .filter((domain) => !isSetting(domain))
       .map((domain) => ({
         ...statusOf(domain),
-        ...{ key: domain.key, name: domain.host },
+        key: domain.key,
+        name: domain.host,
         detail: [
           ...detailsOf(domain),
           isDeployed(domain) ? editor && texts.inFiles(variablesOf(domain)) : hasSettings && texts.separate,

@@ -10,7 +10,9 @@ import { ago, CommitLine } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 
 const tones = { running: "info", succeeded: "good", failed: "bad", cancelled: "neutral" } as const;
-const [pollIntervalMs, idleIntervalMs, requestTimeoutMs] = [700, 3000, 15_000];
+const pollIntervalMs = 700;
+const idleIntervalMs = 3000;
+const requestTimeoutMs = 15_000;
 
 interface BuildCardProps {
   readonly source: string;

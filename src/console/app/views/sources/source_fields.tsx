@@ -33,7 +33,10 @@ export function useSourceForm(stored: SourceForm) {
     }) as const;
   const { problem, locate } = useRowProblem(values);
   const editorOf = (services: readonly Service[], isDockerfileApp = false): Editor => ({
-    ...{ values, services, isDockerfileApp, problem },
+    values,
+    services,
+    isDockerfileApp,
+    problem,
     onChange: (change) => set(editedFields(settingsFormOf(values), settingsFormOf({ ...values, ...change }))),
   });
   return { values, set, inputProps, editorOf, locate, reset: () => setEdits({}) };

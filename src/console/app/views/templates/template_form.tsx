@@ -72,7 +72,9 @@ export function TemplateForm({ template, apps, nowMs }: TemplateFormProps) {
     const link = await findAppLink(apps, name, name);
     if (link !== undefined) return setTaken({ name, link });
     const request: DeployRequest = {
-      ...{ name, files, paths: [composePath] },
+      name,
+      files,
+      paths: [composePath],
       ...(host && { host, tls: form.tls === "internal" ? "internal" : undefined }),
       variables: Object.fromEntries(Object.entries(values).filter(([, value]) => value)),
     };

@@ -15,8 +15,10 @@ import { secretText } from "../../secret_data.ts";
 import { binaryDir, freeAddress, startPebble } from "../pebble.test_support.ts";
 import { realLego } from "./lego.ts";
 
-const [legoProgram, knotd = ""] = [process.env.LEGO ?? findProgram("lego"), findProgram("knotd")];
-const [rightKey, wrongKey] = [Buffer.alloc(32, 1).toString("base64"), Buffer.alloc(32, 2).toString("base64")];
+const legoProgram = process.env.LEGO ?? findProgram("lego");
+const knotd = findProgram("knotd") ?? "";
+const rightKey = Buffer.alloc(32, 1).toString("base64");
+const wrongKey = Buffer.alloc(32, 2).toString("base64");
 
 async function startKnot(cluster: CertificateCluster) {
   const directory = mkdtempSync(join(tmpdir(), "wherry-knot-"));

@@ -7,7 +7,8 @@ import type { KeepFiles, User } from "../operations.ts";
 import { volumeWriter } from "./volume_writer.ts";
 
 const { uid, gid } = userInfo();
-let [directory, volume] = ["", ""];
+let directory = "";
+let volume = "";
 let kept: Record<string, string>;
 
 beforeEach(async () => {

@@ -18,7 +18,10 @@ import {
 } from "../operations.ts";
 
 const stagingName = ".wherry-incoming";
-const [mayRead, mayWrite, mayEnter, stickyBit] = [4, 2, 1, 0o1000];
+const mayRead = 4;
+const mayWrite = 2;
+const mayEnter = 1;
+const stickyBit = 0o1000;
 
 const below = ({ fd }: FileHandle, name: string) => `/proc/self/fd/${fd}/${name}`;
 const unlessMissing = (error: unknown) => (fieldOf(error, "code") === "ENOENT" ? undefined : Promise.reject(error));
@@ -48,7 +51,8 @@ function requireAccess({ uid, gid, mode }: Stats, user: User, wanted: number, na
 
 /** Creates missing directories for `owner`. Without one, returns undefined if a directory is missing. */
 async function openParent(mount: LocalMount, { path, user }: Target, owner?: Pick<User, "uid" | "gid">) {
-  let [directory, at] = [await openRoot(mount), mount.mountPath];
+  let directory = await openRoot(mount);
+  let at = mount.mountPath;
   for (const name of [
     ...path
       .slice(at.length + 1)
@@ -88,7 +92,9 @@ async function digestOf(file: FileHandle): Promise<string> {
 async function filesAt(mount: LocalMount, target: Target, sizes: readonly number[] = []): Promise<WrittenFile[]> {
   await using directory = await openParent(mount, target);
   if (directory === undefined) return [];
-  const [files, parent, { user }] = [[] as WrittenFile[], await directory.stat(), target];
+  const files = [] as WrittenFile[];
+  const parent = await directory.stat();
+  const { user } = target;
   for (const path of [target.path, ...journalSuffixes.map((suffix) => target.path + suffix)]) {
     if (Buffer.byteLength(basename(path)) > 255) continue;
     await using file = await openEntry(directory, basename(path), "regular file").catch(unlessMissing);

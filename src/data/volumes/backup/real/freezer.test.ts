@@ -19,7 +19,8 @@ test.each([
 ])("if Docker responds with %j to %d pause requests, the result is %j", async (message, failures, expected) => {
   const directory = await mkdtemp(join(tmpdir(), "wherry-freezer-"));
   const unix = join(directory, "docker.sock");
-  let [requests, Paused] = [0, false];
+  let requests = 0;
+  let Paused = false;
   const server = Bun.serve({
     unix,
     fetch(request) {
@@ -53,12 +54,14 @@ describe.each([
   /** A Docker that, at its first `hangsAt` request, responds only after someone else has thawed the cgroup. */
   async function setUp(hangsAt?: string) {
     const cgroupRoot = await mkdtemp(join(tmpdir(), "wherry-freezer-"));
-    const [unix, stateFile] = [join(cgroupRoot, "docker.sock"), join(cgroupRoot, file)];
+    const unix = join(cgroupRoot, "docker.sock");
+    const stateFile = join(cgroupRoot, file);
     await mkdir(dirname(stateFile), { recursive: true });
     if (version === "v1") await writeFile(join(cgroupRoot, "freezer/tasks"), "");
     await writeFile(stateFile, thawed);
     const isFrozen = () => readFileSync(stateFile, "utf8") !== thawed;
-    let [Paused, hasHung] = [false, false];
+    let Paused = false;
+    let hasHung = false;
     const server = Bun.serve({
       unix,
       async fetch(request) {
@@ -75,7 +78,9 @@ describe.each([
       },
     });
     const freezer = dockerFreezer({
-      ...{ dockerHost: `unix://${unix}`, statePath: join(cgroupRoot, "frozen.json"), cgroupRoot },
+      dockerHost: `unix://${unix}`,
+      statePath: join(cgroupRoot, "frozen.json"),
+      cgroupRoot,
       clock: { ...realClock, schedule: (ms, run) => realClock.schedule(ms < 10_000 ? ms / 20 : ms, run) },
       thawCommand: { executable: "true", args: [] },
     });

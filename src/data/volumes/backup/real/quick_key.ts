@@ -22,7 +22,8 @@ const cost = { N: 16, r: 1, p: 1 };
 export function quickKeyFile(password: string, masterKey: Uint8Array): { name: string; content: Buffer } {
   // Each master key gets its own salt, and so its own encryption key. A nonce is therefore never used for two messages.
   const derive = (purpose: string) => createHmac("sha512", password).update(purpose).update(masterKey).digest();
-  const [salt, nonce] = [derive("salt"), derive("nonce").subarray(0, 16)];
+  const salt = derive("salt");
+  const nonce = derive("nonce").subarray(0, 16);
   const keys = scryptSync(password, salt, 64, cost);
   const ciphertext = createCipheriv("aes-256-ctr", keys.subarray(0, 32), nonce).update(masterKey);
   const pad = createCipheriv("aes-128-ecb", keys.subarray(32, 48), null).setAutoPadding(false).update(nonce);

@@ -18,7 +18,8 @@ export async function withReadGate<T>(
 ): Promise<T> {
   const stop = new AbortController();
   const directory = await mkdtemp(`${tmpdir()}/wherry-restic-`).catch(() => undefined);
-  const [fifo, emptyFile] = [`${directory}/gate`, `${directory}/empty`];
+  const fifo = `${directory}/gate`;
+  const emptyFile = `${directory}/empty`;
   let writer: FileHandle | undefined;
   const openGate = async () => {
     while (writer === undefined) {

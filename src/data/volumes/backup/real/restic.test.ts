@@ -126,7 +126,8 @@ describe.skipIf(Bun.which(resticBinary) === null)("a repository (needs restic)",
       ["all", "twin"],
       ["one", "in [1]/large"],
     ]) {
-      const [original, restored] = [`${source}/${name}`, `${destination}/${target}/sparse/${name}`];
+      const original = `${source}/${name}`;
+      const restored = `${destination}/${target}/sparse/${name}`;
       expect((await readFile(restored)).equals(await readFile(original))).toBe(true);
       expect((await stat(restored)).blocks).toBeLessThanOrEqual((await stat(original)).blocks + 16);
       expect(await metadataOf(restored)).toEqual(await metadataOf(original));

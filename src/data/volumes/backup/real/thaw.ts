@@ -52,7 +52,8 @@ export async function thawContainers(options: ThawOptions, ids: readonly string[
   const docker = new DockerConnection(dockerHost, clock);
   const deadlineMs = clock.monotonicMs() + retryForMs;
   const thaw = async (id: string) => {
-    let [wasPaused, wasRunning] = [false, false];
+    let wasPaused = false;
+    let wasRunning = false;
     for (let attempt = 1; ; attempt++) {
       const fallback = scheduleCgroupThaw(options, [id], Math.min(attempt * dockerGraceMs, maxGraceMs));
       try {

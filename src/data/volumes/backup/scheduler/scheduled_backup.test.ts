@@ -136,7 +136,8 @@ describe.each(["directory", "bucket"])("pruning a %s", (destinationType) => {
 
   test("deletes a backup without an owner ID only if the schedule has adopted it", async () => {
     const { backUpAndGetName, files, put } = await setUp(destinationType);
-    const [adoptedFile, otherFile] = [backupName(backupTimeOnDay(1)), backupName(backupTimeOnDay(2))];
+    const adoptedFile = backupName(backupTimeOnDay(1));
+    const otherFile = backupName(backupTimeOnDay(2));
     for (const name of [adoptedFile, otherFile]) await put(name);
     const latest = await backUpAndGetName(3, {
       adopted: { clusterId: "first", until: rfc3339(backupTimeOnDay(3)), files: [adoptedFile] },

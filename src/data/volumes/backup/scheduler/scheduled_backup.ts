@@ -88,7 +88,10 @@ export async function runScheduledBackup(
   const timing = extraFor ? { extraFor } : { nodeWaitMs };
   const saving = new AbortController();
   const { name, report } = await takeBackup({
-    ...{ ...dependencies, destination, owner: { ...owner, isExtra: extraFor !== undefined }, signal },
+    ...dependencies,
+    destination,
+    owner: { ...owner, isExtra: extraFor !== undefined },
+    signal,
     encryption: withLowWorkFactor(schedule.encryption),
     builtIn,
     volumes: settings ? { target, settings, onProgress, ...timing } : undefined,

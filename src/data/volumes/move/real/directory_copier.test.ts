@@ -16,7 +16,8 @@ afterEach(() => {
 function setUp(script: string) {
   const root = mkdtempSync(`${tmpdir()}/wherry-copies-`);
   roots.push(root);
-  const [source, target] = [`${root}/source`, `${root}/target`];
+  const source = `${root}/source`;
+  const target = `${root}/target`;
   for (const directory of [source, target, `${root}/outside`]) mkdirSync(directory);
   const shell = (text: string, cwd = source) =>
     execFileSync("bash", ["--norc", "-ec", text], { cwd, encoding: "utf8" });

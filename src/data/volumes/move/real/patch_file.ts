@@ -10,7 +10,8 @@ export async function patchFile(source: string, copy: string): Promise<void> {
   await using to = await open(copy, constants.O_RDWR | constants.O_NOFOLLOW);
   const { size } = await from.stat();
   await to.truncate(size);
-  const [wanted, present] = [Buffer.alloc(readBytes), Buffer.alloc(readBytes)];
+  const wanted = Buffer.alloc(readBytes);
+  const present = Buffer.alloc(readBytes);
   for (let position = 0; position < size; position += readBytes) {
     const length = Math.min(readBytes, size - position);
     const reads = await Promise.all([from.read(wanted, 0, length, position), to.read(present, 0, length, position)]);

@@ -122,7 +122,8 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
 
   test("overwriting a file in place does not count towards the size limit", async () => {
     const [{ pool }] = nodes;
-    const [sizeBytes, data] = [50 * mebibyte, pool.dataPath("table")];
+    const sizeBytes = 50 * mebibyte;
+    const data = pool.dataPath("table");
     await pool.create("table", sizeBytes);
     await shell(data, "head -c 32M /dev/urandom >file; sync file");
     // A node repeats the adjustment too. After a slow du, the next ones measure nothing.

@@ -124,7 +124,8 @@ export class Subvolumes {
 
   async requireSnapshot(volume: string, name: string): Promise<Subvolume> {
     const path = this.snapshotPath(volume, name);
-    const [parent, stats] = [await statIfExists(this.snapshotDirectory(volume, name)), await statIfExists(path)];
+    const parent = await statIfExists(this.snapshotDirectory(volume, name));
+    const stats = await statIfExists(path);
     if (stats === undefined) throw new PoolError("NotFound", `volume ${volume} has no snapshot ${name}`);
     const stamp = `${parent?.ino} ${parent?.ctimeMs}`;
     const volumeCache = this.#snapshotCache.get(volume) ?? new Map<string, { stamp: string; subvolume: Subvolume }>();

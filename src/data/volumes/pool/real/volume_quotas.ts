@@ -98,7 +98,8 @@ export class VolumeQuotas {
     entry.sizeBytes = sizeBytes;
     let fileBytes = referencedBytes;
     if (needsLargerQuota(sizeBytes, referencedBytes)) {
-      const [{ lastMeasurement }, atMs] = [entry, performance.now()];
+      const { lastMeasurement } = entry;
+      const atMs = performance.now();
       if (lastMeasurement !== undefined) {
         const changeBytes = Math.abs(referencedBytes - lastMeasurement.referencedBytes);
         const isDue =
@@ -128,7 +129,8 @@ export class VolumeQuotas {
   async #read(volume: string, path: string): Promise<{ entry: QuotaState; referencedBytes: number }> {
     let entry = this.#entries.get(volume);
     if (entry === undefined) {
-      const [{ id }, { limitBytes }] = [await showSubvolume(path), await showQuota(path)];
+      const { id } = await showSubvolume(path);
+      const { limitBytes } = await showQuota(path);
       entry = this.#entries.get(volume) ?? {
         subvolumeId: id,
         sizeBytes: undefined,

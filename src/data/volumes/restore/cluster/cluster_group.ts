@@ -279,7 +279,8 @@ async function checkNewerData(context: GroupContext, members: readonly Member[],
     // Wherry or Docker manages the directory of a replicated volume or of a Dockerfile's VOLUME path. The user cannot
     // rename such a directory, and so needs different advice.
     const hasManagedDirectory = found.some(isInPool) || imageVolumeOf(volume) !== undefined;
-    const [item, directories] = [titleOf(pending), found.join(", ")];
+    const item = titleOf(pending);
+    const directories = found.join(", ");
     if (hasData || (hasManagedDirectory && pending.snapshot === undefined))
       context.log.warn("another directory of this claim may be newer, and is not used", { item, directories });
     else if (hasManagedDirectory)

@@ -76,7 +76,11 @@ export async function completeClusterRestore(
   const unreadyNodes = new Set<string>();
   let plan: ClusterPlan = { ...initialPlan, takeover };
   const context: Context = {
-    ...{ ...options, plan: initialPlan, takeover, unreadyNodes, signal },
+    ...options,
+    plan: initialPlan,
+    takeover,
+    unreadyNodes,
+    signal,
     async resolveReadyNode(wanted) {
       const name = await readyNodeOrReplacement(context, wanted);
       const { [wanted]: deletedNode, ...expected } = plan.takeover?.expected ?? {};

@@ -64,7 +64,8 @@ function updatedBackupStatus(
 
 async function recordInSchedule(client: Client, { source, repository }: ClusterPlan): Promise<void> {
   const file = lastSegment(source);
-  const [name, state] = [parseBackupName(file), await findBackupState(client)];
+  const name = parseBackupName(file);
+  const state = await findBackupState(client);
   // Record nothing in these cases:
   // - The backup was not scheduled. Only a scheduled backup's file name has an `owner` part.
   // - The schedule includes volumes, but the plan has no restic repository, so the volumes may not have been saved.

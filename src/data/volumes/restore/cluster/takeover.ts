@@ -97,7 +97,8 @@ export function planTakeover(
     }
   }
   // A "repin" updates a workload that is pinned to a replaced node, so that it is pinned to the replacement node.
-  const [repins, conflictingPathIds] = [planRepins(objects, nodeMapFor), conflictingPaths.map(({ id }) => id)];
+  const repins = planRepins(objects, nodeMapFor);
+  const conflictingPathIds = conflictingPaths.map(({ id }) => id);
   return {
     nodeName,
     isSameHost,

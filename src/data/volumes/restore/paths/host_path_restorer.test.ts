@@ -77,7 +77,10 @@ function nodeWithBackup(
     findPodsUsingPath: async () => ({ podUids: [] }),
     isHeld: async () => true,
     findMissingMount: async () => undefined,
-    ...{ clock: realClock, random: new SeededRandom(1), log, ...options },
+    clock: realClock,
+    random: new SeededRandom(1),
+    log,
+    ...options,
   });
   const snapshot = { id: "a", time: "", tags: [], root: "saved" };
   // Restores from the backup, or from the trash entry `trashId`. Returns the file trees that were moved to the trash.

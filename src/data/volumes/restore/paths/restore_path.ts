@@ -86,7 +86,9 @@ export async function stagePath(
   await requireReplayed(cluster, replay, staged, nodeName, discard);
   let podUids: readonly string[] | undefined;
   return {
-    ...{ bytes, replayed, discard },
+    bytes,
+    replayed,
+    discard,
     async takeHold() {
       let isNewHold = false;
       const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;

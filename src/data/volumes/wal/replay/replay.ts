@@ -40,7 +40,8 @@ export interface StagedBase {
 }
 
 const prefetchedSegments = 4;
-const [progressEveryMs, stallLimitMs] = [1000, 3_600_000];
+const progressEveryMs = 1000;
+const stallLimitMs = 3_600_000;
 
 /** PostgreSQL knows no names of time zones when it reads its settings. */
 const timeTarget = (time: string) => `recovery_target_time=${time.replace("T", " ").replace("Z", "+00")}`;

@@ -48,12 +48,11 @@ function startAddressProcess(pid: number) {
 try {
   run("ip", "link", "add", "sw0", "type", "bridge");
   run("ip", "link", "set", "sw0", "up");
-  const [hostA, hostB, client] = [
-    createHost("port1", "192.0.2.11"),
-    createHost("port2", "192.0.2.12"),
-    createHost("port3", "192.0.2.13"),
-  ];
-  const [processA, processB] = [startAddressProcess(hostA.pid), startAddressProcess(hostB.pid)];
+  const hostA = createHost("port1", "192.0.2.11");
+  const hostB = createHost("port2", "192.0.2.12");
+  const client = createHost("port3", "192.0.2.13");
+  const processA = startAddressProcess(hostA.pid);
+  const processB = startAddressProcess(hostB.pid);
   // "Connection refused" proves that a host has the address.
   const isReachable = () =>
     /refused/.test(client.runOnHost("timeout", "2", "bash", "--norc", "-c", `echo > /dev/tcp/${address}/9`).stderr);

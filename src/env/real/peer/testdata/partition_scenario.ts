@@ -34,7 +34,8 @@ bringLinkUp();
 runInFarNamespace("ip", "address", "add", "198.51.100.2/24", "dev", "far");
 runInFarNamespace("ip", "link", "set", "far", "up");
 
-const [nearIdentity, farIdentity] = [await pki.createPeerIdentity("near"), await pki.createPeerIdentity("far")];
+const nearIdentity = await pki.createPeerIdentity("near");
+const farIdentity = await pki.createPeerIdentity("far");
 const configFor = (identity: PeerIdentity, address: string, other: PeerIdentity, otherAddress: string): SideConfig => ({
   identity,
   address,

@@ -33,7 +33,9 @@ function createNamespace(): (
 }
 
 try {
-  const [runOnRouter, runOnOtherNode, runInPod] = [createNamespace(), createNamespace(), createNamespace()];
+  const runOnRouter = createNamespace();
+  const runOnOtherNode = createNamespace();
+  const runInPod = createNamespace();
   const runChecked = (runInNamespace: typeof runOnRouter, line: string) => {
     const result = runInNamespace(...line.split(" "));
     assert.equal(result.status, 0, `${line}: ${result.stderr}`);

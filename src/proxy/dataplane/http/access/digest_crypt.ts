@@ -40,7 +40,8 @@ export async function shaCrypt(algorithm: "sha256" | "sha512", password: Buffer,
   const initialDigest = digest(algorithm, parts);
   const deriveBytes = (from: Buffer, times: number) =>
     Buffer.alloc(from.length, digest(algorithm, new Array<Buffer>(times).fill(from)));
-  const [key, derivedSalt] = [deriveBytes(password, password.length), deriveBytes(salt, 16 + (initialDigest[0] ?? 0))];
+  const key = deriveBytes(password, password.length);
+  const derivedSalt = deriveBytes(salt, 16 + (initialDigest[0] ?? 0));
   const hash = await stretch(algorithm, initialDigest, key, derivedSalt, Math.max(1000, Number(rounds)));
   return `${prefix}${encode(hash, shaByteOrder[algorithm])}`;
 }

@@ -73,7 +73,8 @@ describe("rate limits", () => {
   });
 
   test("limit-connections counts requests until they complete", async () => {
-    const [arrived, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const arrived = Promise.withResolvers<void>();
+    const finish = Promise.withResolvers<void>();
     const slowHandler = async () => {
       arrived.resolve();
       await finish.promise;

@@ -55,7 +55,8 @@ function matchesOrigin(pattern: string, origin: string): boolean {
   if (pattern === "*" || pattern.toLowerCase() === origin.toLowerCase()) return true;
   const star = pattern.indexOf("*");
   if (star < 0) return false;
-  const [before, after] = [pattern.slice(0, star).toLowerCase(), pattern.slice(star + 1).toLowerCase()];
+  const before = pattern.slice(0, star).toLowerCase();
+  const after = pattern.slice(star + 1).toLowerCase();
   const lowerOrigin = origin.toLowerCase();
   const middle = lowerOrigin.slice(before.length, lowerOrigin.length - after.length);
   return (

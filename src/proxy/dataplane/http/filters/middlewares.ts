@@ -116,7 +116,9 @@ function redirect(url: string, isPermanent: boolean, { method }: ClientRequest):
 /** Works like Go's Regexp.ReplaceAllString. Returns undefined if the URL is too long for the pattern. */
 function replaceAll({ pattern, replacement }: RedirectRegex, url: string): string | undefined {
   const [first, next] = searchPatterns(pattern).map((one) => compilePattern(one, "anywhere"));
-  let [result, copiedTo, searchAt] = ["", 0, 0];
+  let result = "";
+  let copiedTo = 0;
+  let searchAt = 0;
   for (let count = 0; searchAt <= url.length; count++) {
     // A later search starts one character early, so that "^" does not match again.
     const offset = Math.max(0, searchAt - 1);

@@ -78,7 +78,9 @@ export class RequestPlan {
   }
 
   #apply(filter: Exclude<HttpFilter, HttpAccessFilter>): void {
-    const [request, client, match] = [this.#request, this.#client, this.#match];
+    const request = this.#request;
+    const client = this.#client;
+    const match = this.#match;
     switch (filter.type) {
       case "requestHeaders":
         this.requestChanges.push(filter.change);

@@ -11,7 +11,8 @@ export interface BodySink {
 /** The maximum length of the extensions on a chunk's size line. */
 const maxExtensionBytes = 4096;
 const maxTrailerBytes = 16_384;
-const [cr, lf] = [13, 10];
+const cr = 13;
+const lf = 10;
 
 /**
  * What the reader expects next. "length" is a body with a Content-Length, and "untilClose" is a body that ends when the

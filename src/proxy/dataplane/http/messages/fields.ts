@@ -118,7 +118,8 @@ const isSpace = (code: number) => code === 32 || code === 9;
 
 /** Returns `text` from `start` to `end`, without leading and trailing spaces and tabs. */
 export function trimmedValue(text: string, start = 0, end = text.length): string {
-  let [from, to] = [start, end];
+  let from = start;
+  let to = end;
   while (from < to && isSpace(text.charCodeAt(from))) from++;
   while (to > from && isSpace(text.charCodeAt(to - 1))) to--;
   return text.substring(from, to);

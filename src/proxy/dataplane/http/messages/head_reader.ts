@@ -7,7 +7,8 @@ export const maxHeadBytes = 64 << 10;
 
 const headTerminator = Buffer.from("\r\n\r\n", "latin1");
 const empty = Buffer.alloc(0);
-const [cr, lf] = [13, 10];
+const cr = 13;
+const lf = 10;
 
 /** Finds HTTP/1.1 message heads (start line and headers) in a byte stream. Buffers at most one incomplete head. */
 export class HeadReader {

@@ -32,7 +32,8 @@ export function readHttp2Request(list: HeaderList, endsStream: boolean): Http2Re
   let length: number | undefined;
   let expectsContinue = false;
   for (let at = head.firstRegularIndex; at < list.length; at += 2) {
-    const [name, value] = [list[at] ?? "", trimmedValue(list[at + 1] ?? "")];
+    const name = list[at] ?? "";
+    const value = trimmedValue(list[at + 1] ?? "");
     switch (name) {
       case "host":
         authority ??= value;

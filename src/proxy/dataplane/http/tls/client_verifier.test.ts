@@ -125,7 +125,8 @@ test.each([
 });
 
 test("if any revocation list is configured, every CA in the chain needs an unexpired list", () => {
-  const [rootCrl, middleCrl] = [pki.revocationList("root", ["ann"]), pki.revocationList("middle", [])];
+  const rootCrl = pki.revocationList("root", ["ann"]);
+  const middleCrl = pki.revocationList("middle", []);
   const expired = ["-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z"];
   expectVerdict(true, ["bob", "middle"], ["root"], rootCrl + middleCrl);
   expectVerdict(false, ["ann"], ["root"], rootCrl);
@@ -206,11 +207,10 @@ test("rejects a chain that needs too many name constraint comparisons", () => {
 });
 
 test("rejects a certificate if its revocation lists need too many signature checks", () => {
-  const [emptyCrl, revokingCrl] = [pki.revocationList("root", []), pki.revocationList("root", ["ann"])];
-  const [foreignEmptyCrl, foreignRevokingCrl] = [
-    pki.revocationList("namesake", []),
-    pki.revocationList("namesake", ["ann"]),
-  ];
+  const emptyCrl = pki.revocationList("root", []);
+  const revokingCrl = pki.revocationList("root", ["ann"]);
+  const foreignEmptyCrl = pki.revocationList("namesake", []);
+  const foreignRevokingCrl = pki.revocationList("namesake", ["ann"]);
   const statusWith = (crl: string) => verify(["ann"], ["root"], crl).status;
   expect(statusWith(foreignEmptyCrl.repeat(3) + emptyCrl.repeat(100))).toBe("verified");
   expect(statusWith(foreignEmptyCrl.repeat(100) + emptyCrl)).toBe("invalid");

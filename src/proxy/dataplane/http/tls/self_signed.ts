@@ -15,9 +15,14 @@ function der(tag: number, ...parts: readonly Uint8Array[]): Der {
   const lengthBytes = length < 128 ? [length] : length < 256 ? [0x81, length] : [0x82, length >> 8, length & 255];
   return Buffer.concat([Buffer.from([tag, ...lengthBytes]), content]);
 }
-const [sequence, set, oid, utf8, integer, bitString, octetString, generalizedTime] = [
-  0x30, 0x31, 0x06, 0x0c, 0x02, 0x03, 0x04, 0x18,
-];
+const sequence = 0x30;
+const set = 0x31;
+const oid = 0x06;
+const utf8 = 0x0c;
+const integer = 0x02;
+const bitString = 0x03;
+const octetString = 0x04;
+const generalizedTime = 0x18;
 const hex = (digits: string) => Buffer.from(digits, "hex");
 
 const ecdsaWithSha256 = der(sequence, der(oid, hex("2a8648ce3d040302")));

@@ -225,7 +225,8 @@ export class Http1BackendConnection implements StreamEvents, UpstreamRequest, Bo
   }
 
   #finishResponse(): void {
-    const [events, trailers] = [this.#events, this.#trailers];
+    const events = this.#events;
+    const trailers = this.#trailers;
     this.#isResponseComplete = false;
     this.#events = undefined;
     // Resume reading, which may have been paused for a slow client.

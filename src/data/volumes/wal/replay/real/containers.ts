@@ -31,13 +31,27 @@ export function dockerReplayContainers(connection: DockerConnection, clock: Cloc
       const { uid, gid } = await lstat(directory);
       if (uid === 0) throw new Error("the data directory belongs to root");
       const body = {
-        ...{ Image: image, Entrypoint: command, User: `${uid}:${gid}`, WorkingDir: "/wherry-data" },
+        Image: image,
+        Entrypoint: command,
+        User: `${uid}:${gid}`,
+        WorkingDir: "/wherry-data",
         // The script ends when its input closes, so it does not outlive Wherry.
-        ...{ OpenStdin: true, StdinOnce: true, AttachStdin: true, Healthcheck: { Test: ["NONE"] } },
+        OpenStdin: true,
+        StdinOnce: true,
+        AttachStdin: true,
+        Healthcheck: { Test: ["NONE"] },
         HostConfig: {
-          ...{ AutoRemove: true, NetworkMode: "none", UsernsMode: "host", LogConfig: { Type: "none" } },
-          ...{ CapDrop: ["ALL"], SecurityOpt: ["no-new-privileges", "label=disable"], ReadonlyRootfs: true },
-          ...{ Memory: memoryBytes, MemorySwap: memoryBytes, OomScoreAdj: 1000, PidsLimit: 256 },
+          AutoRemove: true,
+          NetworkMode: "none",
+          UsernsMode: "host",
+          LogConfig: { Type: "none" },
+          CapDrop: ["ALL"],
+          SecurityOpt: ["no-new-privileges", "label=disable"],
+          ReadonlyRootfs: true,
+          Memory: memoryBytes,
+          MemorySwap: memoryBytes,
+          OomScoreAdj: 1000,
+          PidsLimit: 256,
           Tmpfs: { "/tmp": "" },
           Mounts: [{ Type: "bind", Source: directory, Target: "/wherry-data" }],
         },

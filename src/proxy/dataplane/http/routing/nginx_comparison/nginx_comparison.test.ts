@@ -110,10 +110,8 @@ test.skipIf(nginxBinary === undefined)(
           (service) => fixture.portsOf(service)[0] ?? 0,
           async (sendToNginx) => {
             for (const request of requests) {
-              const [wherry, nginx] = [
-                comparableResult(await fixture.send(request)),
-                comparableResult(await sendToNginx(request)),
-              ];
+              const wherry = comparableResult(await fixture.send(request));
+              const nginx = comparableResult(await sendToNginx(request));
               const testCase = {
                 ingresses,
                 request,
