@@ -15,7 +15,7 @@ export function withoutApplyMetadata(object: Json): Json {
     ? allAnnotations
     : {};
   const metadata = Object.keys(annotations).length === 0 ? otherMetadata : { ...otherMetadata, annotations };
-  const { apiVersion, kind, metadata: _, status, ...rest } = object;
+  const { apiVersion, kind, metadata: _replaced, status, ...rest } = object;
   return {
     apiVersion,
     kind,
