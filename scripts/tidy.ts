@@ -5,11 +5,13 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { checkClient } from "./tidy/client.ts";
+import { checkDirectoryCycles } from "./tidy/directory_cycles.ts";
 import { checkEffects } from "./tidy/effects.ts";
 import { checkImports } from "./tidy/imports.ts";
 import { checkLayout } from "./tidy/layout.ts";
 import { checkLock } from "./tidy/lock_file.ts";
 import { checkMessages } from "./tidy/messages.ts";
+import { checkPackedCode } from "./tidy/packed_code.ts";
 import { checkRegistered, checkStale } from "./tidy/registry.ts";
 import { isTest, readSources, type SourceFile, type Violation } from "./tidy/source.ts";
 import { checkComments, checkMarkdownWording, checkStringWording, checkTestTitles } from "./tidy/wording.ts";
@@ -17,9 +19,11 @@ import { checkComments, checkMarkdownWording, checkStringWording, checkTestTitle
 export function check(files: readonly SourceFile[]): Violation[] {
   return [
     ...checkImports(files),
+    ...checkDirectoryCycles(files),
     ...checkClient(files),
     ...files.flatMap(checkEffects),
     ...files.flatMap(checkMessages),
+    ...files.flatMap(checkPackedCode),
     ...checkLayout(files),
     ...checkRegistered(files),
     ...files.filter(({ path }) => !isTest(path)).flatMap(checkStringWording),

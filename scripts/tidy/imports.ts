@@ -1,7 +1,11 @@
 /** The import rules of docs/ARCHITECTURE.md: allowed dependencies between modules, no cycles and no unused files. */
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { compositionRoots, isRealIo } from "./effects.ts";
-import { isTest, type SourceFile, type Violation } from "./source.ts";
+import { isTest, moduleDirectoryOf, type SourceFile, type Violation } from "./source.ts";
+
+/** The modules of src/apps/ that a deploy passes through. Each may import those before it. */
+const deployModules = ["model", "dockerfiles", "load", "plan", "check", "apply", "judge", "deploy"];
+const belowDeployModules = ["builds", "client", "compose", "diagnosis", "inventory", "kinds", "env"];
 
 /**
  * The modules that each module may import, besides itself, `lib` and (unless it is pure) `protocols`. A module that may
@@ -38,14 +42,17 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   alerts: ["client", "diagnosis", "inventory", "kinds", "env"],
   builds: ["client", "node", "policy", "rpc", "kinds", "env"],
   compose: ["kinds"],
-  deploy: ["client", "builds", "compose", "diagnosis", "inventory", "kinds", "env"],
-  sources: ["builds", "client", "compose", "deploy", "diagnosis", "kinds", "env"],
-  forks: ["backup", "client", "compose", "deploy", "inventory", "rpc", "volumes", "kinds", "env"],
-  databases: ["deploy", "diagnosis", "kinds", "env"],
-  files: ["client", "deploy", "inventory", "node", "rpc", "volumes", "kinds", "env"],
-  templates: ["client", "compose", "deploy", "sources", "kinds", "env"],
+  ...Object.fromEntries(
+    deployModules.map((name, at) => [name, [...deployModules.slice(0, at), ...belowDeployModules]]),
+  ),
+  updates: [...deployModules, ...belowDeployModules],
+  sources: ["builds", "client", "compose", ...deployModules, "diagnosis", "kinds", "env"],
+  forks: ["backup", "client", "compose", ...deployModules, "inventory", "rpc", "volumes", "kinds", "env"],
+  databases: [...deployModules, "diagnosis", "kinds", "env"],
+  files: ["client", ...deployModules, "inventory", "node", "rpc", "volumes", "kinds", "env"],
+  templates: ["client", "compose", ...deployModules, "sources", "kinds", "env"],
   upgrade: ["client", "installation", "kinds", "env"],
-  volumes: ["backup", "client", "control", "deploy", "inventory", "node", "rpc", "kinds", "env"],
+  volumes: ["backup", "client", "control", ...deployModules, "inventory", "node", "rpc", "kinds", "env"],
   cli: [
     "access",
     "client",
@@ -55,10 +62,11 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     "builds",
     "diagnosis",
     "compose",
-    "deploy",
+    ...deployModules,
     "forks",
     "sources",
     "templates",
+    "updates",
     "alerts",
     "ingress",
     "installation",
@@ -79,15 +87,15 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     "backup",
     "sources",
     "templates",
+    "updates",
     "upgrade",
-    "deploy",
+    ...deployModules,
   ],
 };
 const pureModules = ["lib", "raft", "kinds", "cel", "wherry_api"];
 const entryPoints = ["src/main.ts", "src/client_main.ts", "src/console/app/main.tsx"];
 
-/** A module is a directory of src/, or of its apps/, data/, health/ or cluster/. */
-const moduleOf = (path: string): string => /^src\/(?:(?:apps|data|health|cluster)\/)?([^/]+)\//.exec(path)?.[1] ?? path;
+const moduleOf = (path: string): string => basename(moduleDirectoryOf(path) ?? path);
 
 /** The directories with Wherry's own features, from the bottom up. `mayImport` cannot override this order. */
 const layers = ["cluster", "health", "apps", "data", "console"];
@@ -119,7 +127,7 @@ function importViolation(from: string, to: string): string | undefined {
 }
 
 /** Finds at least one cycle in every group of files that import each other. */
-function cycles(graph: ReadonlyMap<string, readonly string[]>): string[][] {
+export function cycles(graph: ReadonlyMap<string, readonly string[]>): string[][] {
   const found: string[][] = [];
   const state = new Map<string, "open" | "done">();
   const path: string[] = [];

@@ -1,8 +1,9 @@
 /** Rules for file names, the size of directories and the list of kinds. */
 import { basename, dirname } from "node:path";
-import { isTest, lineAt, type SourceFile, type Violation } from "./source.ts";
+import { isTest, lineAt, moduleDirectoryOf, type SourceFile, type Violation } from "./source.ts";
 
-const maxFilesPerDirectory = 50;
+/** A directory must fit on one screen. Tests count too. */
+const maxFilesIn = (directory: string): number => (directory.startsWith("src/apps/") ? 35 : 50);
 
 function checkName(file: string): Violation[] {
   if (!/^[a-z0-9_]+(\.test|\.test_support)?\.tsx?$/.test(basename(file)))
@@ -14,12 +15,20 @@ function checkName(file: string): Violation[] {
 
 function checkDirectories(files: readonly SourceFile[]): Violation[] {
   return [...Map.groupBy(files, ({ path }) => dirname(path))]
-    .filter(([, { length }]) => length > maxFilesPerDirectory)
+    .filter(([directory, { length }]) => length > maxFilesIn(directory))
     .map(([file, { length }]) => ({
       file,
       line: 1,
-      rule: `the directory has ${length} files (the limit is ${maxFilesPerDirectory}): group them in subdirectories`,
+      rule: `the directory has ${length} files (the limit is ${maxFilesIn(file)}): group them in subdirectories`,
     }));
+}
+
+/** The import rules know a module only by its name. */
+function checkModuleNames(files: readonly SourceFile[]): Violation[] {
+  const directories = new Set(files.flatMap(({ path }) => moduleDirectoryOf(path) ?? []));
+  return [...Map.groupBy(directories, (directory) => basename(directory)).values()].flatMap(([first, ...others]) =>
+    others.map((file) => ({ file, line: 1, rule: `the module has the same name as ${first}: rename one` })),
+  );
 }
 
 function checkKindsListed(files: readonly SourceFile[]): Violation[] {
@@ -35,5 +44,10 @@ function checkKindsListed(files: readonly SourceFile[]): Violation[] {
 }
 
 export function checkLayout(files: readonly SourceFile[]): Violation[] {
-  return [...files.flatMap(({ path }) => checkName(path)), ...checkDirectories(files), ...checkKindsListed(files)];
+  return [
+    ...files.flatMap(({ path }) => checkName(path)),
+    ...checkDirectories(files),
+    ...checkModuleNames(files),
+    ...checkKindsListed(files),
+  ];
 }

@@ -103,6 +103,10 @@ export function parse(path: string, text: string): SourceFile {
 
 export const isTest = (path: string) => /\.test\.ts$|_contract\.ts$|\.test_support\.ts$|\/testdata\//.test(path);
 
+/** A module is a directory of src/, or of its apps/, data/, health/ or cluster/. */
+export const moduleDirectoryOf = (path: string): string | undefined =>
+  /^src\/(?:(?:apps|data|health|cluster)\/)?[^/]+(?=\/)/.exec(path)?.[0];
+
 export function readSources(root: string, directory = "src"): SourceFile[] {
   return readdirSync(join(root, directory), { recursive: true, encoding: "utf8" })
     .filter((name) => /\.tsx?$/.test(name))

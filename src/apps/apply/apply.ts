@@ -36,6 +36,7 @@ import { convertVolumes, finishFailover } from "./execute/failover.ts";
 import { reportStandbyObstacles } from "./execute/standby_notes.ts";
 import { reportChangedUsers } from "./releases/changed_users.ts";
 import { type ReleaseOrigin, ReleaseRecorder } from "./releases/recorder.ts";
+import type { Judge } from "./workloads/judge.ts";
 import { withLock } from "./workloads/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./workloads/outcome.ts";
 import { waitForOldPodsToStop } from "./workloads/rollout.ts";
@@ -84,20 +85,6 @@ export interface ApplyResult {
   /** The number of the new release. Undefined if none was recorded, for example because nothing has changed. */
   readonly release?: number | undefined;
   readonly trial?: Trial | undefined;
-}
-
-/**
- * Checks and applies a bundle (a set of manifests or a Compose project). Throws DeployError, and changes nothing, if
- * the preview has problems. Once applying has begun, a failed object only blocks the objects that depend on it.
- */
-export async function applyBundle(
-  context: DeployContext,
-  bundle: Bundle,
-  options: ApplyBundleOptions = {},
-): Promise<ApplyResult> {
-  const plan = await convertPlannedVolumes(context, await approvePlan(context, bundle, options));
-  await options.onPreviewed?.(plan.preview);
-  return applyPlan(context, plan);
 }
 
 /** Plans, unless `earlier` is still valid. Throws as `requireApproved` does, and changes nothing. */
@@ -158,6 +145,7 @@ export interface ReleaseListener {
 export async function applyPlan(
   given: DeployContext,
   plan: ApprovedPlan,
+  judge: Judge,
   listener?: ReleaseListener,
   earlierData?: Promise<FilesSummary | undefined>,
 ): Promise<ApplyResult> {
@@ -182,7 +170,7 @@ export async function applyPlan(
     const { checked, preview, record } = await withConfirmedPlan(context, plan, async (locked, confirmed) => {
       const preview = withDataNotes(confirmed.checked.preview, plan.bundle, await readData());
       const checked = { ...confirmed.checked, preview };
-      const executed = await executePlan(locked, plan, { ...confirmed, checked }, recorder, listener);
+      const executed = await executePlan(locked, plan, { ...confirmed, checked }, judge, recorder, listener);
       if (errors.length === 0) await recorder?.markApplied();
       return executed;
     });
@@ -250,6 +238,7 @@ async function executePlan(
   context: DeployContext,
   { inputs: { bundle }, options, preview: firstPreview }: ApprovedPlan,
   { checked, createdNamespaces }: Confirmed,
+  judge: Judge,
   recorder: ReleaseRecorder | undefined,
   listener: ReleaseListener | undefined,
 ) {
@@ -260,8 +249,8 @@ async function executePlan(
     event.type === "object" && createdKeys.includes(keyOf(event.object)) ? undefined : context.report(event);
   const beforePodsGo = async (workload: Target) => recorder?.keepLogsOf(checked, workload);
   const releaseNumber = () => recorder?.trial?.release;
-  const execution = new Execution({ ...context, report }, checked, { ...options, beforePodsGo, releaseNumber });
-  const startRelease = async () => (await recorder?.start(checked)) && listener?.start(recorder?.trial?.release);
+  const execution = new Execution({ ...context, report }, checked, judge, { ...options, beforePodsGo, releaseNumber });
+  const startRelease = async () => (await recorder?.start(checked, judge)) && listener?.start(recorder?.trial?.release);
 
   for (const note of preview.codedNotes ?? []) await context.report(note);
   if (name !== undefined) await storeValues(context.api, { namespace, name }, generated);

@@ -19,6 +19,7 @@ import { LockExpiredError } from "../apply/workloads/lock.ts";
 import { appOf, askForData, withEarlyRiskNote } from "../check/outside_data/notes.ts";
 import { type BundlePlan, checkBundle, type Preview } from "../check/preview.ts";
 import { ComposeError } from "../compose/syntax/compose_error.ts";
+import { judge } from "../judge/trial/apply_bundle.ts";
 import { type Conclusion, failedApplyText, type TrialRequest } from "../judge/trial/conclusion.ts";
 import { changedObjects } from "../judge/trial/open.ts";
 import { ServiceBuildFailed } from "../load/builds/build_services.ts";
@@ -210,7 +211,7 @@ async function apply(
     return context.report(isRepeated ? { type: "progress", text: event.text } : event);
   };
   const attempt = (signal = context.signal, current = plan): Promise<ApplyResult> =>
-    applyPlan({ ...context, report, signal }, current, trial, data).catch(async (error: unknown) => {
+    applyPlan({ ...context, report, signal }, current, judge, trial, data).catch(async (error: unknown) => {
       if (!(error instanceof LockExpiredError)) throw error;
       await context.report({ type: "progress", text: `${error.message}. Repeating the deploy` });
       // The first attempt has passed these checks, and they would reject its own changes.

@@ -1,8 +1,8 @@
 /**
  * Decides which Compose services start their new pod before the old pod stops: those with a port and without a volume
  * or a host port, unless the owner has set an order. A service with a volume does if `--update-order` names it, or if
- * it is a Dockerfile app that keeps its database elsewhere (facts/sql_databases.ts). The entry point plays no part. An app
- * that an earlier release created without these rules keeps the order that each of its services has.
+ * it is a Dockerfile app that keeps its database elsewhere (facts/sql_databases.ts). The entry point plays no part. An
+ * app that an earlier release created without these rules keeps the order that each of its services has.
  *
  * Such a service gets a TCP startup probe, so that the old pod serves until the new one listens. So does any service
  * that is built or has a domain, so that a version that never listens fails its deploy.

@@ -30,10 +30,10 @@ import {
 } from "../../data/volumes/restore/cluster/cluster_plan.ts";
 import { BackupContents, imageUsagePredicate } from "../../data/volumes/restore/contents.ts";
 import type { RestoreSource } from "../../data/volumes/restore/context.ts";
+import { imagesOfWorkloads, markRollbackImages } from "../../data/volumes/restore/images/saved_images.ts";
 import { mappedNode, parseNodeMap } from "../../data/volumes/restore/node_map.ts";
 import { nonDataFileNames } from "../../data/volumes/restore/paths/host_path_restorer.ts";
 import { displayName } from "../../data/volumes/restore/placement.ts";
-import { imagesOfWorkloads, markRollbackImages } from "../../data/volumes/restore/saved_images.ts";
 import { savedInventoryInput } from "../../data/volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../data/volumes/restore/space.ts";
 import { logOf, WalArchive } from "../../data/volumes/wal/archive.ts";

@@ -13,7 +13,6 @@ import { hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import { unprotectedNote } from "../../../wherry_api/storage/continuous_backup.ts";
 import { type CheckedPlan, liveObject } from "../../check/dry_run.ts";
-import { prepareJudgement } from "../../judge/trial/upgrade_check.ts";
 import type { DeployContext } from "../../model/api/context.ts";
 import { applyObject, createObject } from "../../model/api/objects.ts";
 import { waitForObject } from "../../model/api/wait.ts";
@@ -27,6 +26,7 @@ import { withAnnotation } from "../../model/settings/failover_mark.ts";
 import type { Upgrade } from "../../plan/facts/plan.ts";
 import { deleteAndWait } from "../workloads/deletion.ts";
 import { flushLog } from "../workloads/flush.ts";
+import type { Judge } from "../workloads/judge.ts";
 import { lastLogLines } from "../workloads/last_log_lines.ts";
 import { awaitOutcome, judgeWorkload, workloadOutcome } from "../workloads/outcome.ts";
 import { patchWorkload } from "../workloads/run_steps.ts";
@@ -54,6 +54,7 @@ export async function upgradeDatabase(
   { observed, plan }: CheckedPlan,
   manifest: Manifest,
   upgrade: Upgrade,
+  judge: Judge,
   { readyTimeoutMs = 300_000, onUpgraded }: UpgradeOptions,
 ): Promise<string | undefined> {
   const { api, clock } = context;
@@ -71,7 +72,7 @@ export async function upgradeDatabase(
   );
   const writing = { manager: context.manager, warn: () => undefined };
   await createObject(api, job, { ...writing, dryRun: "server" });
-  const judge = await prepareJudgement(context, observed, id, projectOf(manifest), readyTimeoutMs);
+  const checkApp = await judge.prepareUpgradeCheck(context, observed, id, projectOf(manifest), readyTimeoutMs);
   const oldClaim = upgrade.deletesOldClaim ? upgrade.oldClaim : undefined;
   const request = { type: "upgrade", id: pauseId, job: job.name, oldClaim, newClaim } as const;
   const startMs = clock.monotonicMs();
@@ -94,7 +95,7 @@ export async function upgradeDatabase(
     for (const line of await lastLogLines(context, refOf(job), {}, 100))
       if (line.startsWith(droppedSettingMark))
         await context.report(noteOf`SettingDropped: the new version no longer has the setting ${line.split("=")[1]}`);
-    await judge();
+    await checkApp();
     await awaitStandby?.();
     await requireServing(context, created);
     await deleteAndWait(context, created);

@@ -13,9 +13,10 @@ import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts
 import { preview } from "../../check/preview.ts";
 import { applyRemoval } from "../../deploy/lifecycle/remove.ts";
 import { startProject, stopProject } from "../../deploy/lifecycle/stop_start.ts";
+import { applyBundle } from "../../judge/trial/apply_bundle.ts";
 import { readInThisProcess, resolveBundle } from "../../load/resolve_bundle.ts";
 import type { DeployContext } from "../../model/api/context.ts";
-import { type ApplyBundleOptions, applyBundle } from "../apply.ts";
+import type { ApplyBundleOptions } from "../apply.ts";
 
 const paths = {
   pods: "/api/v1/namespaces/shop/pods",

@@ -36,6 +36,7 @@ import { type UnmetDependency, waitForDependencies } from "../workloads/dependen
 import { type FindFault, faultFinder } from "../workloads/faults.ts";
 import { flushBeforeOtherData } from "../workloads/flush.ts";
 import { holdRequests } from "../workloads/hold.ts";
+import type { Judge } from "../workloads/judge.ts";
 import { pullImages } from "../workloads/pull.ts";
 import { isUpToDate, waitForRollout } from "../workloads/rollout.ts";
 import { patchWorkload, restartTemplatePatch } from "../workloads/run_steps.ts";
@@ -79,6 +80,7 @@ class DependencyError extends Error {
 export class Execution {
   readonly #context: DeployContext;
   readonly #checkedPlan: CheckedPlan;
+  readonly #judge: Judge;
   readonly #options: ExecuteOptions;
   readonly #manifests: readonly Manifest[];
   /** For each step that has started, a promise of whether it succeeded. */
@@ -102,7 +104,8 @@ export class Execution {
   readonly #oldWriters: OldWriters;
   readonly #findFault: FindFault;
 
-  constructor(context: DeployContext, checked: CheckedPlan, options: ExecuteOptions) {
+  constructor(context: DeployContext, checked: CheckedPlan, judge: Judge, options: ExecuteOptions) {
+    this.#judge = judge;
     this.#context = context;
     this.#checkedPlan = checked;
     this.#options = options;
@@ -274,11 +277,16 @@ export class Execution {
     this.#checkPrerequisites(manifest);
     await this.#options.beforePodsGo?.(manifest);
     this.#isUpgrading = true;
-    const uid = await upgradeDatabase(this.#context, this.#checkedPlan, manifest, upgrade, this.#options).finally(
-      () => {
-        this.#isUpgrading = false;
-      },
-    );
+    const uid = await upgradeDatabase(
+      this.#context,
+      this.#checkedPlan,
+      manifest,
+      upgrade,
+      this.#judge,
+      this.#options,
+    ).finally(() => {
+      this.#isUpgrading = false;
+    });
     this.#appliedUids.set(keyOfStep(step), uid);
     await this.#context.report({ type: "object", object: refOf(manifest), action: "configured" });
   }

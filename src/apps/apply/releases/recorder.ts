@@ -8,7 +8,6 @@ import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { CheckedPlan } from "../../check/dry_run.ts";
 import { liveObject } from "../../check/dry_run.ts";
 import { observe } from "../../check/observe/observe.ts";
-import { planTrial } from "../../judge/trial/open.ts";
 import type { DeployContext, DeployEvent } from "../../model/api/context.ts";
 import { formatEventLog } from "../../model/api/event_log.ts";
 import { describeRbacDenial } from "../../model/api/failure_text.ts";
@@ -42,6 +41,7 @@ import { findOutOfScope, kindAndName } from "../../model/releases/scope.ts";
 import { settlePendingSettings } from "../../model/settings/pending.ts";
 import { readDefinition } from "../../model/settings/stored_definition.ts";
 import type { PlanOptions } from "../../plan/facts/plan.ts";
+import type { Judge } from "../workloads/judge.ts";
 import { keepFailedLogs, readContainerLogs } from "./container_logs.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
 
@@ -95,11 +95,11 @@ export class ReleaseRecorder {
   }
 
   /** Adds the release as "unfinished", and returns whether this call did. The deployment record must exist. */
-  async start(checked: CheckedPlan): Promise<boolean> {
+  async start(checked: CheckedPlan, judge: Judge): Promise<boolean> {
     const id = checked.plan.record?.id;
     if (id === undefined || this.#hasStarted) return false;
     this.#hasStarted = true;
-    await this.#runAndReportFailure(() => this.#start(id, checked));
+    await this.#runAndReportFailure(() => this.#start(id, checked, judge));
     return this.trial !== undefined;
   }
 
@@ -167,7 +167,7 @@ export class ReleaseRecorder {
     return number;
   }
 
-  async #start(id: DeploymentId, checked: CheckedPlan): Promise<void> {
+  async #start(id: DeploymentId, checked: CheckedPlan, judge: Judge): Promise<void> {
     const { observed, preview, changesNothing } = checked;
     const { api } = this.#context;
     const { restores: restoredReleaseNumber, resumes, followsUnrecordedDeploy } = this.#origin;
@@ -188,7 +188,7 @@ export class ReleaseRecorder {
     const isRollback = restoredReleaseNumber !== undefined;
     if (!isRollback && this.#origin.via === "cli" && latest?.via === "console")
       await this.#noteReplacedFiles(id, latest);
-    const { trial, workloads } = await planTrial(this.#context, id, checked, {
+    const { trial, workloads } = await judge.planTrial(this.#context, id, checked, {
       objects: this.#bundle.manifests.filter((one) => !isRollback || this.#manifestFilter?.(one) !== false).map(refOf),
       restores: restoredReleaseNumber,
       resumes: resumes ?? (isRollback || followsUnrecordedDeploy ? null : undefined),

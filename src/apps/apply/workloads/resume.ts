@@ -1,4 +1,6 @@
-/** Starts the services that a deploy has stopped for a one-shot step (../execute/one_shots.ts), and has not replaced. */
+/**
+ * Starts the services that a deploy has stopped for a one-shot step (../execute/one_shots.ts), and has not replaced.
+ */
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";
 import { objectName } from "../../compose/project/names.ts";

@@ -12,6 +12,7 @@ import { copyAdvice } from "../../check/outside_data/advice.ts";
 import { askInBackground, dataNotes } from "../../check/outside_data/notes.ts";
 import type { Preview, PreviewOptions } from "../../check/preview.ts";
 import { objectName } from "../../compose/project/names.ts";
+import { judge } from "../../judge/trial/apply_bundle.ts";
 import { recordPodStates } from "../../judge/trial/before_stop.ts";
 import { deleteGeneratedValues } from "../../load/generated_values.ts";
 import type { DeployContext } from "../../model/api/context.ts";
@@ -64,7 +65,7 @@ export async function applyRemoval(
     return withoutInvitations(context, { namespace, apps }, async () => {
       if (name !== undefined && checkedPlan.plan.record !== undefined)
         await recordPodStates(lockedContext, checkedPlan.plan.record.id);
-      const execution = new Execution(lockedContext, checkedPlan, options);
+      const execution = new Execution(lockedContext, checkedPlan, judge, options);
       await execution.prepare();
       const record = await execution.run();
       // `request.forgets` means that the removal is permanent: it also deletes the project's saved files, variables and

@@ -4,7 +4,7 @@ import { appCommand, whyCommand } from "../../../health/diagnosis/command_text.t
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
-import { type ApplyBundleOptions, type ApplyResult, applyBundle } from "../../apply/apply.ts";
+import type { ApplyBundleOptions, ApplyResult } from "../../apply/apply.ts";
 import { resolveImages } from "../../apply/images/resolve.ts";
 import type { ReleaseOrigin } from "../../apply/releases/recorder.ts";
 import { type InspectImage, inspectThroughApi } from "../../apply/workloads/pinned_images.ts";
@@ -29,6 +29,7 @@ import { isAllowedInRelease, kindAndName } from "../../model/releases/scope.ts";
 import { definitionIn } from "../../model/settings/stored_definition.ts";
 import type { PlanOptions } from "../../plan/facts/plan.ts";
 import { isReleaseCommand } from "../../plan/facts/release_command.ts";
+import { applyBundle } from "../trial/apply_bundle.ts";
 import { withKeptBackups } from "./backup_limit.ts";
 import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
 import { withReleaseImages } from "./images.ts";

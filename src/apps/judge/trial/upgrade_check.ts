@@ -22,7 +22,7 @@ import { failureText } from "./rules.ts";
 const namesOf = (services: readonly LiveObject[]) => services.map(({ name }) => name).join(", ");
 
 /** Call it before the pause. The returned function starts the services, compares them with now, and stops them. */
-export async function prepareJudgement(
+export async function prepareUpgradeCheck(
   context: DeployContext,
   { objects }: ClusterSnapshot,
   id: DeploymentId,

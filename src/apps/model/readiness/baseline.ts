@@ -1,4 +1,6 @@
-/** Compares a version of an app with the one that it replaces. See ../../judge/trial/DESIGN.md. This module does no I/O. */
+/**
+ * Compares a version of an app with the one that it replaces. See ../../judge/trial/DESIGN.md. This module does no I/O.
+ */
 import {
   badRequestText,
   type DomainCheck,

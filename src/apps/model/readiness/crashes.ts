@@ -1,4 +1,7 @@
-/** Tells a version that keeps crashing from one that waits for another service. See "Crashes" in ../../judge/trial/DESIGN.md. */
+/**
+ * Tells a version that keeps crashing from one that waits for another service. See "Crashes" in
+ * ../../judge/trial/DESIGN.md.
+ */
 import { readPortChecks } from "../../../client/rest/checks.ts";
 import { containerStatusesOf, wasInterrupted } from "../../../health/diagnosis/pod_view.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";

@@ -1,4 +1,7 @@
-/** The setting `failover` only marks an app's objects. The planner and the leader do the rest (../../plan/volumes/failover.ts). */
+/**
+ * The setting `failover` only marks an app's objects. The planner and the leader do the rest
+ * (../../plan/volumes/failover.ts).
+ */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { failoverAnnotation, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";

@@ -297,8 +297,8 @@ export const settingTable = {
 };
 
 /**
- * The settings that decide how an app is updated. They are stored beside its releases (../../deploy/policy/policy.ts), because a
- * rollback, or a request that omits them, must not change them.
+ * The settings that decide how an app is updated. They are stored beside its releases (../../deploy/policy/policy.ts),
+ * because a rollback, or a request that omits them, must not change them.
  */
 export const policyTable = {
   rehearse: setting(z.boolean(), {

@@ -1,4 +1,6 @@
-/** Checks the setting `updateOrder`, and applies it to a project's services. ../../plan/rolling_updates.ts acts on it. */
+/**
+ * Checks the setting `updateOrder`, and applies it to a project's services. ../../plan/rolling_updates.ts acts on it.
+ */
 
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";

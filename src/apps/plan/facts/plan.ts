@@ -102,7 +102,9 @@ export interface FailoverPlan {
   readonly turnsSyncWritesOn: boolean;
 }
 
-/** A major upgrade of PostgreSQL. It takes the place of the apply of its Deployment (../../apply/databases/DESIGN.md). */
+/**
+ * A major upgrade of PostgreSQL. It takes the place of the apply of its Deployment (../../apply/databases/DESIGN.md).
+ */
 export interface Upgrade {
   readonly descriptions: readonly [from: ServiceDescription, to: ServiceDescription];
   readonly service: string;

@@ -6,10 +6,10 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { appCommand, wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
-import { applyBundle } from "../../apply/apply.ts";
 import { lastLogLines } from "../../apply/workloads/last_log_lines.ts";
 import { preview } from "../../check/preview.ts";
 import { rollBackTrial } from "../../judge/rollback/automatic_rollback.ts";
+import { applyBundle } from "../../judge/trial/apply_bundle.ts";
 import { advanceTrial, unattendedTimeoutMs } from "../../judge/trial/driver.ts";
 import { firstStartAdvice } from "../../judge/trial/first_start.ts";
 import { graceText } from "../../judge/trial/rules.ts";

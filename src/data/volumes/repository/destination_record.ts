@@ -44,8 +44,8 @@ const DestinationRecord = z.object({
    */
   acceptsMissing: z.boolean().optional(),
   /**
-   * True if the destination belongs to the cluster that this one was restored from (../backup/adoption.ts). False if it had none
-   * of that cluster's archives when this one began to use it.
+   * True if the destination belongs to the cluster that this one was restored from (../backup/adoption.ts). False if it
+   * had none of that cluster's archives when this one began to use it.
    */
   isPaused: z.boolean().optional(),
   /** True for the directory of the built-in backups, which may be deleted at any time. */

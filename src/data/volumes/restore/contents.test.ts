@@ -7,8 +7,8 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { Snapshot } from "../repository/restic.ts";
 import { type Consistency, type SnapshotLabel, tagsOf } from "../repository/tags.ts";
 import { BackupContents, type DataManifests, imageUsagePredicate } from "./contents.ts";
+import { imagesOfWorkloads } from "./images/saved_images.ts";
 import { matchMembers, partitionIntoGroups, slotFor } from "./members.ts";
-import { imagesOfWorkloads } from "./saved_images.ts";
 
 const backupOnDay = (day: number) => `wherry-2026110${day}T030000Z.tar.gz.age`;
 const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "data", tags: tagsOf(label) });

@@ -39,6 +39,7 @@ import {
   withoutSharedWrites,
 } from "./copy.ts";
 import { findRemovedObjects, removedWarnings, withoutObjects } from "./existing_apps.ts";
+import { imagesOfWorkloads, isFromRegistry } from "./images/saved_images.ts";
 import { isHostPath, isRestorableItem } from "./members.ts";
 import { type BackedUpStorage, NamespaceVolumeRestorer, readVolumeState } from "./namespace_volumes.ts";
 import { newerDataInTrash } from "./newer_in_trash.ts";
@@ -54,7 +55,6 @@ import type { BackupDataReader } from "./restore_data.ts";
 import { getIfExists } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
 import { type BackupOrigin, describePlan, readBackupOrigin, runPlan } from "./run_plan.ts";
-import { imagesOfWorkloads, isFromRegistry } from "./saved_images.ts";
 import { inventoryInputOf, objectsOfKind, savedInventoryInput } from "./saved_inventory.ts";
 
 export interface NamespaceRestoreOptions extends Omit<DataRestoreOptions, "path"> {

@@ -3,7 +3,7 @@
 import type { OperationHandlers } from "../../../cluster/rpc/operation.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { DockerVolumes } from "../../../node/image_volumes/docker_volumes.ts";
-import { type ImageLoader, loadSavedImage } from "./load_image.ts";
+import { type ImageLoader, loadSavedImage } from "./images/load_image.ts";
 import { NodeRestore, type NodeRestoreOptions } from "./node_restore.ts";
 import {
   commitData,

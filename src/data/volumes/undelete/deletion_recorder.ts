@@ -1,7 +1,7 @@
 /**
  * Saves the API objects of a namespace or claim just before they are deleted, so that `wherry undelete` can re-create
- * them. The objects of one deletion form a "deletion record" (../trash/deletion_records.ts), which is removed when it expires.
- * This runs on the leader, except for an app, which the server that receives the request saves.
+ * them. The objects of one deletion form a "deletion record" (../trash/deletion_records.ts), which is removed when it
+ * expires. This runs on the leader, except for an app, which the server that receives the request saves.
  */
 
 import { createHash } from "node:crypto";

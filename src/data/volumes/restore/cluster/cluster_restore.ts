@@ -10,9 +10,9 @@ import { nodeKind } from "../../../../kinds/core/node.ts";
 import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import { isNodeReady } from "../../../../wherry_api/node/node_ready.ts";
 import type { VolumeCluster } from "../../cluster.ts";
+import { isFromRegistry } from "../images/saved_images.ts";
 import { loadImage } from "../operations.ts";
 import { getIfExists } from "../restore_volume.ts";
-import { isFromRegistry } from "../saved_images.ts";
 import { titleOf } from "./cluster_choice.ts";
 import {
   type GroupContext,

@@ -2,7 +2,7 @@
 import type { ContainerRuntime } from "../../../../node/container/runtime.ts";
 import type { ResticRepository } from "../../repository/restic.ts";
 import { parseSnapshotLabels } from "../../repository/tags.ts";
-import { type ImageLoader, loadSavedImage } from "../../restore/load_image.ts";
+import { type ImageLoader, loadSavedImage } from "../../restore/images/load_image.ts";
 import type { WalBase } from "../operations.ts";
 
 /** Tries the node, the backups and the registry, and returns a name under which the node has it. */

@@ -1,11 +1,11 @@
 /** Compares the images that a backup has with those that its workloads need. This module does no I/O. */
-import { fieldOf } from "../../../lib/record.ts";
-import { normalizedName } from "../../../node/images/reference.ts";
-import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
-import { imageNamesOf } from "../../../wherry_api/deploy/exact_images.ts";
-import { imagesUsedBy } from "../backup/images_in_use.ts";
-import { parseSnapshotLabels } from "../repository/tags.ts";
-import type { BackupContents, SavedImage } from "./contents.ts";
+import { fieldOf } from "../../../../lib/record.ts";
+import { normalizedName } from "../../../../node/images/reference.ts";
+import { builtImagePrefix } from "../../../../wherry_api/deploy/built_images.ts";
+import { imageNamesOf } from "../../../../wherry_api/deploy/exact_images.ts";
+import { imagesUsedBy } from "../../backup/images_in_use.ts";
+import { parseSnapshotLabels } from "../../repository/tags.ts";
+import type { BackupContents, SavedImage } from "../contents.ts";
 
 export interface MissingImage {
   readonly image: string;

@@ -1,9 +1,9 @@
 /** Loads an image from a backup into this node's Docker. */
-import { StatusError } from "../../../kinds/meta/status_error.ts";
-import type { ContainerRuntime } from "../../../node/container/runtime.ts";
-import type { ImageOrigins } from "../../../node/images/origins.ts";
-import type { Snapshot } from "../repository/restic.ts";
-import { parseSnapshotLabels } from "../repository/tags.ts";
+import { StatusError } from "../../../../kinds/meta/status_error.ts";
+import type { ContainerRuntime } from "../../../../node/container/runtime.ts";
+import type { ImageOrigins } from "../../../../node/images/origins.ts";
+import type { Snapshot } from "../../repository/restic.ts";
+import { parseSnapshotLabels } from "../../repository/tags.ts";
 
 export interface ImageLoader {
   readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadImage" | "loadMissingLayers" | "tagImage">;
