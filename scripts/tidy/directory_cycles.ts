@@ -1,6 +1,6 @@
 /**
- * In src/apps/, imports between directories run one way, at every depth. Within a directory, each subdirectory counts as
- * a whole, and the directory's own files count as one more.
+ * In src/apps/, imports between directories run one way, at every depth. Within a directory, each subdirectory counts
+ * as a whole, and the directory's own files count as one more.
  */
 import { dirname, join } from "node:path";
 import { cycles } from "./imports.ts";
