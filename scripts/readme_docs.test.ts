@@ -8,7 +8,14 @@ const read = (path: string) => readFileSync(join(import.meta.dirname, "..", path
 
 test("the README's first screen has the commands that run and test Wherry", () => {
   const firstScreen = read("README.md").split("\n").slice(0, 24).join("\n");
-  expect(commandsOf(firstScreen).map((line) => line.split(" ")[1])).toEqual(["./scripts/demo.sh", "./scripts/test.sh"]);
+  const commands = commandsOf(firstScreen).map((line) => line.replace(/ +#.*/, ""));
+  expect(commands).toEqual(["sudo ./scripts/demo.sh", "sudo ./scripts/test.sh", "./scripts/test.sh quick"]);
+});
+
+test("the README's figures are the table with which the benchmarks begin", () => {
+  const [, table = ""] = read("bench/benchmarks.md").split("\n\n");
+  expect(table).toStartWith("| Measurement |");
+  expect(read("README.md")).toContain(`\n\n${table}\n\n`);
 });
 
 test("the README installs with commands of the manual", () => {
