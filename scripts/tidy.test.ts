@@ -17,6 +17,78 @@ describe("tidy", () => {
     expect(rules).toEqual(["src/kinds/pod.ts: kinds may import nothing, not store"]);
   });
 
+  describe("the directories of src/apps", () => {
+    const cyclesOf = (...imports: [from: string, to: string][]) =>
+      rulesOf(
+        ...imports.flatMap(([from, to], at): [string, string][] => [
+          [`src/apps/${from}/a${at}.ts`, `import "${"../".repeat(from.split("/").length)}${to}/b${at}.ts";`],
+          [`src/apps/${to}/b${at}.ts`, ""],
+        ]),
+      ).filter((rule) => !rule.includes("no file imports"));
+
+    test("may import one way", () => {
+      expect(cyclesOf(["plan", "plan/facts"], ["plan/ports", "plan/facts"], ["plan/facts", "model"])).toEqual([]);
+    });
+
+    test.each([
+      [
+        "two siblings",
+        [
+          ["plan/a", "plan/b"],
+          ["plan/b", "plan/a"],
+        ],
+      ],
+      [
+        "a directory and its subdirectory",
+        [
+          ["plan", "plan/a"],
+          ["plan/a", "plan"],
+        ],
+      ],
+      [
+        "two directories, through their subdirectories",
+        [
+          ["plan/a/x", "plan/b/y"],
+          ["plan/b/z", "plan/a/w"],
+        ],
+      ],
+      [
+        "three directories in a ring",
+        [
+          ["plan/a", "plan/b"],
+          ["plan/b", "plan/c"],
+          ["plan/c", "plan/a"],
+        ],
+      ],
+    ])("may not import each other: %s", (_, imports) => {
+      expect(cyclesOf(...(imports as [string, string][]))).toEqual([
+        expect.stringContaining("directories import each other"),
+      ]);
+    });
+
+    test("may not import a later step of a deploy", () => {
+      expect(cyclesOf(["apply", "judge"])).toEqual([expect.stringMatching(/apply may import model, .*, not judge$/)]);
+    });
+  });
+
+  test("finds two modules of one name", () => {
+    const rules = rulesOf(["src/data/plan/a.ts", ""], ["src/apps/plan/a.ts", ""]);
+    expect(rules).toContain("src/apps/plan: the module has the same name as src/data/plan: rename one");
+  });
+
+  test.each([
+    ["const x = { a, ...{ b, c } };", true],
+    ["const [a, b] = [1, f(...c)];", true],
+    ["let [a = 1, { b }]: [A, B] = [\n  x,\n  y,\n];", true],
+    ["const x = { ...(a && { b }) };", false],
+    ["const [first] = [...set];", false],
+    ["const [a, b] = [x, y].map(f);", false],
+    ["for (const [a, b] of c) [d, e] = [a, b];", false],
+    ['const text = "...{ a }";', false],
+  ])("judges whether %j is packed", (code, isPacked) => {
+    expect(rulesOf(["src/main.ts", code])).toHaveLength(isPacked ? 1 : 0);
+  });
+
   describe("the client", () => {
     const rulesOfClient = (statement: string, path: string, text: string) =>
       rulesOf(

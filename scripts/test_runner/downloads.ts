@@ -1,6 +1,6 @@
 /**
  * Installs and downloads what the tests need, because they cannot reach a registry from their sandbox:
- * `bun scripts/test_runner/downloads.ts [unit] [e2e]`. Whatever is present already costs no time.
+ * `bun scripts/test_runner/downloads.ts [unit] [e2e] [journeys]`. Whatever is present already costs no time.
  */
 import { join } from "node:path";
 import { describeError } from "../../src/env/log.ts";
@@ -61,6 +61,7 @@ export async function downloadForTests(kinds: readonly string[]): Promise<void> 
   dockerdCommand();
   busyboxLayer();
   if (kinds.includes("unit")) optional("Go", downloadGoModules);
+  if (kinds.includes("journeys")) stockTool("kubectl", "v35");
   if (kinds.includes("e2e")) await downloadForEndToEnd();
 }
 

@@ -3,12 +3,15 @@
 export const usage = `Usage: ./scripts/test.sh [PART...] [--since=REF] [--serial] [--strict] [--resume] [--save-times]
        ./scripts/test.sh all [--list] [--only=NAME[,NAME...]] [--resume]
 
-Without a PART, runs what CI runs: check, unit, sim and e2e. This needs root, and installs Docker and other Debian
-packages if they are missing. The tests get their own network and Docker, so they can run beside the demo.
+Without a PART, runs quick and journeys, in about ten minutes on two cores. The journeys need root, and install Docker
+and other Debian packages if they are missing. Without root, they are left out. The tests get their own network and
+Docker, so they can run beside the demo. CI runs this, and then "rest".
 
 Parts:
   changed   Run check, and the unit tests that need neither root nor Docker and that your changes can affect
   quick     Run check, and the short unit and simulator tests that need neither root nor Docker
+  journeys  Build the executable, and run the walkthrough, a deploy with a restore, and three servers that lose a leader
+  rest      Run the tests of unit, sim and e2e that a run without a PART does not run completely
   check     Check types, formatting, lint and import rules
   unit      Run the unit and contract tests, including those that need root or Docker
   sim       Run the simulator tests, and the first seeds of each generated workload
@@ -38,13 +41,16 @@ an unlisted skip. It writes a table to dist/release-check.md, and a log for each
 /** A failure that the message explains completely, so that no stack is printed. */
 export class UsageError extends Error {}
 
-const ciParts = ["check", "unit", "sim", "e2e"] as const;
+const defaultParts = ["quick", "journeys"] as const;
+const restParts = ["rest", "unit", "sim", "e2e"] as const;
 export const longParts = ["long-fleet", "long-volumes", "long-deploys"] as const;
-const allParts = [...ciParts, ...longParts, "changed", "quick", "slow", "release"] as const;
+const allParts = [...defaultParts, ...restParts, ...longParts, "check", "changed", "slow", "release"] as const;
 export type Part = (typeof allParts)[number];
 
 export interface Options {
   readonly parts: ReadonlySet<Part>;
+  /** True if no part was named. The run then leaves out what this host cannot run. */
+  readonly isDefault: boolean;
   readonly since: string | undefined;
   readonly isSerial: boolean;
   readonly isStrict: boolean;
@@ -54,6 +60,7 @@ export interface Options {
 
 function partsNamed(name: string): readonly Part[] {
   if (name === "long") return longParts;
+  if (name === "rest") return restParts;
   const part = allParts.find((one) => one === name);
   if (part === undefined) throw new UsageError(`unknown ${name.startsWith("-") ? "option" : "part"} "${name}"`);
   return [part];
@@ -61,10 +68,11 @@ function partsNamed(name: string): readonly Part[] {
 
 export function parseOptions(args: readonly string[]): Options {
   const named = args.filter((arg) => !/^--(serial$|strict$|resume$|save-times$|since=)/.test(arg)).flatMap(partsNamed);
-  const parts = new Set<Part>(named.length === 0 ? ciParts : named);
+  const parts = new Set<Part>(named.length === 0 ? defaultParts : named);
   const since = args.find((arg) => arg.startsWith("--since="))?.slice("--since=".length);
   return {
     parts,
+    isDefault: named.length === 0,
     since: since ?? (parts.has("changed") ? "HEAD" : undefined),
     isSerial: args.includes("--serial"),
     isStrict: args.includes("--strict"),

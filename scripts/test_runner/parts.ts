@@ -8,12 +8,12 @@ import { skipFailures } from "./allowed_skips.ts";
 import { changedSince, describeSource, repositoryAt } from "./git_changes.ts";
 import { installedDockerSteps, runInLanes } from "./lanes.ts";
 import { longParts, type Options, UsageError } from "./options.ts";
-import { checkHost } from "./preflight.ts";
+import { checkHost, refusalOf } from "./preflight.ts";
 import { runTasks } from "./processes.ts";
 import { Progress, progressVariable } from "./progress.ts";
 import { isQuick } from "./quick_files.ts";
 import { ciSeeds, fleet, longSeeds } from "./seeds.ts";
-import { selectFiles } from "./suites.ts";
+import { journeys, selectFiles } from "./suites.ts";
 import { slowestSteps, summary, total } from "./tally.ts";
 import { findTestFiles, type TestFile, type TestKind } from "./test_files.ts";
 import { bun, cores, log, longestFirst, type Step, TestRun } from "./test_run.ts";
@@ -84,7 +84,7 @@ async function changed(run: TestRun, files: readonly TestFile[]): Promise<void> 
   // Small batches, so that the files nearest to the change report first.
   const steps = batchesOf(ofKind(files, "unit"), 8, 20).map((batch) => run.stepFor(batch, { quick: true }));
   await runTasks([...run.tasks(steps), ...checkTasks(run)], isSerial ? 1 : 2 * cores);
-  if (sim || e2e) log(`to run the other affected tests: sudo ./scripts/test.sh --since=${since}`);
+  if (sim || e2e) log(`to run the other affected tests: sudo ./scripts/test.sh unit sim e2e --since=${since}`);
 }
 
 async function quick(run: TestRun, files: readonly TestFile[]): Promise<void> {
@@ -117,10 +117,14 @@ async function privilegedTests(run: TestRun, files: readonly TestFile[], checked
   if (steps.length === 0) return;
   const kinds = new Set(steps.flatMap(({ files = [] }) => files.map(({ kind }) => kind)));
   // A resumed run repeats these, because it cannot know that their results are still there.
+  const isOnlyJourneys = selected.every(({ path }) => journeys.includes(path)) && !run.options.parts.has("e2e");
+  const downloads = isOnlyJourneys ? ["journeys"] : [...kinds];
   const preparations = [
-    { name: "downloads", command: [bun, "scripts/test_runner/downloads.ts", ...kinds] },
+    { name: "downloads", command: [bun, "scripts/test_runner/downloads.ts", ...downloads] },
     ...(kinds.has("e2e") ? [{ name: "build", command: ["./scripts/build.sh"] }] : []),
-    ...(kinds.has("e2e") ? [{ name: "build the clients", command: ["./scripts/build.sh", "--client", "all"] }] : []),
+    ...(downloads.includes("e2e")
+      ? [{ name: "build the clients", command: ["./scripts/build.sh", "--client", "all"] }]
+      : []),
   ];
   for (const step of preparations) {
     const outcome = await run.attempt(step);
@@ -134,9 +138,12 @@ async function privilegedTests(run: TestRun, files: readonly TestFile[], checked
 
 export async function runParts(root: string, options: Options): Promise<{ text: string; isSuccess: boolean }> {
   const { parts } = options;
-  const isPrivileged = (["unit", "e2e", "slow", "release"] as const).some((part) => parts.has(part));
-  const refusal = isPrivileged ? await checkHost({ keepsLock: true }) : undefined;
-  if (refusal !== undefined) return { text: refusal, isSuccess: false };
+  const needsRoot = (["journeys", "unit", "e2e", "slow", "release"] as const).some((part) => parts.has(part));
+  const obstacles = needsRoot ? await checkHost({ keepsLock: true }) : [];
+  if (obstacles.length > 0 && !options.isDefault) return { text: refusalOf(obstacles), isSuccess: false };
+  const isPrivileged = needsRoot && obstacles.length === 0;
+  const leftOut = obstacles.map((text) => `left out the journeys (${journeys.join(", ")}): ${text}\n`).join("");
+  if (leftOut !== "") log(leftOut.trimEnd());
   // The demo advises exporting it, and no test may reach that node.
   delete process.env.KUBECONFIG;
 
@@ -157,6 +164,6 @@ export async function runParts(root: string, options: Options): Promise<{ text: 
   if (run.outcomes.length === 0) log("no test file of these parts was selected");
   const outcome = total(run.outcomes);
   const failed = [...outcome.failed, ...(options.isStrict ? skipFailures(outcome.skipped) : [])];
-  const text = `${run.timings.length > 0 ? slowestSteps(run.timings) : ""}\n${summary({ ...outcome, failed }, run.retried)}`;
+  const text = `${run.timings.length > 0 ? slowestSteps(run.timings) : ""}\n${leftOut}${summary({ ...outcome, failed }, run.retried)}`;
   return { text, isSuccess: failed.length === 0 && outcome.passed > 0 };
 }

@@ -22,10 +22,9 @@ const inGigabytes = (bytes: number) => `${(bytes / gigabyte).toFixed(1)} GB`;
 
 /** One sentence for each obstacle, with the next step. */
 export function obstaclesOf(host: HostFacts): string[] {
-  if (!host.isRoot) return ['these tests need root. Run them with sudo, or run "./scripts/test.sh quick"'];
+  if (!host.isRoot) return ["these tests need root. Run them with sudo"];
   return [
-    host.architecture !== "x64" &&
-      `these tests need amd64, and this host is ${host.architecture}. Run "./scripts/test.sh quick"`,
+    host.architecture !== "x64" && `these tests need amd64, and this host is ${host.architecture}. Use another machine`,
     host.namespaceError !== undefined &&
       `this host does not let root create namespaces (${host.namespaceError}). Use a virtual machine`,
     host.installedFiles.length > 0 &&
@@ -59,10 +58,10 @@ function namespaceError(): string | undefined {
 }
 
 /** Resolves to the errors to print, if any. With `keepsLock`, no other run can start until this process exits. */
-export async function checkHost({ keepsLock }: { readonly keepsLock: boolean }): Promise<string | undefined> {
+export async function checkHost({ keepsLock }: { readonly keepsLock: boolean }): Promise<string[]> {
   const { bavail, bsize } = statfsSync("/var/tmp");
   const availableKibibytes = Number(/^MemAvailable: +(\d+)/m.exec(readFileSync("/proc/meminfo", "utf8"))?.[1]);
-  const obstacles = obstaclesOf({
+  return obstaclesOf({
     isRoot: process.getuid?.() === 0,
     architecture: process.arch,
     namespaceError: namespaceError(),
@@ -73,5 +72,6 @@ export async function checkHost({ keepsLock }: { readonly keepsLock: boolean }):
     freeDiskBytes: bavail * bsize,
     availableMemoryBytes: availableKibibytes * 1024,
   });
-  return obstacles.length === 0 ? undefined : obstacles.map((text) => `error: ${text}`).join("\n");
 }
+
+export const refusalOf = (obstacles: readonly string[]): string => obstacles.map((text) => `error: ${text}`).join("\n");

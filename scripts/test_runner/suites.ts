@@ -1,8 +1,12 @@
 /** Decides which part runs each test file. */
 import type { Part } from "./options.ts";
+import { isQuick } from "./quick_files.ts";
 import type { TestFile } from "./test_files.ts";
 
 const endToEnd = (...names: string[]) => names.map((name) => `test/e2e/${name}.test.ts`);
+
+/** The end-to-end files of a run without a part. */
+export const journeys = endToEnd("first_restore", "three_nodes", "walkthrough");
 
 /** These files test the packages, or combine features that other files test one by one. */
 export const releaseSuite = endToEnd(
@@ -45,10 +49,20 @@ function partOf({ path, kind }: TestFile): Part {
   return kind === "soak" ? "unit" : kind;
 }
 
-/** The files that the parts run. `slow` runs a file completely, because its slow tests may depend on the others. */
+/** Whether a run without a part runs all of the file that CI needs. Any simulation may use fewer seeds there. */
+function isCompleteInDefaultRun(file: TestFile): boolean {
+  if (file.kind === "unit") return isQuick(file) && !file.isCutByQuickRun;
+  return file.kind === "soak" || journeys.includes(file.path);
+}
+
+/** The files that the parts run, apart from `quick`. `slow` runs a whole file, because its slow tests may need the others. */
 export function selectFiles(files: readonly TestFile[], parts: ReadonlySet<Part>): TestFile[] {
   const isSlow = (file: TestFile) => file.hasSlowTests && partOf(file) !== "release";
-  return files.filter((file) => parts.has(partOf(file)) || (parts.has("slow") && isSlow(file)));
+  return files.filter((file) => {
+    if (parts.has("slow") && isSlow(file)) return true;
+    if (parts.has("journeys") && journeys.includes(file.path)) return true;
+    return parts.has(partOf(file)) && !(parts.has("rest") && isCompleteInDefaultRun(file));
+  });
 }
 
 export const leavesOutSlowTests = (file: TestFile, parts: ReadonlySet<Part>): boolean =>

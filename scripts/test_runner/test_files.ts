@@ -16,6 +16,8 @@ export interface TestFile {
   readonly hasProperties: boolean;
   /** Has a test or a group with "(slow)" in its name, which CI leaves out. */
   readonly hasSlowTests: boolean;
+  /** Has a test that needs root, Docker or Go, or reads SEEDS. The quick run leaves out those tests and most seeds. */
+  readonly isCutByQuickRun: boolean;
   /** False for unit tests, and for any file that searches for counterexamples: a second run could hide one. */
   readonly mayRetry: boolean;
 }
@@ -36,6 +38,7 @@ export function classify(path: string, source: string): TestFile {
     kind,
     hasProperties,
     hasSlowTests: source.includes("(slow)"),
+    isCutByQuickRun: /needs (root|Docker|Go)|\b(SEEDS|lastSeed)\b/.test(source),
     mayRetry: kind === "e2e" && !hasProperties && !/\brunFaults\b/.test(source),
   };
 }

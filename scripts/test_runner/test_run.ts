@@ -135,8 +135,11 @@ export class TestRun {
     const share = idle ? result.cpuSeconds / result.seconds : 1;
     for (const [path, ms] of Object.entries(times === undefined ? {} : BunTimings.parse(JSON.parse(times)).files))
       this.fileSeconds.set(path, (share * ms) / 1000);
-    // A short run leaves out whole files by design.
-    const empty = this.#isShort ? [] : filesWithoutTests(files, report ?? "");
+    // A short run leaves out whole files by design, and `rest` then runs them.
+    const empty = filesWithoutTests(
+      files.filter((file) => !this.#isShort || !file.isCutByQuickRun),
+      report ?? "",
+    );
     return this.#report(name, result, { ...outcome, empty }, idle);
   }
 

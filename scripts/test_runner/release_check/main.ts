@@ -15,7 +15,7 @@ import {
 import { join } from "node:path";
 import { describeError } from "../../../src/env/log.ts";
 import { describeSource } from "../git_changes.ts";
-import { checkHost } from "../preflight.ts";
+import { checkHost, refusalOf } from "../preflight.ts";
 import { progressVariable } from "../progress.ts";
 import { onTestHost } from "../test_host.ts";
 import { log } from "../test_run.ts";
@@ -93,8 +93,8 @@ export async function checkRelease(root: string, args: readonly string[]) {
   if (options.isList) return { text: options.names.join("\n"), isSuccess: true };
   checkEnvironment(process.env);
   // The parts that the runner runs take the lock themselves.
-  const refusal = await checkHost({ keepsLock: false });
-  if (refusal !== undefined) return { text: refusal, isSuccess: false };
+  const obstacles = await checkHost({ keepsLock: false });
+  if (obstacles.length > 0) return { text: refusalOf(obstacles), isSuccess: false };
 
   const directory = join(root, "dist", "release-check");
   const resultsPath = join(directory, "results.json");
