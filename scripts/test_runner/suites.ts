@@ -55,7 +55,10 @@ function isCompleteInDefaultRun(file: TestFile): boolean {
   return file.kind === "soak" || journeys.includes(file.path);
 }
 
-/** The files that the parts run, apart from `quick`. `slow` runs a whole file, because its slow tests may need the others. */
+/**
+ * The files that the parts run, apart from `quick`. `slow` runs a whole file, because its slow tests may need the
+ * others.
+ */
 export function selectFiles(files: readonly TestFile[], parts: ReadonlySet<Part>): TestFile[] {
   const isSlow = (file: TestFile) => file.hasSlowTests && partOf(file) !== "release";
   return files.filter((file) => {

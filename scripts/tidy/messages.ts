@@ -1,4 +1,4 @@
-/** Keeps code from deciding by the wording of Wherry's own messages. See "Codes" in src/apps/deploy/DESIGN.md. */
+/** Keeps code from deciding by the wording of Wherry's own messages. See "Codes" in src/apps/DESIGN.md. */
 import { isTest, lineAt, type SourceFile, type Violation } from "./source.ts";
 
 const checkedModules = /^src\/(apps|cli|console|data|health|wherry_api)\//;

@@ -51,12 +51,11 @@ describe.skipIf(process.getuid?.() !== 0)("a new server (needs root)", () => {
       await inside("echo paid >/site/invoice.txt");
       expect(await visit("/invoice.txt")).toBe("paid\n");
 
-      await eventually("the built-in backups to start", async () => /built-in/.test(await wherry("backup", "list")));
       await wherry("backup", "now");
       await inside("rm /site/invoice.txt");
       expect(await visit("/invoice.txt")).toContain("404");
 
-      await wherry("restore", "-n", "shop", "--replace", "--yes");
+      await wherry("restore", "-n", "shop", "--in-place", "--yes");
       await eventually("the upload to be served", async () => (await visit("/invoice.txt")) === "paid\n", timeoutMs);
     },
     2 * timeoutMs,

@@ -1,6 +1,6 @@
 /**
  * Plans a deploy without doing any I/O. The plan contains the steps, the hazards (risky changes that the user must
- * confirm) and the deployment record to store afterwards. See "The plan" in ../deploy/DESIGN.md.
+ * confirm) and the deployment record to store afterwards. See "The plan" in ../DESIGN.md.
  */
 
 import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";

@@ -1,6 +1,6 @@
 /**
  * Puts the steps of a deploy in order. An "orphan" is an object that was removed from the files. See "The plan" in
- * ../deploy/DESIGN.md.
+ * ../DESIGN.md.
  */
 import { fieldOf } from "../../lib/record.ts";
 import { builtImagePrefix } from "../builds/image_name.ts";

@@ -1,4 +1,4 @@
-/** Reads a project's files so that the checkouts of all systems give the same release. See DESIGN.md. */
+/** Reads a project's files so that the checkouts of all systems give the same release. See ../laptop/DESIGN.md. */
 import { posix } from "node:path";
 import type { ContextEntry } from "../../apps/builds/context/pack.ts";
 import type { LocalEntry } from "../../env/local_files.ts";

@@ -5,8 +5,8 @@ import type { Cli } from "../cli.ts";
 import { deployContext } from "./deploy_context.ts";
 
 /**
- * Watches an object until `isDone` returns true or the timeout expires. Wraps `waitForObject` from deploy/wait.ts,
- * using the command's API connection.
+ * Watches an object until `isDone` returns true or the timeout expires. Wraps `waitForObject` from
+ * apps/model/api/wait.ts, using the command's API connection.
  */
 export async function waitForObject(
   cli: Cli,

@@ -1,6 +1,6 @@
 /**
  * Finds the images that a Compose project's workloads currently run, so that restarting them does not switch to a newer
- * image with the same tag (see deploy/execute/pinned_images.ts).
+ * image with the same tag (see apps/apply/workloads/pinned_images.ts).
  */
 import { type InspectImage, inspectThroughApi, pinnedImages } from "../../apps/apply/workloads/pinned_images.ts";
 import type { LiveObject } from "../../apps/model/objects/manifest.ts";

@@ -1,4 +1,4 @@
-/** `wherry remove`. See "Removal" in DESIGN.md. */
+/** `wherry remove`. See "Removal" in ../apps/DESIGN.md. */
 
 import type { Preview } from "../../apps/check/preview.ts";
 import { HazardError } from "../../apps/model/api/context.ts";

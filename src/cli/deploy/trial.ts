@@ -1,7 +1,7 @@
 /** Hands a release's trial to the server, and follows it until the app serves or has failed. */
 
-import type { App, FollowTrial } from "../../apps/deploy/deploy_app.ts";
 import { type ApplyEvent, deployPath, operationIdParameter } from "../../apps/deploy/protocol/protocol.ts";
+import type { App, FollowTrial } from "../../apps/deploy/steps/app.ts";
 import { defaultTrialTimeoutMs, runTrial } from "../../apps/judge/rollback/follow_trial.ts";
 import type { Conclusion } from "../../apps/judge/trial/conclusion.ts";
 import { withRetries } from "../../apps/model/api/retries.ts";

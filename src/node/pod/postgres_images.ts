@@ -1,4 +1,4 @@
-/** Finds the images of PostgreSQL that a pod has run. See "Descriptions" in apps/deploy/DESIGN.md. */
+/** Finds the images of PostgreSQL that a pod has run. See "Descriptions" in apps/DESIGN.md. */
 import type { PostgresImage } from "../../wherry_api/deploy/postgres_image.ts";
 import type { PodContext } from "./worker_context.ts";
 

@@ -1,4 +1,4 @@
-/** Makes the images that services run their exact images, without a restart. See deploy/images/DESIGN.md. */
+/** Makes the images that services run their exact images, without a restart. See apps/apply/images/DESIGN.md. */
 import { recordedImagesIfUnchanged } from "../../apps/apply/workloads/pinned_images.ts";
 import type { LiveObject } from "../../apps/model/objects/manifest.ts";
 import { scheduledFor } from "../../apps/model/objects/usage.ts";

@@ -1,4 +1,4 @@
-/** The one table of the databases and other stores that Wherry knows. See "Descriptions" in apps/deploy/DESIGN.md. */
+/** The one table of the databases and other stores that Wherry knows. See "Descriptions" in apps/DESIGN.md. */
 
 export const engines = ["postgres", "mariadb", "mysql", "redis"] as const;
 export type Engine = (typeof engines)[number];

@@ -1,4 +1,4 @@
-/** What the configuration of an image shows about its PostgreSQL. See "Descriptions" in apps/deploy/DESIGN.md. */
+/** What the configuration of an image shows about its PostgreSQL. See "Descriptions" in apps/DESIGN.md. */
 import * as z from "zod/mini";
 import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";

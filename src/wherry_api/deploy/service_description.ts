@@ -1,4 +1,4 @@
-/** What a service is. See "Descriptions" in apps/deploy/DESIGN.md. Pure. */
+/** What a service is. See "Descriptions" in apps/DESIGN.md. Pure. */
 import * as z from "zod/mini";
 import { fieldOf, listAt } from "../../lib/record.ts";
 import { oneOffLabel } from "./compose_label.ts";

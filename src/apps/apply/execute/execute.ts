@@ -1,6 +1,6 @@
 /**
  * Executes the steps of a deploy plan that has passed its dry run. The deployment record is the stored list of the
- * objects that a deployment manages. See "The executor" in ../../deploy/DESIGN.md.
+ * objects that a deployment manages. See "The executor" in apps/DESIGN.md.
  */
 
 import { resourcePath } from "../../../client/rest/api_connection.ts";

@@ -1,6 +1,6 @@
 /**
  * Stops services for a while, so that a one-shot step, an import or an upgrade has their data to itself. If the command
- * dies, ../execute/abandoned_stops.ts starts them again. See "Stopping writers" in ../../deploy/DESIGN.md.
+ * dies, ../execute/abandoned_stops.ts starts them again. See "Stopping writers" in apps/DESIGN.md.
  */
 import { readAnyList } from "../../../client/rest/object.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";

@@ -113,7 +113,7 @@ export function networkObjectsOf(
   const usesImagePort = routes.some(([, memberRoutes]) => memberRoutes.some(targetsPortByName));
   if (usesImagePort && !context.domains.some((one) => one.service === service))
     note`LowestPort: services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes, except ports such as SSH's`;
-  // The planner removes the ports that it closes (deploy/plan/ports/local_ports.ts).
+  // The planner removes the ports that it closes (apps/plan/ports/local_ports.ts).
   const publishedTargets = [...loadBalancerPorts, ...hostPorts.filter((port) => !isLoopback(port))].map(
     ({ target, protocol }) => ({
       port: target,

@@ -3,8 +3,9 @@
 import { defaultTrialTimeoutMs } from "../../judge/rollback/follow_trial.ts";
 import { continuationText, failureDetails } from "../../judge/trial/conclusion.ts";
 import type { DeployContext } from "../../model/api/context.ts";
-import { deployApp, type FollowTrial } from "../deploy_app.ts";
+import { deployApp } from "../deploy_app.ts";
 import type { ApplyEvent, PolicyChange } from "../protocol/protocol.ts";
+import type { FollowTrial } from "../steps/app.ts";
 import type { LoadedRequest } from "./load_request.ts";
 import { type BuildPlan, runBuilds } from "./uploaded_builds.ts";
 

@@ -22,7 +22,6 @@ import { fieldManagerForUser } from "../../model/objects/change_author.ts";
 import { readMarks } from "../../model/record/marks.ts";
 import { readRecord, recordPath } from "../../model/record/store.ts";
 import { readLogs } from "../../model/releases/content.ts";
-import type { FollowTrial } from "../deploy_app.ts";
 import { applyRemoval, previewRemoval } from "../lifecycle/remove.ts";
 import { startProject, stopProject } from "../lifecycle/stop_start.ts";
 import { resolvePolicy } from "../policy/policy.ts";
@@ -41,6 +40,7 @@ import type {
   SavedApp,
   StartRequest,
 } from "../protocol/protocol.ts";
+import type { FollowTrial } from "../steps/app.ts";
 import { applyRequest } from "./apply_request.ts";
 import { withEventLoopYield } from "./event_loop.ts";
 import {

@@ -1,4 +1,7 @@
-/** Has the server save an app's data before a deploy that may migrate it. See "Rolling back with data" in DESIGN.md. */
+/**
+ * Has the server save an app's data before a deploy that may migrate it. See "Rolling back with data" in
+ * apps/model/releases/DESIGN.md.
+ */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { readLines } from "../../../client/rest/watch.ts";

@@ -1,4 +1,4 @@
-/** Asks the new image of an upgrade whether it has the database's extensions. See DESIGN.md. */
+/** Asks the new image of an upgrade whether it has the database's extensions. See apps/apply/databases/DESIGN.md. */
 import { extensionsText, lackedExtensionAdvice } from "../../../wherry_api/deploy/extensions.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { runInImage } from "../../apply/workloads/pull.ts";

@@ -1,4 +1,6 @@
-/** Writes the module that keeps Flask's and Django's debugging off in a Python image. See "Debugging" in DESIGN.md. */
+/**
+ * Writes the module that keeps Flask's and Django's debugging off in a Python image. See "Debugging" in ../DESIGN.md.
+ */
 import { trueWords } from "../../compose/source_code/exposures.ts";
 import { djangoKey } from "../../compose/source_code/frameworks.ts";
 import { jsonArray, type Lines, writeFile } from "../recipe/recipe.ts";

@@ -1,4 +1,4 @@
-/** `wherry rollback --with-data`. See "Rolling back with data" in DESIGN.md. */
+/** `wherry rollback --with-data`. See "Rolling back with data" in apps/model/releases/DESIGN.md. */
 
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject } from "../../../client/rest/object.ts";

@@ -1,4 +1,7 @@
-/** Judges an app's current release with the new version of its database, while nobody can write. See DESIGN.md. */
+/**
+ * Judges an app's current release with the new version of its database, while nobody can write. See
+ * apps/apply/databases/DESIGN.md.
+ */
 import { readPortChecks } from "../../../client/rest/checks.ts";
 import { hasServicePort, stopAll } from "../../apply/databases/pause.ts";
 import { lastLogLines } from "../../apply/workloads/last_log_lines.ts";

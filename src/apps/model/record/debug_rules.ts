@@ -1,4 +1,7 @@
-/** What an app's own code says about its debugging, in a form that the record can keep. See DESIGN.md. */
+/**
+ * What an app's own code says about its debugging, in a form that the record can keep. See
+ * apps/load/debugging/DESIGN.md.
+ */
 import * as z from "zod/mini";
 
 export const DebugRule = z.object({

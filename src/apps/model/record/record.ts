@@ -1,6 +1,6 @@
 /**
  * The schema of a deployment record: the stored description of what was last deployed for a Compose project or a named
- * set of manifests. See "The record" in ../../deploy/DESIGN.md.
+ * set of manifests. See "The record" in apps/DESIGN.md.
  */
 
 import * as z from "zod/mini";

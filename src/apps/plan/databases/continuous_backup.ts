@@ -1,4 +1,4 @@
-/** The mark, the arguments and the refusals of `--continuous-backup`. See DESIGN.md. Pure. */
+/** The mark, the arguments and the refusals of `--continuous-backup`. See apps/apply/databases/DESIGN.md. Pure. */
 
 import { equalJson } from "../../../lib/json/fields.ts";
 import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";

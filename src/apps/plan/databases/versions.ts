@@ -1,4 +1,7 @@
-/** Compares the next image and mount of each PostgreSQL with what runs. See "Versions" in DESIGN.md. Pure. */
+/**
+ * Compares the next image and mount of each PostgreSQL with what runs. See "Versions" in
+ * apps/apply/databases/DESIGN.md. Pure.
+ */
 
 import { anyObject } from "../../../client/rest/object.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";

@@ -1,4 +1,4 @@
-/** Describes the services that a deploy is about to apply. See "Descriptions" in ../../deploy/DESIGN.md. Pure. */
+/** Describes the services that a deploy is about to apply. See "Descriptions" in apps/DESIGN.md. Pure. */
 import { isOfficialPostgres } from "../../../wherry_api/deploy/database_table.ts";
 import { merged } from "../../../wherry_api/deploy/postgres_image.ts";
 import { describeService, looksLikePostgres } from "../../../wherry_api/deploy/service_description.ts";

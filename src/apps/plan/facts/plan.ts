@@ -1,5 +1,5 @@
 /**
- * The input and output types of the deploy planner. See "The plan" in ../../deploy/DESIGN.md.
+ * The input and output types of the deploy planner. See "The plan" in apps/DESIGN.md.
  * - A "deployment" is a Compose project or a set of manifests, not a Kubernetes Deployment.
  * - A "record" is the stored description of what was last deployed.
  * - A "hazard" is a risky change that the user must confirm.

@@ -214,7 +214,7 @@ export type Rollout = z.infer<typeof Rollout>;
 const AwaitedJob = z.object({ object: SourceObject, uid: z.string(), missingSinceMs: z.number().optional() });
 export type AwaitedJob = z.infer<typeof AwaitedJob>;
 
-/** The trial of the applied commit's release, with the objects of all namespaces (see deploy/trial/DESIGN.md). */
+/** The trial of the applied commit's release, with the objects of all namespaces (see apps/judge/trial/DESIGN.md). */
 const Trial = z.object({
   ...StoredTrial.shape,
   release: z.number().optional(),
@@ -258,7 +258,7 @@ export const SourceStatus = z.object({
   applying: Commit.optional(),
   /**
    * An apply that was interrupted and must be retried. `stops` identifies the services that a user had stopped before
-   * that apply began (see deploy/releases/stops.ts).
+   * that apply began (see apps/judge/rollback/stops.ts).
    */
   unfinished: z.object({ commitId: z.string(), revision: z.string(), stops: z.array(z.string()) }).optional(),
   /** The last apply. If it failed, it is not repeated until the commit or the revision changes. */
@@ -360,7 +360,7 @@ export const SourceInspection = z.object({
   objects: z.array(SourceObject),
   /**
    * The variables that the Compose file uses. `fallback` is the default value that the file gives, and `isNeeded` is
-   * true if it gives none. See `Variable` in deploy/read/input.ts.
+   * true if it gives none. See `Variable` in apps/model/deploy_input.ts.
    */
   variables: z.array(
     z.object({

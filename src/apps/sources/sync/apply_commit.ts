@@ -6,9 +6,10 @@ import { gitSyncHolderIdentity, LockLostError } from "../../apply/workloads/lock
 import { RegistryError } from "../../apply/workloads/pull.ts";
 import { writeRecordFromBundle } from "../../check/adopt.ts";
 import { checkBundle, type Preview, preview } from "../../check/preview.ts";
-import { type App, deployApp } from "../../deploy/deploy_app.ts";
+import { deployApp } from "../../deploy/deploy_app.ts";
 import { RehearsalError } from "../../deploy/rehearsal/rehearse.ts";
 import { noUndoHazardId } from "../../deploy/rehearsal/undo.ts";
+import type { App } from "../../deploy/steps/app.ts";
 import { listStopIds, requireNoNewStop, StoppedError } from "../../judge/rollback/stops.ts";
 import { unattendedTimeoutMs } from "../../judge/trial/driver.ts";
 import { EarlyReport } from "../../judge/trial/early_report.ts";

@@ -1,4 +1,4 @@
-/** Keeps an app away from its volumes while files are restored. See "Stopping writers" in apps/deploy/DESIGN.md. */
+/** Keeps an app away from its volumes while files are restored. See "Stopping writers" in apps/DESIGN.md. */
 
 import { endPauses } from "../../../apps/apply/databases/pause.ts";
 import { resumeAfterSteps } from "../../../apps/apply/workloads/resume.ts";

@@ -1,4 +1,4 @@
-/** The steps of an undelete that are specific to a removed app. See "Apps" in DESIGN.md. */
+/** The steps of an undelete that are specific to a removed app. See "Apps" in ../trash/DESIGN.md. */
 import { isDeepStrictEqual } from "node:util";
 import { recordLabel, releasesKey } from "../../../apps/model/record/keys.ts";
 import { parseReleases } from "../../../apps/model/releases/release.ts";

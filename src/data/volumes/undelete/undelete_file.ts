@@ -1,4 +1,7 @@
-/** Brings back a file or directory that a restore with `--path` has replaced. See "Replaced files" in DESIGN.md. */
+/**
+ * Brings back a file or directory that a restore with `--path` has replaced. See "Replaced files" in
+ * ../trash/DESIGN.md.
+ */
 import { nodeOfVolume } from "../../../cluster/inventory/volume_items.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
