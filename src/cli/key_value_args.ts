@@ -1,7 +1,7 @@
 import type { Cli } from "./cli.ts";
 import { UsageError } from "./errors.ts";
 import { absolutePath, baseName } from "./path.ts";
-import { readUserFile } from "./read_file.ts";
+import { readUserFile, readUserText } from "./read_file.ts";
 
 /** Parses labels such as "app=web,tier=front". */
 export function parseLabels(text: string): Record<string, string> {
@@ -56,7 +56,7 @@ export async function readDataSources(cli: Cli, sources: DataSources): Promise<M
       }
   }
   for (const source of sources.fromEnvFile ?? []) {
-    const text = new TextDecoder().decode(await readUserFile(disk, absolutePath(workingDirectory, source)));
+    const text = await readUserText(disk, absolutePath(workingDirectory, source));
     for (const line of text.split("\n").map((l) => l.trimStart().replace(/\r$/, ""))) {
       if (line === "" || line.startsWith("#")) continue;
       const equals = line.indexOf("=");

@@ -1,4 +1,6 @@
 import { type Disk, DiskError } from "../env/disk.ts";
+import { decodeFile } from "../lib/user_files/decode.ts";
+import { maxTextBytes, tooLargeText } from "../lib/user_files/limit.ts";
 
 /** Reads a file that the user named. On failure, throws an error with the path and a readable reason. */
 export async function readUserFile(disk: Pick<Disk, "readFile">, path: string): Promise<Uint8Array> {
@@ -14,3 +16,17 @@ export async function readUserFile(disk: Pick<Disk, "readFile">, path: string): 
     throw new Error(`error reading ${path}: ${reasons[cause.code] ?? cause.code}`);
   }
 }
+
+/** Decodes a configuration file. Throws if it is too large to parse in a moment. */
+export function decodeUserFile(path: string, bytes: Uint8Array): string {
+  requireConfigurationSize(path, bytes);
+  return decodeFile(bytes);
+}
+
+export function requireConfigurationSize(path: string, bytes: Uint8Array): void {
+  if (bytes.length > maxTextBytes)
+    throw new Error(`${tooLargeText(path)} for a configuration file. Put large data in an image or a volume`);
+}
+
+export const readUserText = async (disk: Pick<Disk, "readFile">, path: string): Promise<string> =>
+  decodeUserFile(path, await readUserFile(disk, path));

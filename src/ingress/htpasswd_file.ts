@@ -38,10 +38,7 @@ export function detectHashScheme(hash: string): HashScheme | { readonly problem:
 
 /** Returns the user entries of an htpasswd file, without comments and blank lines. */
 export function htpasswdLines(text: string): string[] {
-  return text
-    .replace(/^\uFEFF/, "")
-    .split(/\r\n?|\n/)
-    .filter((line) => line.includes(":") && !line.startsWith("#"));
+  return text.split(/\r\n?|\n/).filter((line) => line.includes(":") && !line.startsWith("#"));
 }
 
 /**

@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { decodeFile } from "../lib/user_files/decode.ts";
 import { parseTlsSecret } from "./certificates.ts";
 import { detectHashScheme, hashesByUser, htpasswdLines } from "./htpasswd_file.ts";
 
@@ -16,7 +17,7 @@ export type SecretUse = "certificate" | "ca" | "auth-file" | "auth-map" | "traef
 
 type Data = Readonly<Record<string, string>>;
 
-const decodeBase64 = (base64: string) => Buffer.from(base64, "base64").toString();
+const decodeBase64 = (base64: string) => decodeFile(Buffer.from(base64, "base64"));
 const firstField = (text: string) => /^\s*([^:\r\n]*)/.exec(text)?.[1]?.trim() ?? "";
 const isHash = (hash: string) => typeof detectHashScheme(hash) === "string";
 

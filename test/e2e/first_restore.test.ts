@@ -55,7 +55,7 @@ describe.skipIf(process.getuid?.() !== 0)("a new server (needs root)", () => {
       await inside("rm /site/invoice.txt");
       expect(await visit("/invoice.txt")).toContain("404");
 
-      await wherry("restore", "-n", "shop", "--in-place", "--yes");
+      await wherry("restore", "-n", "shop", "--in-place");
       await eventually("the upload to be served", async () => (await visit("/invoice.txt")) === "paid\n", timeoutMs);
     },
     2 * timeoutMs,

@@ -1,5 +1,6 @@
 /** Finds the templates in a commit. A template that breaks a rule gets a problem, and leaves the others usable. */
 
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import { headerOf, plainText } from "../compose/project/header.ts";
 import { toStoredFile } from "../model/settings/definition.ts";
 import type { FetchedCommit, TreeEntry } from "../sources/git/git.ts";
@@ -41,8 +42,9 @@ export async function readTemplates({ entries, readBlobs }: FetchedCommit): Prom
     const files = wanted.map(([path, { id, isExecutable }]) =>
       toStoredFile(path, blobs?.get(id) ?? new Uint8Array(), isExecutable),
     );
-    const text = files.find(({ path }) => path === composePath)?.text?.replace(/^\ufeff/, "");
-    if (text === undefined) return broken("its Compose file is not UTF-8 text");
+    const stored = files.find(({ path }) => path === composePath)?.text;
+    if (stored === undefined) return broken("its Compose file is not UTF-8 text");
+    const text = decodeFile(Buffer.from(stored));
     if (headerOf(text).get("ignore") === "true") return [];
     if (!/^["']?(services|include)["']? ?:/m.test(text)) return broken("its Compose file has no services");
     const converted = ownLayoutNames.has(name) ? { text, problem } : fromCoolifyDialect(text);

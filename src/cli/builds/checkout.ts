@@ -7,7 +7,7 @@ import type { Cli } from "../cli.ts";
 import { showProgress } from "../images/progress.ts";
 import { printable } from "../output/table.ts";
 import { absolutePath } from "../path.ts";
-import { readUserFile } from "../read_file.ts";
+import { readUserText } from "../read_file.ts";
 import { listTracked } from "./tracked_files.ts";
 
 interface Tracked {
@@ -79,7 +79,7 @@ class Checkout {
   }
 
   async #targetOf(path: string): Promise<string> {
-    return new TextDecoder().decode(await readUserFile(this.#cli.env.disk, path));
+    return await readUserText(this.#cli.env.disk, path);
   }
 
   async #modeOf(path: string, { type, mode }: LocalEntry): Promise<number> {

@@ -2,7 +2,7 @@ import { findLocalNode, type LocalHost } from "../../cluster/installation/local_
 import { nodeService } from "../../cluster/installation/service.ts";
 import { DiskError } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";
-import { decodeWithBom } from "../../lib/windows/text.ts";
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import { yamlErrorMessage } from "../../lib/yaml/error_message.ts";
 import { accountTokenPrefix } from "../../wherry_api/access/names.ts";
 import { agentStateFile } from "../../wherry_api/cluster/agent_state.ts";
@@ -53,7 +53,7 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
 
 async function hasCurrentLogin({ disk }: CliEnv, path: string): Promise<boolean> {
   try {
-    const text = new TextDecoder().decode(await disk.readFile(path));
+    const text = decodeFile(await disk.readFile(path));
     if (!text.includes(accountTokenPrefix)) return false;
     const file = parseKubeconfig(path, (await import("yaml")).parse(text));
     const user = file.contexts.find(({ name }) => name === file["current-context"])?.context.user;
@@ -79,7 +79,7 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
   const readText = async (name: string): Promise<string> => {
     const file = absolutePath(directoryOf(path), name);
     try {
-      return decodeWithBom(await env.disk.readFile(file));
+      return decodeFile(await env.disk.readFile(file));
     } catch (cause) {
       if (cause instanceof DiskError) throw new UsageError(`the kubeconfig ${file} cannot be read: ${cause.code}`);
       throw cause;

@@ -4,19 +4,20 @@ import type { LocalDirectories, LocalFile } from "../../apps/compose/service/con
 import type { HostOrigin } from "../../apps/model/settings/definition.ts";
 import { DiskError } from "../../env/disk.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { decodeWithBom } from "../../lib/windows/text.ts";
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import { checkoutOf } from "../builds/checkout.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "../client/local_node_name.ts";
+import { decodeUserFile } from "../read_file.ts";
 
 export function projectFiles(cli: Cli): ProjectFiles {
   const { env, replacedFiles } = cli;
   return {
     readText: async (path) => {
       const replaced = replacedFiles?.get(path);
-      if (replacedFiles?.has(path)) return replaced && new TextDecoder().decode(replaced);
+      if (replacedFiles?.has(path)) return replaced && decodeFile(replaced);
       try {
-        return decodeWithBom(await env.disk.readFile(await checkoutOf(cli).follow(path)));
+        return decodeUserFile(path, await env.disk.readFile(await checkoutOf(cli).follow(path)));
       } catch (error) {
         if (error instanceof DiskError && (error.code === "ENOENT" || error.code === "EISDIR")) return undefined;
         throw error;

@@ -15,6 +15,7 @@ import { findTarget } from "../compose/target.ts";
 import { UsageError } from "../errors.ts";
 import { printableLines } from "../output/printable_lines.ts";
 import { absolutePath, baseName } from "../path.ts";
+import { requireConfigurationSize } from "../read_file.ts";
 import type { DeployRequest } from "./settings.ts";
 
 export interface DetectedFiles extends Selection {
@@ -127,8 +128,10 @@ async function readSourceCode(cli: Cli, directory: string, path: string) {
   const unloadedPaths: string[] = [];
   const onDisk = diskBuildFiles(cli);
   const read = async (name: string) => {
-    if ((await onDisk.kindOf(`${root}/${name}`)) === "file")
-      files.set(posix.join(path, name), { bytes: await onDisk.readFile(`${root}/${name}`) });
+    if ((await onDisk.kindOf(`${root}/${name}`)) !== "file") return;
+    const bytes = await onDisk.readFile(`${root}/${name}`);
+    requireConfigurationSize(posix.join(path, name), bytes);
+    files.set(posix.join(path, name), { bytes });
   };
   // Files such as .npmrc and .python-version count even if they are ignored. A lock file would be missing in the build.
   for await (const entry of env.files.walk(`${root}/`, (one) => one === ""))

@@ -20,6 +20,7 @@ import { appsDeployedFrom, readSettings } from "../../apps/model/settings/saved.
 import { appKindOf, mergeSettings } from "../../apps/model/settings/schema.ts";
 import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
 import { findOwningSource } from "../../apps/sources/owning_source.ts";
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import { imageOfApp } from "../../wherry_api/deploy/image_app.ts";
 import { isCiJob } from "../access/own_role.ts";
 import { toNamespaceText } from "../apps/find_app.ts";
@@ -92,7 +93,7 @@ export async function findAppToReconfigure(
   if (known.includes(directory) && (file !== undefined || changesSettings)) return undefined;
   if (file === undefined) return app;
   // Another checkout has the same directory name, or files that name the app.
-  const text = new TextDecoder().decode(await cli.env.disk.readFile(`${directory}/${file}`));
+  const text = decodeFile(await cli.env.disk.readFile(`${directory}/${file}`));
   const ownName = /^name:\s*["']?([\w.-]+)/m.exec(text)?.[1] ?? baseName(directory);
   const isCheckout =
     normalisedProjectName(ownName) === name || known.some((other) => baseName(other) === baseName(directory));

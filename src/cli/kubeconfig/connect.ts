@@ -3,7 +3,7 @@
 import { parse } from "yaml";
 import { accountIdOfOwnerToken } from "../../cluster/access/codes.ts";
 import { isRecord } from "../../lib/record.ts";
-import { decodeWithBom } from "../../lib/windows/text.ts";
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import type { OwnerLogin } from "../../wherry_api/access/owner_login.ts";
 import type { Cli } from "../cli.ts";
 import { caDataKey, type Kubeconfig, parseKubeconfig } from "../client/kubeconfig.ts";
@@ -28,7 +28,7 @@ export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubec
   if (explicitPath === undefined && !HOME)
     throw new UsageError("cannot locate the kubeconfig because HOME is not set: use --kubeconfig FILE");
   const path = absolutePath(env.workingDirectory, explicitPath ?? `${HOME}/.kube/config`);
-  const text = (await env.disk.exists(path)) ? decodeWithBom(await env.disk.readFile(path)) : "{}";
+  const text = (await env.disk.exists(path)) ? decodeFile(await env.disk.readFile(path)) : "{}";
   return { path, content: parseKubeconfig(path, parse(text)) };
 }
 

@@ -4,8 +4,8 @@ import { toLongSyntax } from "../../apps/compose/syntax/short_syntax.ts";
 import { parseVolumeText } from "../../apps/model/settings/volume_text.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { realLocalFiles, sortedNames } from "../../env/real/fs/local_files.ts";
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import { toWindowsPath } from "../../lib/windows/path.ts";
-import { decodeWithBom } from "../../lib/windows/text.ts";
 import { absolutePath, isOnDrive, splitPathList } from "../path.ts";
 import { openInBrowser } from "./browser.ts";
 import { cliWith } from "./cli.test_support.ts";
@@ -96,7 +96,7 @@ describe("the edge", () => {
   test("PowerShell's UTF-16 is decoded", () => {
     const bytes = Buffer.from("\uFEFFA=é", "utf16le");
     for (const one of [bytes, Buffer.from(bytes).swap16(), Buffer.from("\uFEFFA=é")])
-      expect(decodeWithBom(one)).toBe("A=é");
+      expect(decodeFile(one)).toBe("A=é");
   });
 
   test.each([

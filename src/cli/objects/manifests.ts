@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import { looksLikeComposeFile } from "../../apps/model/api/text.ts";
 import { k3sKindAdvice } from "../../apps/model/objects/k3s_kinds.ts";
 import type { Manifest } from "../../apps/model/objects/manifest.ts";
@@ -5,6 +6,7 @@ import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { DiskError } from "../../env/disk.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import { parseYamlDocuments, separateJsonObjects } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
@@ -13,8 +15,6 @@ import { absolutePath } from "../path.ts";
 import { filterManifests, rejectItemsOnNonList, validateLabelsAndAnnotations } from "./manifest_filter.ts";
 
 export type { Manifest };
-
-const decoder = new TextDecoder("utf-8", { fatal: true });
 
 export interface ReadOptions {
   readonly recursive: boolean;
@@ -198,7 +198,7 @@ async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncG
     const target = isRemote && !source.startsWith("-") ? source : absolutePath(cli.env.workingDirectory, source);
     const { yaml, warnings } = await buildKustomization(cli.env.commandRunner, target);
     if (warnings !== "") await cli.warn(warnings);
-    yield [source, decodeUtf8(source, yaml)];
+    yield [source, decodeManifest(source, yaml)];
     return;
   }
   if (source === "-") {
@@ -206,7 +206,10 @@ async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncG
     for await (const chunk of cli.env.terminal.input()) chunks.push(chunk);
     yield [
       "STDIN",
-      decodeUtf8("standard input", new Uint8Array(await new Blob(chunks.map((p) => Uint8Array.from(p))).arrayBuffer())),
+      decodeManifest(
+        "standard input",
+        new Uint8Array(await new Blob(chunks.map((p) => Uint8Array.from(p))).arrayBuffer()),
+      ),
     ];
     return;
   }
@@ -240,7 +243,7 @@ async function* readFiles(
   }
   if (entries === undefined) {
     if (isExplicit || /\.(json|ya?ml)$/.test(path))
-      yield [displayPath, decodeUtf8(displayPath, await disk.readFile(path))];
+      yield [displayPath, decodeManifest(displayPath, await disk.readFile(path))];
     return;
   }
   if (!isExplicit && !recursive) return;
@@ -248,12 +251,10 @@ async function* readFiles(
     yield* readFiles(cli, `${path}/${entry}`, `${displayPath.replace(/\/+$/, "")}/${entry}`, recursive, false);
 }
 
-function decodeUtf8(path: string, bytes: Uint8Array): string {
-  try {
-    return decoder.decode(bytes);
-  } catch {
-    throw new Error(`error parsing ${path}: it is not UTF-8 text`);
-  }
+function decodeManifest(path: string, bytes: Uint8Array): string {
+  const text = decodeFile(bytes);
+  if (text.includes("\uFFFD") && !isUtf8(bytes)) throw new Error(`error parsing ${path}: it is not UTF-8 text`);
+  return text;
 }
 
 /** Parses YAML or JSON documents and expands Lists. After a syntax error, returns the documents that precede it. */

@@ -5,7 +5,7 @@ import { goYaml } from "../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
-import { readUserFile } from "../read_file.ts";
+import { readUserText } from "../read_file.ts";
 import { didYouMean } from "../suggestions.ts";
 import { compileGoTemplate } from "./go_template.ts";
 import { formatGoValue } from "./go_value.ts";
@@ -72,7 +72,7 @@ export async function outputFormat(
   };
   const fileText = async (): Promise<string> => {
     const path = absolutePath(cli.env.workingDirectory, requiredArgument());
-    return new TextDecoder().decode(await readUserFile(cli.env.disk, path));
+    return await readUserText(cli.env.disk, path);
   };
   const columnsFormat = (columns: string): OutputFormat => ({
     type: "text",

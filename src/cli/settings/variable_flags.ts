@@ -1,9 +1,8 @@
 import { parseEnvFile } from "../../apps/compose/syntax/env_file.ts";
-import { decodeWithBom } from "../../lib/windows/text.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
-import { readUserFile } from "../read_file.ts";
+import { readUserText } from "../read_file.ts";
 
 /**
  * Reads the variables from --env-file and --env. Values from --env take precedence. A null value means that the
@@ -15,7 +14,7 @@ export async function readVariableFlags(
 ): Promise<Record<string, string | null>> {
   const fromFiles: Record<string, string> = {};
   for (const file of flags.envFile ?? []) {
-    const text = decodeWithBom(await readUserFile(env.disk, absolutePath(env.workingDirectory, file)));
+    const text = await readUserText(env.disk, absolutePath(env.workingDirectory, file));
     Object.assign(fromFiles, parseEnvFile(text, file, {}, { earlierValues: fromFiles }));
   }
   const variables: Record<string, string | null> = fromFiles;

@@ -6,11 +6,11 @@
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath } from "../path.ts";
-import { readUserFile } from "../read_file.ts";
+import { readUserText } from "../read_file.ts";
 
 export async function readSecretFile({ env }: Cli, file: string | undefined): Promise<string | undefined> {
   if (file === undefined) return undefined;
-  return new TextDecoder().decode(await readUserFile(env.disk, absolutePath(env.workingDirectory, file)));
+  return await readUserText(env.disk, absolutePath(env.workingDirectory, file));
 }
 
 /**

@@ -10,7 +10,7 @@ import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { collect, parseDurationMs } from "../flags.ts";
 import { absolutePath } from "../path.ts";
-import { readUserFile } from "../read_file.ts";
+import { readUserText } from "../read_file.ts";
 import { policyChangeOf, settingsChangeOf, withSettingFlags } from "../settings/setting_flags.ts";
 import { jsonOption, timeoutOption } from "./source_api.ts";
 
@@ -75,8 +75,7 @@ type CredentialFlag = "username" | "tokenFile" | "caFile" | "sshKeyFile" | "know
 
 export async function credentialsFromFlags(cli: Cli, parsedFlags: object): Promise<Credentials> {
   const flags: Partial<Record<CredentialFlag, string>> = parsedFlags;
-  const read = async (file: string) =>
-    new TextDecoder().decode(await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
+  const read = async (file: string) => await readUserText(cli.env.disk, absolutePath(cli.env.workingDirectory, file));
   const credentials =
     flags.credentialsSecret === undefined ? {} : await readCredentialsFromSecret(cli, flags.credentialsSecret);
   if (flags.username !== undefined) credentials.username = flags.username;

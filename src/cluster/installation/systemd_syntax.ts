@@ -1,6 +1,6 @@
 /** The parts of systemd.syntax(7) and systemd.exec(5) that determine a service's arguments and environment. */
 
-const normalizeText = (text: string) => text.replace(/^\uFEFF/, "").replaceAll("\r\n", "\n");
+const normalizeText = (text: string) => text.replaceAll("\r\n", "\n");
 
 /** The assignments in the [Service] section of a unit, in order. */
 export function serviceDirectives(unit: string): [name: string, value: string][] {

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
+import { firstText, parseXmlRoot } from "../../lib/xml/elements.ts";
 import { s3Failure, TestBucket, testAccess } from "./bucket.test_support.ts";
 import type { Destination } from "./destination.ts";
 import { type S3Access, s3Destination } from "./s3.ts";
 import { bucketUrl } from "./s3_client.ts";
-import { firstElementText } from "./s3_xml.ts";
 
 function setUp(url = "s3://harbour/p", access: Partial<S3Access> = {}) {
   const bucket = new TestBucket();
@@ -63,7 +63,9 @@ test.each(["it's", 'a&b <"c">', "a+b c%20", "größe (1)*"])(
 );
 
 test("XML entities and character references are decoded, but not twice", () => {
-  expect(firstElementText("<Key>&#39;&#x27;&apos;&amp;lt;&#x1F600;&other;</Key>", "Key")).toBe("'''&lt;😀&other;");
+  expect(firstText(parseXmlRoot("<R><Key>&#39;&#x27;&apos;&amp;lt;&#x1F600;&other;</Key></R>"), "Key")).toBe(
+    "'''&lt;😀&other;",
+  );
 });
 
 test("a malformed or endless listing is an error", async () => {

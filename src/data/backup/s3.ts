@@ -1,9 +1,9 @@
 /** Backups in a bucket of an S3-compatible store. */
 import type { HttpClient } from "../../env/http.ts";
+import { elementsNamed, escapeXml, firstText } from "../../lib/xml/elements.ts";
 import { BackupError } from "./backup_error.ts";
 import type { Destination, StoredFile } from "./destination.ts";
-import { type S3Access, S3Client, S3Error } from "./s3_client.ts";
-import { elementContents, escapeXml, firstElementText } from "./s3_xml.ts";
+import { type S3Access, S3Client, S3Error, xmlOf } from "./s3_client.ts";
 
 export type { S3Access };
 
@@ -34,17 +34,17 @@ export function s3Destination(
     const found: StoredFile[] = [];
     let query: Record<string, string> = { "list-type": "2", prefix: directory + namePrefix, delimiter: "/" };
     for (;;) {
-      const { text } = await client.send({ method: "GET", query });
-      if (!/<ListBucket\w*Result/.test(text))
+      const listing = xmlOf((await client.send({ method: "GET", query })).text);
+      if (listing === undefined || !/^ListBucket\w*Result/.test(listing.name))
         throw new BackupError(`${access.endpoint} did not return a bucket listing: check that it is an S3 endpoint`);
-      for (const entry of elementContents(text, "Contents")) {
-        const key = firstElementText(entry, "Key");
+      for (const entry of elementsNamed(listing, "Contents")) {
+        const key = firstText(entry, "Key");
         const file = key.slice(directory.length);
         if (key.startsWith(directory) && !file.slice(namePrefix.length).includes("/"))
-          found.push({ name: file, bytes: Number(firstElementText(entry, "Size")) });
+          found.push({ name: file, bytes: Number(firstText(entry, "Size")) });
       }
-      if (firstElementText(text, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
-      const token = firstElementText(text, "NextContinuationToken");
+      if (firstText(listing, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+      const token = firstText(listing, "NextContinuationToken");
       if (token === "" || token === query["continuation-token"])
         throw new BackupError(`${access.endpoint} truncated the listing of ${name} and returned no continuation token`);
       query = { ...query, "continuation-token": token };
@@ -107,10 +107,8 @@ async function uploadParts(
   key: string,
   partSources: readonly (Iterable<Part> | AsyncIterable<Part>)[],
 ): Promise<void> {
-  const uploadId = firstElementText(
-    (await client.send({ method: "POST", key, query: { uploads: "" } })).text,
-    "UploadId",
-  );
+  const started = await client.send({ method: "POST", key, query: { uploads: "" } });
+  const uploadId = firstText(xmlOf(started.text), "UploadId");
   try {
     const partElements: string[] = [];
     for (const partSource of partSources)
@@ -160,9 +158,11 @@ async function remove(client: S3Client, key: string, mayHaveVersions = true): Pr
 async function versionsOf(client: S3Client, key: string): Promise<string[]> {
   try {
     const { text } = await client.send({ method: "GET", query: { versions: "", prefix: key } });
-    const ids = [...elementContents(text, "Version"), ...elementContents(text, "DeleteMarker")]
-      .filter((entry) => firstElementText(entry, "Key") === key)
-      .map((entry) => firstElementText(entry, "VersionId"));
+    const listing = xmlOf(text);
+    if (listing === undefined) return [];
+    const ids = [...elementsNamed(listing, "Version"), ...elementsNamed(listing, "DeleteMarker")]
+      .filter((entry) => firstText(entry, "Key") === key)
+      .map((entry) => firstText(entry, "VersionId"));
     return ids.every((id) => id === "null" || id === "") ? [] : ids;
   } catch (error) {
     if (error instanceof S3Error && (error.status < 500 || error.status === 501)) return [];

@@ -5,8 +5,8 @@
 import { createHash } from "node:crypto";
 import { bodyChunks, type HttpClient } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
+import { firstText, parseXmlRoot, type XmlElement } from "../../lib/xml/elements.ts";
 import { BackupError } from "./backup_error.ts";
-import { firstElementText } from "./s3_xml.ts";
 
 export interface S3Access {
   /** The store's URL without the bucket, such as "https://s3.example.com:9000". */
@@ -174,9 +174,10 @@ export class S3Client {
 
   #errorOf(request: S3Request, { status, headers }: Response, text: string): S3Error {
     const { endpoint, region } = this.#access;
-    const code = firstElementText(text, "Code");
-    const reason = firstElementText(text, "Message") || code || "no reason given";
-    const bucketRegion = headers.get("x-amz-bucket-region") ?? firstElementText(text, "Region");
+    const xml = xmlOf(text);
+    const code = firstText(xml, "Code");
+    const reason = firstText(xml, "Message") || code || "no reason given";
+    const bucketRegion = headers.get("x-amz-bucket-region") ?? firstText(xml, "Region");
     const hint =
       bucketRegion !== "" && bucketRegion !== region
         ? ` (the bucket is in ${bucketRegion}: check AWS_REGION and AWS_ENDPOINT_URL)`
@@ -191,5 +192,14 @@ export class S3Client {
 
   #describe({ method, key }: S3Request): string {
     return `${method} s3://${this.#bucket}${key === undefined ? "" : `/${key}`}`;
+  }
+}
+
+/** Returns undefined for a body that is not XML, such as a proxy's error page. */
+export function xmlOf(body: string): XmlElement | undefined {
+  try {
+    return parseXmlRoot(body);
+  } catch {
+    return undefined;
   }
 }

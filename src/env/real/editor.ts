@@ -1,6 +1,7 @@
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import type { Editor } from "../editor.ts";
 import { runInShell } from "./host/shell.ts";
 
@@ -15,7 +16,7 @@ export const realEditor: Editor = {
       const code = await runInShell(command, [path]);
       if (code !== 0) throw new Error(`there was a problem with the editor "${command}"`);
       // An editor may add a byte order mark, and change the line endings.
-      const edited = (await readFile(path, "utf8")).replace(/^\uFEFF/, "").replaceAll("\r\n", "\n");
+      const edited = decodeFile(await readFile(path)).replaceAll("\r\n", "\n");
       return { text: edited, path, remove };
     } catch (error) {
       await remove();

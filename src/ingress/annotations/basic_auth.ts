@@ -53,7 +53,7 @@ export function basicAuthOf(annotations: Annotations, context: AnnotationContext
  * Converts an auth-map Secret, in which each key is a user name and each value is a password hash, to an htpasswd file.
  */
 function authMapToHtpasswd(data: Readonly<Record<string, string>>): string {
-  const hashOf = (value: string) => /^\uFEFF?([^\r\n]*)/.exec(decodeBase64Text(value))?.[1];
+  const hashOf = (value: string) => /^([^\r\n]*)/.exec(decodeBase64Text(value))?.[1];
   return Object.entries(data)
     .map(([user, value]) => `${user}:${hashOf(value)}`)
     .sort()

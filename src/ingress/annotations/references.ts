@@ -1,4 +1,5 @@
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import type { AnnotationContext } from "./context.ts";
 
 export interface ObjectReference {
@@ -21,4 +22,4 @@ export function parseReference(text: string, { ingress }: AnnotationContext): Ob
 export const crossNamespaceProblem = (kind: string, { namespace, name }: ObjectReference): string =>
   `${kind} ${namespace}/${name} is in another namespace; copy it into the namespace of the Ingress`;
 
-export const decodeBase64Text = (base64: string): string => Buffer.from(base64, "base64").toString();
+export const decodeBase64Text = (base64: string): string => decodeFile(Buffer.from(base64, "base64"));

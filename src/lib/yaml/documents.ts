@@ -1,5 +1,6 @@
 import { parseJson, stringifyJson } from "../json/text.ts";
 import { tryParseJson } from "../json/try_parse.ts";
+import { isNestedTooDeeply, tooDeepText } from "./depth.ts";
 import { yamlErrorMessage } from "./error_message.ts";
 import { kubernetesTags } from "./numbers.ts";
 import { normalizeLineEndings } from "./text.ts";
@@ -8,6 +9,7 @@ export type YamlDocument = { readonly value: unknown } | { readonly problem: str
 
 /** Parses the documents of a YAML or JSON text, as kubectl does. Parsing stops at the first invalid document. */
 export async function parseYamlDocuments(text: string): Promise<YamlDocument[]> {
+  if (await isNestedTooDeeply(text)) return [{ problem: tooDeepText }];
   const { LineCounter, parseAllDocuments, visit } = await import("yaml");
   const lines = new LineCounter();
   const documents: YamlDocument[] = [];

@@ -39,8 +39,8 @@ export async function readManifest(
 ): Promise<ParsedManifest> {
   const pods: Observed<Pod>[] = [];
   const problems: string[] = [];
-  // Accept a byte order mark, and Windows or classic Mac line endings.
-  const normalized = text.replace(/^\uFEFF/, "").replace(/\r\n?/g, "\n");
+  // Accept Windows or classic Mac line endings.
+  const normalized = text.replace(/\r\n?/g, "\n");
   for (const [at, document] of (await parseYamlDocuments(normalized)).entries()) {
     if ("problem" in document) problems.push(document.problem);
     else if (document.value !== null)

@@ -16,6 +16,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { decodeFile } from "../../lib/user_files/decode.ts";
 import type { PodFiles } from "../host.ts";
 import type { PodStatusReporter } from "../pod/status_writer.ts";
 import { readManifest } from "./manifest.ts";
@@ -160,7 +161,7 @@ export class StaticPods {
       if ((await files.kindOf(path)) !== "file") continue;
       const bytes = await files.readFile(path, maxFileBytes);
       if (bytes === undefined) continue;
-      const text = new TextDecoder().decode(bytes);
+      const text = decodeFile(bytes);
       const before = this.#files.get(path);
       const previousPods = before?.pods ?? [];
       if (before?.text === text && before.isParsed) manifests.set(path, before);

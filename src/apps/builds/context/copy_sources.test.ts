@@ -1,5 +1,6 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are a Dockerfile's variables
 import { expect, test } from "bun:test";
+import { decodeFile } from "../../../lib/user_files/decode.ts";
 import { copySources, mayCover } from "./copy_sources.ts";
 import { isDisposable, isEnvFileName } from "./file_kinds.ts";
 
@@ -29,7 +30,7 @@ test.each([
   "RUN <<EOF\necho\nEOF\nCOPY . .",
 ])("%j may read .env, also with a BOM and CRLF", (text) => {
   expect(covers(text, ".env")).toBe(true);
-  expect(covers(`\uFEFF${text.replaceAll("\n", "\r\n")}\r\n`, ".env")).toBe(true);
+  expect(covers(decodeFile(Buffer.from(`\uFEFF${text.replaceAll("\n", "\r\n")}\r\n`)), ".env")).toBe(true);
 });
 
 test.each([

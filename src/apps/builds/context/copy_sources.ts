@@ -51,8 +51,7 @@ export function copySources(dockerfile: string, args: Readonly<Record<string, st
 }
 
 /** Joins continued lines, and drops comments and the bodies of here-documents. */
-function instructionsOf(dockerfile: string): string[] {
-  const text = dockerfile.replace(/^\uFEFF/, "");
+function instructionsOf(text: string): string[] {
   const continuation = /^(#.*\n)*?#\s*escape\s*=\s*`/i.test(text.replaceAll("\r", "")) ? "`" : "\\";
   const lines = text.split(/\r?\n/);
   const instructions: string[] = [];

@@ -17,7 +17,6 @@ export class IgnoreRules {
   /** Throws BuildFailed if a pattern is malformed. */
   constructor(fileText: string) {
     this.#patterns = fileText
-      .replace(/^\uFEFF/, "")
       .split("\n")
       .filter((line) => !line.startsWith("#") && line.trim() !== "")
       .map((line) => parsePattern(line.trim()));

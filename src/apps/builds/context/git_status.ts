@@ -1,6 +1,7 @@
 /** Tells a checkout's own files from its code: Git ignores them, and does not track them. */
 import { posix } from "node:path";
 import { describeError } from "../../../env/log.ts";
+import { decodeFile } from "../../../lib/user_files/decode.ts";
 import { GitIgnore } from "./gitignore.ts";
 
 interface Files {
@@ -77,7 +78,7 @@ export class GitStatus {
     const isForeign = directory === this.#project && outer?.rules.excludes(posix.relative(outer.top, directory), true);
     const found = outer && !isForeign ? outer : this.#newRules(directory, isRepository);
     if ((await kindOf(".gitignore")) === "file") {
-      const text = Buffer.from(await this.#files.readFile(posix.join(directory, ".gitignore"))).toString();
+      const text = decodeFile(await this.#files.readFile(posix.join(directory, ".gitignore")));
       found.rules.add(posix.relative(found.top, directory), text);
       this.#hasRules = true;
     }

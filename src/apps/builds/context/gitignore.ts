@@ -34,7 +34,7 @@ export class GitIgnore {
 
   /** Must be called before any path below `directory` is tested. The root is "". */
   add(directory: string, text: string): void {
-    const lines = text.replace(/^\uFEFF/, "").split(/\r?\n/);
+    const lines = text.split(/\r?\n/);
     this.#rulesByDirectory.set(directory, lines.flatMap(parseRule));
   }
 

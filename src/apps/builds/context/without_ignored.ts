@@ -1,6 +1,7 @@
 /** Applies the .gitignore files of a directory on disk to a walk through it. */
 import { posix } from "node:path";
 import type { LocalEntry } from "../../../env/local_files.ts";
+import { decodeFile } from "../../../lib/user_files/decode.ts";
 import { GitIgnore, needsDotEnv } from "./gitignore.ts";
 
 /** What Git knows about a project. Paths are relative to its directory. */
@@ -28,7 +29,7 @@ export async function* withoutIgnored(
 ): AsyncGenerator<LocalEntry> {
   const textOf = async (path: string, name = ".gitignore") => {
     const file = posix.join(path, name);
-    return (await files.kindOf(file)) === "file" ? Buffer.from(await files.readFile(file)).toString() : "";
+    return (await files.kindOf(file)) === "file" ? decodeFile(await files.readFile(file)) : "";
   };
   let top = directory;
   while (!["", ".", "/"].includes(top) && !(await files.kindOf(posix.join(top, ".git")))) top = posix.dirname(top);

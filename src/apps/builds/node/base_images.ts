@@ -37,7 +37,7 @@ function globalBuildArgs(dockerfile: string, args: BuildSpec["args"]): Map<strin
 
 /** Returns the words that may be image references. This is a text search, not a parser, so it can miss a reference. */
 export function possibleImageReferences({ dockerfile, args, contexts }: BuildSpec): string[] {
-  const text = dockerfile.replace(/^\uFEFF/, "");
+  const text = dockerfile.trimStart();
   const variables = globalBuildArgs(text, args);
   const words = [
     ...[...text.matchAll(imageMentionPattern)].map(([, word = ""]) => expand(word, variables)),

@@ -1,5 +1,6 @@
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { fromWindowsPath, hasDrive, windowsRootOf } from "../../../lib/windows/path.ts";
+import { isNestedTooDeeply, tooDeepText } from "../../../lib/yaml/depth.ts";
 import { type Note, noteOf, uniqueNotes } from "../../../wherry_api/deploy/note.ts";
 import { ComposeError, MissingFileError } from "../syntax/compose_error.ts";
 import { parseEnvFile } from "../syntax/env_file.ts";
@@ -298,6 +299,23 @@ interface References {
   readonly relativePaths: Set<string>;
 }
 
+/** A service's name, and the file that defines it. */
+interface ServicePlace {
+  readonly name: string;
+  readonly path: string;
+  readonly tree: YamlMapping;
+  /** The directory that the file's paths are relative to. */
+  readonly directory: string;
+}
+
+/** Each service of `chain` extends the next, and the last one extends `base`. */
+function requireNoCycle(chain: readonly ServicePlace[], base: ServicePlace, where: string): void {
+  const start = chain.findIndex(({ name, path }) => name === base.name && path === base.path);
+  if (start < 0) return;
+  const cycle = [...chain.slice(start), base].map(({ name, path }) => `${name} in ${path}`).join(" extends ");
+  throw ComposeError.at(where, ` is part of a cycle: ${cycle}. Remove one "extends"`);
+}
+
 /** Reads Compose files, and resolves `include` and `extends`. */
 class Reader {
   readonly #files: ProjectFiles;
@@ -336,9 +354,7 @@ class Reader {
       const uses = this.#recordVariableUses(`services.${name}`, service);
       services[name] = await this.#resolveExtends(
         toLongSyntax(service ?? {}, `services.${name}`, resolve),
-        name,
-        interpolated,
-        directory,
+        { name, path, tree: interpolated, directory },
         uses,
       );
     }
@@ -437,33 +453,34 @@ class Reader {
   /** Resolves `extends`. The service's own settings override the inherited ones. */
   async #resolveExtends(
     service: YamlMapping,
-    name: string,
-    file: YamlMapping,
-    directory: string,
+    place: ServicePlace,
     uses: VariableResolutions,
+    extenders: readonly ServicePlace[] = [],
   ): Promise<YamlMapping> {
+    const { name, directory } = place;
     const { extends: extendsValue, ...ownFields } = service;
     if (extendsValue === undefined) return service;
     const { file: baseFile, service: baseServiceName = name } = isRecord(extendsValue)
       ? extendsValue
       : { file: undefined, service: extendsValue };
     const where = `services.${name}.extends`;
-    let tree = file;
-    let baseDirectory = directory;
+    let base = { ...place, name: String(baseServiceName) };
     if (typeof baseFile === "string") {
-      const source = await this.#readSource(resolvePath(directory, baseFile, this.#home), `referenced by ${where}`);
-      baseDirectory = directoryOf(source.path);
-      tree = this.#interpolateFile((await parse(source.path, source.text)).value) as YamlMapping;
+      const { path, text } = await this.#readSource(
+        resolvePath(directory, baseFile, this.#home),
+        `referenced by ${where}`,
+      );
+      const tree = this.#interpolateFile((await parse(path, text)).value) as YamlMapping;
+      base = { name: base.name, path, tree, directory: directoryOf(path) };
     } else if (baseServiceName === name) throw ComposeError.at(where, ": it extends itself");
-    const baseService = isRecord(tree.services) ? tree.services[String(baseServiceName)] : undefined;
-    if (!isRecord(baseService)) throw ComposeError.at(where, `: there is no service ${String(baseServiceName)}`);
+    const chain = [...extenders, place];
+    requireNoCycle(chain, base, where);
+    const baseService = isRecord(base.tree.services) ? base.tree.services[base.name] : undefined;
+    if (!isRecord(baseService)) throw ComposeError.at(where, `: there is no service ${base.name}`);
     uses.addAll(this.#variablesByDefinition.get(baseService));
-    const resolve = (path: string) => this.#resolve(baseDirectory, path);
-    const baseLongForm = toLongSyntax(baseService, `services.${String(baseServiceName)}`, resolve);
-    return mergeMappings(
-      await this.#resolveExtends(baseLongForm, String(baseServiceName), tree, baseDirectory, uses),
-      ownFields,
-    );
+    const resolve = (path: string) => this.#resolve(base.directory, path);
+    const baseLongForm = toLongSyntax(baseService, `services.${base.name}`, resolve);
+    return mergeMappings(await this.#resolveExtends(baseLongForm, base, uses, chain), ownFields);
   }
 }
 
@@ -483,6 +500,7 @@ async function unsetDomainOf({ path, text }: Source, host: string | undefined, g
 async function parse(path: string, text: string): Promise<{ value: unknown; directives: Directive[] }> {
   const { parseDocument, visit, isScalar, isPair } = await import("yaml");
   const normalized = text.replaceAll(/\r\n?/g, "\n");
+  if (await isNestedTooDeeply(normalized)) throw new ComposeError(`${path} cannot be read: ${tooDeepText}`);
   const document = parseDocument(normalized, { merge: true, logLevel: "silent" });
   const strings: [number, number][] = [];
   visit(document, {

@@ -10,7 +10,7 @@ export const generatedHeading = `${mark} While this line is first, Wherry leaves
 # mounts the secrets below from the project's files, and runs the app under an init process (docker run --init).`;
 
 /** Also true for a copy that the owner has saved and edited. */
-export const hasGeneratedHeading = (text: string): boolean => text.replace(/^\uFEFF/, "").startsWith(mark);
+export const hasGeneratedHeading = (text: string): boolean => text.startsWith(mark);
 
 const languages: Readonly<Record<string, string>> = {
   nginx: "static",

@@ -46,12 +46,9 @@ export function parseEnvFile(
     return match;
   };
   const lineNumber = () => text.slice(0, offset).split("\n").length;
-  const substitute = (value: string) =>
-    interpolate(
-      value,
-      { values: { ...earlierValues, ...Object.fromEntries(values), ...externalValues }, onUnset, onReference },
-      path,
-    );
+  // A copy for each line would take quadratic time.
+  const visible: Record<string, string | undefined> = Object.assign(Object.create(null), earlierValues, externalValues);
+  const substitute = (value: string) => interpolate(value, { values: visible, onUnset, onReference }, path);
   const takeValue = (name: string): string => {
     if (text[offset] !== "'" && text[offset] !== '"') {
       const [value = ""] = consume(restOfLine)?.[0].split(" #") ?? [];
@@ -70,7 +67,9 @@ export function parseEnvFile(
         `${path}: "${consume(restOfLine)?.[0].trim()}" is not of the form NAME=VALUE (line ${lineNumber()})`,
       );
     const value = separator === undefined ? lookUp(externalValues, name) : takeValue(name);
-    if (value !== undefined) values.set(name, requireUtf8(value, name, path));
+    if (value === undefined) continue;
+    values.set(name, requireUtf8(value, name, path));
+    if (!Object.hasOwn(externalValues, name)) visible[name] = value;
   }
   return Object.fromEntries(values);
 }
@@ -94,7 +93,7 @@ function normalizeText(text: string, path: string): string {
   if (text.includes("\0")) throw new ComposeError(`${path} is UTF-16 or binary: save it as UTF-8`);
   // Normalize line endings. Unlike Compose, do so inside quotes too, so that a value does not depend on the file's line
   // endings.
-  return text.replaceAll(/\r\n?/g, "\n").replace(/^\uFEFF/, "");
+  return text.replaceAll(/\r\n?/g, "\n");
 }
 
 /**

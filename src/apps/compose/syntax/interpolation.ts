@@ -1,3 +1,5 @@
+import { maxTextBytes, tooLargeText } from "../../../lib/user_files/limit.ts";
+import { maxYamlDepth, tooDeepText } from "../../../lib/yaml/depth.ts";
 import { ComposeError } from "./compose_error.ts";
 import { YamlNumber } from "./yaml_scalars.ts";
 
@@ -74,6 +76,11 @@ export function interpolate(text: string, context: InterpolationContext, where: 
       out += "$";
       offset = dollarIndex + 1;
     }
+    if (out.length > maxTextBytes)
+      throw ComposeError.at(
+        where,
+        `: ${tooLargeText("a value")} after its variables are expanded. Shorten those variables`,
+      );
   }
   return out;
 }
@@ -149,7 +156,9 @@ export const escapeContent = (text: string): string =>
   text.replaceAll(/\$(?!\{?SERVICE_(PASSWORD|(LOWERCASE)?USER_|(REAL)?BASE64_|HEX_|URL_|FQDN_))/g, () => "$$");
 
 /** Substitutes variables in every string of a YAML tree, and resolves its numbers. Keys stay as they are. */
-export function interpolateAll(value: unknown, context: InterpolationContext, where: string): unknown {
+export function interpolateAll(value: unknown, context: InterpolationContext, where: string, depth = 0): unknown {
+  // Aliases can nest what is flat in the file.
+  if (depth > maxYamlDepth) throw ComposeError.at(where.replace(/[.[].*/s, ""), `: ${tooDeepText}`);
   if (typeof value === "string") {
     const source = /(^|\.)volumes\[\d+\]\.content$/.test(where) ? escapeContent(value) : value;
     const text = interpolate(source, context, where);
@@ -161,12 +170,12 @@ export function interpolateAll(value: unknown, context: InterpolationContext, wh
     return text;
   }
   if (value instanceof YamlNumber) return resolveNumber(where, value, context);
-  if (Array.isArray(value)) return value.map((item, at) => interpolateAll(item, context, `${where}[${at}]`));
+  if (Array.isArray(value)) return value.map((item, at) => interpolateAll(item, context, `${where}[${at}]`, depth + 1));
   if (typeof value !== "object" || value === null) return value;
   return Object.fromEntries(
     Object.entries(value).map(([key, inner]) => [
       key,
-      interpolateAll(inner, context, where === "" ? key : `${where}.${key}`),
+      interpolateAll(inner, context, where === "" ? key : `${where}.${key}`, depth + 1),
     ]),
   );
 }

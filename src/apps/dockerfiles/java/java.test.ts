@@ -223,7 +223,7 @@ test.each<[string, string, Files, Record<string, string>?]>([
   ["update", "KeptTables", quarkus("%prod.quarkus.hibernate-orm.schema-management.strategy=drop-and-create")],
   ["update", "KeptTables", spring(`${ddl}=${reference("shop.ddl")}\nshop.ddl=create`)],
   ["none", "", quarkus("%dev.quarkus.hibernate-orm.schema-management.strategy=drop-and-create")],
-  ["none", "", withDependency("flyway", spring("", dev))],
+  ["none", "", withDependency("<artifactId>flyway-core</artifactId>", spring("", dev))],
   ["update", "", spring(`${ddl}=update`, dev)],
   ["validate", "NoTables", spring(`${ddl}=validate`, dev)],
   [`'${fromVariable("update")}'`, "KeptTables", spring(`${ddl}=${fromVariable("create")}`)],

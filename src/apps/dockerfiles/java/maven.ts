@@ -1,28 +1,50 @@
 /** Reads the POMs of a project, and builds it with the image's Maven. */
 import { posix } from "node:path";
+import { describeError } from "../../../env/log.ts";
+import { childElements, elementsNamed, parseXmlRoot, type XmlElement } from "../../../lib/xml/elements.ts";
 import { DeployError } from "../../model/api/context.ts";
 import type { Project } from "../recipe/recipe.ts";
 import { type BuildTool, buildJvmOptions, javaNumberIn } from "./build_tool.ts";
 
-const elementPattern = (name: string) => new RegExp(`<${name}(?:\\s[^<>]*)?(?<!/)>(.*?)(?:</${name}\\s*>|$)`, "gs");
-const contentsOf = (xml: string, name: string): string[] =>
-  [...xml.matchAll(elementPattern(name))].map(([, content = ""]) => content.trim());
+/** A POM's elements without its profiles, followed by the profiles that the build uses. */
+type Pom = readonly XmlElement[];
 
-/** Returns the POM and those of its modules, without comments, CDATA and the profiles that the build does not use. */
-function readPoms(project: Project, path: string, profile: string | undefined, seen = new Set<string>()): string[] {
+const allNamed = (elements: readonly XmlElement[], name: string): XmlElement[] =>
+  elements.flatMap((element) => (element.name === name ? element : elementsNamed(element, name)));
+
+const textsNamed = (elements: readonly XmlElement[], name: string): string[] =>
+  allNamed(elements, name).map(({ text }) => text.trim());
+
+/** Writes an element without its comments and attributes, for the recipe's searches. */
+function plainText(element: XmlElement): string {
+  const children = childElements(element);
+  const content = children.length === 0 ? element.text : children.map(plainText).join("\n");
+  return `<${element.name}>${content}</${element.name}>`;
+}
+
+function parseProject(path: string, text: string): XmlElement {
+  const problem = `${path} has no complete <project> element`;
+  let root: XmlElement;
+  try {
+    root = parseXmlRoot(text);
+  } catch (error) {
+    throw new DeployError(`${problem}. Correct the file: ${describeError(error).split("\n")[0]}`);
+  }
+  if (root.name !== "project") throw new DeployError(`${problem}. Correct the file`);
+  return root;
+}
+
+/** Returns the POM and those of its modules. */
+function readPoms(project: Project, path: string, profile: string | undefined, seen = new Set<string>()): Pom[] {
   const text = seen.has(path) ? undefined : project.read(path);
   if (text === undefined) return [];
   seen.add(path);
-  const plain = text.replace(/<!--.*?(?:-->|$)|<!\[CDATA\[(.*?)(?:\]\]>|$)/gs, (_, data = "") =>
-    data.replaceAll("<", "&lt;"),
-  );
-  if (!/<project[\s>]/.test(plain) || !/<\/project\s*>/.test(plain))
-    throw new DeployError(`${path} has no complete <project> element. Correct the file`);
-  const isActive = (one: string) =>
-    profile === undefined ? contentsOf(one, "activeByDefault")[0] === "true" : contentsOf(one, "id")[0] === profile;
-  const profiles = contentsOf(plain, "profiles").flatMap((all) => contentsOf(all, "profile"));
-  const pom = [plain.replace(elementPattern("profiles"), ""), ...profiles.filter(isActive)].join("\n");
-  const modules = contentsOf(pom, "module").map((name) => posix.join(path, "..", name, "pom.xml"));
+  const elements = childElements(parseProject(path, text));
+  const isActive = (one: XmlElement) =>
+    profile === undefined ? textsNamed([one], "activeByDefault")[0] === "true" : textsNamed([one], "id")[0] === profile;
+  const profiles = elements.filter(({ name }) => name === "profiles").flatMap(childElements);
+  const pom = [...elements.filter(({ name }) => name !== "profiles"), ...profiles.filter(isActive)];
+  const modules = textsNamed(pom, "module").map((name) => posix.join(path, "..", name, "pom.xml"));
   return [pom, ...modules.flatMap((module) => readPoms(project, module, profile, seen))];
 }
 
@@ -36,24 +58,32 @@ export function mavenOf(project: Project): BuildTool {
   const root = project.read("pom.xml") ?? "";
   const profile = /com\.vaadin|jhipster/.test(root) ? /<id>(prod|production)<\/id>/.exec(root)?.[1] : undefined;
   const poms = readPoms(project, "pom.xml", profile);
-  const text = poms.join("\n");
+  const all = poms.flat();
+  const text = all.map(plainText).join("\n");
   /** A module's properties replace the root's, and a profile's replace its POM's. */
-  const resolve = (pom: string, value = "", depth = 0): string => {
+  const resolve = (pom: Pom, value = "", depth = 0): string => {
     const name = /^\$\{([\w.-]+)\}$/.exec(value)?.[1];
     if (name === undefined || depth > 8) return value;
-    return resolve(pom, contentsOf(contentsOf(`${poms[0]}${pom}`, "properties").join(), name).at(-1), depth + 1);
+    const properties = allNamed([...(poms[0] ?? []), ...pom], "properties");
+    return resolve(pom, textsNamed(properties, name).at(-1), depth + 1);
   };
+  const hasArtifact = (element: XmlElement, pattern: RegExp) =>
+    textsNamed([element], "artifactId").some((id) => pattern.test(id));
   const levelsOf = (option: string) =>
     poms.flatMap((pom) => {
-      const compilers = contentsOf(pom, "plugin").filter((one) => />\s*(maven-compiler|kotlin-maven)-plugin/.test(one));
-      const values = [`\${maven.compiler.${option}}`, ...contentsOf(compilers.join(), option)];
+      const compilers = allNamed(pom, "plugin").filter((one) =>
+        hasArtifact(one, /^(maven-compiler|kotlin-maven)-plugin/),
+      );
+      const values = [`\${maven.compiler.${option}}`, ...textsNamed(compilers, option)];
       return values.flatMap((value) => javaNumberIn(resolve(pom, value)));
     });
   const versionOf = (name: string) => {
-    const artifact = new RegExp(`<artifactId>[^<]*${name}\\s*</`);
-    const blocks = ["parent", "dependency", "plugin", "path"].flatMap((kind) => contentsOf(text, kind));
-    const [version] = blocks.flatMap((block) => (artifact.test(block) ? contentsOf(block, "version") : []));
-    return resolve(text, version ?? `\${${name}.version}`);
+    const blocks = ["parent", "dependency", "plugin", "path"].flatMap((kind) => allNamed(all, kind));
+    const [version] = textsNamed(
+      blocks.filter((block) => hasArtifact(block, new RegExp(`${name}$`))),
+      "version",
+    );
+    return resolve(all, version ?? `\${${name}.version}`);
   };
   const settings = ["settings.xml", ".mvn/settings.xml"].find(project.has);
   const command = [

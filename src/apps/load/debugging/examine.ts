@@ -1,7 +1,7 @@
 /** Reads what an app's own Dockerfiles, commands and mounted files give away to visitors. See DESIGN.md. */
 import { posix } from "node:path";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { decodeWithBom } from "../../../lib/windows/text.ts";
+import { decodeFile } from "../../../lib/user_files/decode.ts";
 import { IgnoreRules } from "../../builds/context/dockerignore.ts";
 import type { ServiceBuild } from "../../compose/pods/service_builds.ts";
 import { objectName } from "../../compose/project/names.ts";
@@ -86,7 +86,7 @@ export async function examineDebugging(
 async function readText(files: BuildFiles, path: string): Promise<string | undefined> {
   try {
     if ((await files.kindOf(path)) !== "file") return undefined;
-    return decodeWithBom(await files.readFile(path)).replaceAll("\r", "");
+    return decodeFile(await files.readFile(path)).replaceAll("\r", "");
   } catch {
     return undefined;
   }
@@ -127,7 +127,7 @@ function mountsOf(bundle: Bundle, container: Container, volumes: readonly unknow
       const wanted = posix.join(String(fieldOf(mount, "subPath") ?? ""), name);
       const item = listAt(volume, "secret", "items").find((one) => fieldOf(one, "path") === wanted);
       const text = decodedDataOf(secret.object).get(String(fieldOf(item, "key") ?? wanted));
-      return text?.replace(/^\uFEFF|\r/g, "");
+      return text && decodeFile(Buffer.from(text)).replaceAll("\r", "");
     };
     return { path, read };
   });

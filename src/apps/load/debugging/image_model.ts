@@ -52,7 +52,6 @@ export function imageModelOf(
   args: Readonly<Record<string, string | null>>,
 ): ImageModel {
   const lines = dockerfile
-    .replace(/^\uFEFF/, "")
     .replaceAll("\r", "")
     .replace(/^[ \t]*#.*\n/gm, "")
     .replace(/\\[ \t]*\n/g, " ")

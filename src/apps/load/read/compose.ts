@@ -7,7 +7,7 @@ import type { Project } from "../../compose/project/project.ts";
 import { withRunningGuests } from "../../compose/project/selection.ts";
 import { ComposeError, MissingFileError } from "../../compose/syntax/compose_error.ts";
 import { DeployError } from "../../model/api/context.ts";
-import { decodeText, decodeUtf8 } from "../../model/api/text.ts";
+import { decodeExactly, decodeText } from "../../model/api/text.ts";
 import { type DeployInput, failedRead, type ReadResult, type SourceCode } from "../../model/deploy_input.ts";
 import { locationOf } from "../../model/objects/location.ts";
 import { type AppFiles, mainHostOf, readAppProject } from "./app_project.ts";
@@ -25,7 +25,7 @@ import { variablesIn } from "./variables.ts";
  */
 export async function readCompose(input: DeployInput, paths: readonly string[]): Promise<ReadResult> {
   const texts = new Map(
-    paths.map((path) => [path, decodeUtf8(path, input.files.get(path)?.bytes ?? new Uint8Array())]),
+    paths.map((path) => [path, decodeExactly(path, input.files.get(path)?.bytes ?? new Uint8Array())]),
   );
   const files = new TreeFiles(input.files, input.origin);
   const envFile = (paths[0] ?? "").replace(/[^/]*$/, ".env");

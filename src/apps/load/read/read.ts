@@ -1,5 +1,5 @@
 import { DeployError } from "../../model/api/context.ts";
-import { decodeUtf8 } from "../../model/api/text.ts";
+import { decodeExactly } from "../../model/api/text.ts";
 import {
   type DeployInput,
   failedRead,
@@ -46,7 +46,7 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
 async function readAllManifests({ files }: DeployInput, paths: readonly string[]): Promise<ReadResult> {
   const objects: ParsedObject[] = [];
   for (const path of paths)
-    objects.push(...(await readManifests(path, decodeUtf8(path, files.get(path)?.bytes ?? new Uint8Array()))));
+    objects.push(...(await readManifests(path, decodeExactly(path, files.get(path)?.bytes ?? new Uint8Array()))));
   if (objects.length === 0) throw new DeployError(`there are no objects in ${paths.join(", ")}`);
   return {
     objects,

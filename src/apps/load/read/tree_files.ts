@@ -1,9 +1,10 @@
 import { posix } from "node:path";
+import { decodeFile } from "../../../lib/user_files/decode.ts";
 import type { ProjectFiles } from "../../compose/project/project.ts";
 import type { LocalDirectories, LocalFile } from "../../compose/service/context.ts";
 import { placeholderFilePattern } from "../../compose/volumes/binds.ts";
 import { DeployError } from "../../model/api/context.ts";
-import { decodeUtf8 } from "../../model/api/text.ts";
+import { decodeExactly } from "../../model/api/text.ts";
 import type { FileTree, TreeFile } from "../../model/deploy_input.ts";
 import type { HostOrigin } from "../../model/settings/definition.ts";
 
@@ -58,9 +59,9 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     const file = this.#tree.get(name);
     if (this.#origin?.texts[path] !== undefined) return this.#origin.texts[path];
     if (file === undefined) return void this.missingTextPaths.add(name);
-    // Only YAML and JSON must be valid UTF-8. The other files are env files, whose comments may use another encoding.
+    // Only YAML and JSON must be valid text. The other files are env files, whose comments may use another encoding.
     // The env file parser validates the values itself.
-    const text = /\.(ya?ml|json)$/.test(name) ? decodeUtf8(name, file.bytes) : new TextDecoder().decode(file.bytes);
+    const text = /\.(ya?ml|json)$/.test(name) ? decodeExactly(name, file.bytes) : decodeFile(file.bytes);
     this.texts.set(name, text);
     return text;
   }
@@ -75,7 +76,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     if (known !== undefined && (known.files === "tooLarge" || !known.isEditable))
       return {
         kind: known.kind,
-        files: known.files === "tooLarge" ? known.files : known.files.map(decodeFile),
+        files: known.files === "tooLarge" ? known.files : known.files.map(toLocalFile),
         ...kept,
       };
     const found =
@@ -123,7 +124,7 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   }
 }
 
-const decodeFile = ({ path, mode, base64 = "" }: { path: string; mode: number; base64?: string | undefined }) => ({
+const toLocalFile = ({ path, mode, base64 = "" }: { path: string; mode: number; base64?: string | undefined }) => ({
   path,
   mode,
   bytes: Buffer.from(base64, "base64"),

@@ -1,21 +1,19 @@
-import { decodeWithBom } from "../../../lib/windows/text.ts";
+import { isUtf8 } from "node:buffer";
+import { decodeFile } from "../../../lib/user_files/decode.ts";
 import { DeployError } from "./context.ts";
 
-/** Decodes UTF-8 without its byte order mark. Throws DeployError for any other encoding. */
-export function decodeUtf8(path: string, bytes: Uint8Array): string {
-  if (bytes.includes(0)) throw new DeployError(`${path} is UTF-16 or binary: save it as UTF-8`);
-  try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch {
-    const lines = new TextDecoder().decode(bytes).split(/\r\n?|\n/);
-    const line = lines.findIndex((text) => text.includes("\uFFFD")) + 1;
-    throw new DeployError(`${path}, line ${line}: the text is not UTF-8. Save the file as UTF-8`);
-  }
+/** Decodes YAML or JSON. Throws DeployError if the text would not be exact, because a value could change unnoticed. */
+export function decodeExactly(path: string, bytes: Uint8Array): string {
+  const text = decodeFile(bytes);
+  if (text.includes("\0")) throw new DeployError(`${path} is UTF-16 or binary: save it as UTF-8`);
+  if (!text.includes("\uFFFD") || isUtf8(bytes)) return text;
+  const line = text.split(/\r\n?|\n/).findIndex((one) => one.includes("\uFFFD")) + 1;
+  throw new DeployError(`${path}, line ${line}: the text is not UTF-8. Save the file as UTF-8`);
 }
 
 /** Decodes a project's file as its own tools do. PowerShell's `pip freeze >` writes UTF-16, for example. */
 export function decodeText(bytes: Uint8Array): string {
-  return decodeWithBom(bytes).replace(/\r\n?/g, "\n");
+  return decodeFile(bytes).replace(/\r\n?/g, "\n");
 }
 
 /**

@@ -8,7 +8,7 @@ import { readManifests } from "../../objects/manifests.ts";
 import { patchEach } from "../../objects/patch_each.ts";
 import { printChange } from "../../output/formats.ts";
 import { absolutePath } from "../../path.ts";
-import { readUserFile } from "../../read_file.ts";
+import { readUserText } from "../../read_file.ts";
 
 const contentTypes = {
   json: "application/json-patch+json",
@@ -71,7 +71,7 @@ async function patchOf(
   const text =
     patchFile === undefined
       ? patch
-      : new TextDecoder().decode(await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, patchFile)));
+      : await readUserText(cli.env.disk, absolutePath(cli.env.workingDirectory, patchFile));
   if (!text) throw new UsageError("must specify --patch or --patch-file containing the contents of the patch");
   const [document] = await parseYamlDocuments(text);
   if (document === undefined || "problem" in document)

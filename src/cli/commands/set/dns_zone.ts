@@ -20,7 +20,7 @@ import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { commaSeparated } from "../../flags.ts";
 import { absolutePath } from "../../path.ts";
-import { readUserFile } from "../../read_file.ts";
+import { readUserText } from "../../read_file.ts";
 
 const details = `
 The zone's domains then get their certificates through the DNS challenge, so they can be wildcards, and the internet
@@ -103,7 +103,7 @@ function parseResolver(text: string): string {
 
 /** Unlike Compose's env files, this substitutes no variables, and its errors never quote a line. */
 async function readCredentials({ env }: Cli, file: string): Promise<Record<string, string>> {
-  const text = new TextDecoder().decode(await readUserFile(env.disk, absolutePath(env.workingDirectory, file)));
+  const text = await readUserText(env.disk, absolutePath(env.workingDirectory, file));
   const entries = text.split("\n").flatMap((line, index): [string, string][] => {
     if (/^\s*(#|$)/.test(line)) return [];
     const [, name, , value] = /^(?:export +)?([A-Z\d_]+)=(["']?)(.*)\2$/.exec(line.trim()) ?? [];

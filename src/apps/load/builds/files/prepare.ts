@@ -1,7 +1,8 @@
 /** Reads a service's Dockerfile and secrets, and lists the files of its contexts. */
 
 import { posix } from "node:path";
-import { decodeWithBom } from "../../../../lib/windows/text.ts";
+import { getBOMEncoding } from "@exodus/bytes/encoding-browser.js";
+import { decodeFile } from "../../../../lib/user_files/decode.ts";
 import { type CopySource, copySources, mayCover } from "../../../builds/context/copy_sources.ts";
 import { rulesForSource } from "../../../builds/context/dockerignore.ts";
 import { isGitWithheld, withoutGit } from "../../../builds/context/git_directory.ts";
@@ -104,13 +105,18 @@ export async function prepareBuild(
   throw new InvalidBuildSetting(`invalid build: ${problems.join("; ")}`);
 }
 
+/** Docker cannot read UTF-16, so such a file would build only with Wherry. */
+function decodeDockerfile(path: string, bytes: Uint8Array): string {
+  if (getBOMEncoding(bytes)?.startsWith("utf-16")) throw invalidContextError(`${path} is UTF-16: save it as UTF-8`);
+  return decodeFile(bytes);
+}
+
 /** Returns the Dockerfile's text, and the contexts that are directories, with the main one first. */
 async function readContexts(files: BuildFiles, build: ServiceBuild["build"]) {
   const dockerfile = await dockerfilePath(files, build);
   const dockerfileIgnoreFiles = build.dockerfile_inline === undefined ? [`${dockerfile}.dockerignore`] : [];
   const main = await contextFiles(files, build.context, dockerfileIgnoreFiles);
-  const text = build.dockerfile_inline ?? (await readRequired(files, dockerfile)).toString();
-  if (/^\uFFFD{2}.?\0/s.test(text)) throw invalidContextError(`${dockerfile} is UTF-16: save it as UTF-8`);
+  const text = build.dockerfile_inline ?? decodeDockerfile(dockerfile, await readRequired(files, dockerfile));
   const sources = copySources(text, build.args);
   const sourcesIn = (name: string | undefined) => sources.filter(({ from }) => from === name);
   const all: LocalContext[] = [
@@ -221,7 +227,7 @@ async function contextFiles(
     throw new InvalidBuildSetting(`the build context "${directory || "."}" is not a directory`);
   const ignorePath = await firstExistingFile(files, [...preferredIgnoreFiles, posix.join(directory, ".dockerignore")]);
   return {
-    dockerignoreText: ignorePath === undefined ? "" : decodeWithBom(await files.readFile(ignorePath)),
+    dockerignoreText: ignorePath === undefined ? "" : decodeFile(await files.readFile(ignorePath)),
     walk: (shouldEnter) => files.walk(directory, shouldEnter),
   };
 }

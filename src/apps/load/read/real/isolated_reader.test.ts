@@ -29,10 +29,12 @@ test("parsing in a child process gives the same result as parsing in-process", a
 }, 120_000);
 
 test("the child process is killed if variables expand beyond the memory limit", async () => {
-  const doubled = Array.from({ length: 26 }, (_, at) => `V${at + 1}=$V${at}$V${at}`);
+  const doubled = Array.from({ length: 21 }, (_, at) => `V${at + 1}=$V${at}$V${at}`);
+  // Each value has 8 MiB, which is within the limit for one.
+  const copies = Array.from({ length: 40 }, (_, at) => `C${at}=${at}$V21`);
   const project = inputWithFiles({
-    ".env": ["V0=xxxx", ...doubled].join("\n"),
-    "compose.yaml": "services: {web: {image: nginx, environment: [A=$V26]}}",
+    ".env": ["V0=xxxx", ...doubled, ...copies].join("\n"),
+    "compose.yaml": "services: {web: {image: nginx, environment: [A=$C39]}}",
   });
   const { problem } = await isolatedReader({ ...readerOptions, maxMemoryBytes: 100 << 20 })(project);
   expect(problem).toStartWith("reading the files takes more than 100 MiB of memory");

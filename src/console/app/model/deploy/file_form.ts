@@ -55,7 +55,7 @@ const pastedManifestName = "manifest.yaml";
 export function fileName({ path, text = "" }: RequestFile): string {
   if (path) return path;
   if (/^services:/m.test(text)) return "compose.yaml";
-  if (/^\uFEFF?FROM\s/im.test(text)) return "Dockerfile";
+  if (/^FROM\s/im.test(text.trimStart())) return "Dockerfile";
   return /^\W*(apiVersion|kind)["']?\s*:/m.test(text) ? pastedManifestName : "compose.yaml";
 }
 
