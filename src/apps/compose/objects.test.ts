@@ -489,3 +489,12 @@ test("a secret file with mode 0600 is mounted as a hostPath if it is on a node, 
     "key is owned by root and readable by all users",
   );
 });
+
+test.each([
+  ["mem_limit: 512", "512 is below Docker's minimum of 6m. A number without a unit means bytes: write 512m"],
+  ["mem_limit: 5m", "5m is below Docker's minimum of 6m. Raise it"],
+  ["deploy: {resources: {limits: {memory: 4096}}}", "4096 is below Docker's minimum"],
+])("a limit that Docker would refuse is an error: %s", async (limit, message) => {
+  expect(await errorOf(`services: {web: {image: nginx, ${limit}}}`)).toContain(message);
+  await convertFile("services: {web: {image: nginx, mem_limit: 6m}}");
+});
