@@ -363,3 +363,11 @@ test("a front end's variable that is only in .env is named", () => {
   const files = built("vite", { "index.html": "", ".env": "VITE_A=1\nVITE_B=2\nKEY=3" });
   expect(textsOf(generate(files, { variables: { VITE_A: "1" } }).notes).join()).toContain("lacks VITE_B. ");
 });
+
+test("NODE_ENV reaches the build, but not the installation of its tools", () => {
+  const { dockerfile } = generate(server({ scripts: { build: "tsc", start: "node dist" } }), {
+    buildArgs: { NODE_ENV: "production" },
+  });
+  expect(dockerfile).toMatch(/npm install.*^ARG NODE_ENV$.*npm run build/ms);
+  expect(dockerfile.split("npm install")[0]).not.toContain("NODE_ENV");
+});

@@ -153,16 +153,18 @@ export function installLines(project: Project, manifest: PackageJson, manager: M
   const run = runWithSecrets(project, "npmrc", "yarnrc");
   const add = manager.name === "npm" ? "npm install --no-save" : `${manager.name} add -D`;
   const names = argumentNames(project, project.read(".npmrc"), project.read(".yarnrc.yml"));
-  const publicNames = [...names, ...Object.keys(project.settings.variables ?? {})].filter(isPublicVariable);
+  // With NODE_ENV=production, the installation would leave out the tools that the build needs.
+  const isForBuild = (name: string) => isPublicVariable(name) || name === "NODE_ENV";
+  const publicNames = Object.keys(project.settings.variables ?? {}).filter(isPublicVariable);
   return [
-    ...argLines(names.filter((name) => !isPublicVariable(name))),
+    ...argLines(names.filter((name) => !isForBuild(name))),
     manager.needsCompiler && "ENV npm_config_nodedir=/usr/local",
     ...(needsCode ? ["COPY . ."] : copyLines(inputs)),
     own.length > 0 && "# The project's own install scripts need its code, so they run later.",
     own.length > 0 && `RUN npm pkg delete --force ${own.map((name) => `scripts.${name}`).join(" ")}`,
     `${run} ${manager.install}${extra ? ` && ${add} ${extra}` : ""} && mkdir -p node_modules`,
     !needsCode && "COPY . .",
-    ...argLines(publicNames),
+    ...argLines([...names.filter(isForBuild), ...publicNames]),
     // Git hooks cannot be installed without a repository.
     ...own.map(
       (name) =>
