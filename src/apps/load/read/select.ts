@@ -187,7 +187,13 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
       );
     return { type: "manifests", paths: manifests, notes };
   }
-  const detectedComposeFiles = skipped.filter((path) => looksLikeComposeInAnyFormat(decodeLeniently(files, path)));
+  const isAtTop = (path: string) => !path.includes("/", prefix.length);
+  const detectedComposeFiles = skipped.filter((path) => {
+    const text = decodeLeniently(files, path);
+    // Other tools have a key such as `include` too, as Jekyll's docs/_config.yml.
+    const isLikely = isAtTop(path) || /compose/i.test(posix.basename(path)) || /\bservices["']?\s*:/.test(text);
+    return isLikely && looksLikeComposeInAnyFormat(text);
+  });
   const location = directory === "" ? "the files" : directory;
   if (requiredType === "manifests" || (requiredType === "compose" && detectedComposeFiles.length === 0))
     throw new DeployError(
@@ -197,7 +203,9 @@ function selectDirectory(files: FileTree, directory: string, requiredType: Input
     return { type: "compose", paths: detectedComposeFiles, notes: [], isGuessed: true };
   if (detectedComposeFiles.length === 0)
     throw new NoFilesError(`there is no Compose file and no manifest in ${location}, and no Dockerfile either`);
-  throw new DeployError(
+  // Examples in subdirectories give way to the source code.
+  const Failure = detectedComposeFiles.some(isAtTop) ? DeployError : NothingToApplyError;
+  throw new Failure(
     `there are several Compose files (${detectedComposeFiles.slice(0, 5).join(", ")}): name the one to deploy${files.has(`${prefix}Dockerfile`) ? ", or the Dockerfile" : ""}`,
   );
 }
