@@ -39,11 +39,21 @@ export const isCrash = ({ reason }: Observed<Event>) => reason === crashReason;
 
 const maxPastLogs = 2;
 
-/** Returns the last log lines of past crashes, newest first. Skips the containers that are already in `reported`. */
+/** Whether the pod had the template of one that exists now. Only a Deployment's pods show that in their names. */
+function isOfPresentVersion(podName: string, { pods }: Observation): boolean {
+  const hashes = pods.flatMap(({ metadata }) => metadata.labels?.["pod-template-hash"] ?? []);
+  return hashes.length === 0 || hashes.some((hash) => podName.includes(`-${hash}-`));
+}
+
+/**
+ * Returns the last log lines of past crashes, newest first. Skips the containers that are already in `reported`, and
+ * those of a version that no longer runs, which would seem to explain the present one's problem.
+ */
 export function pastLogLines(observation: Observation, reported: readonly LastLogLines[]): LastLogLines[] {
   const isRelatedName = relatedNameMatcher(observation);
   return observation.pastEvents
     .filter((event) => isCrash(event) && isRelatedName(event.involvedObject.name ?? ""))
+    .filter((event) => isOfPresentVersion(event.involvedObject.name ?? "", observation))
     .sort((a, b) => lastSeenMs(b) - lastSeenMs(a))
     .flatMap((event): LastLogLines[] => {
       const lines = event.metadata.annotations?.[lastLinesAnnotation] ?? "";
