@@ -1,4 +1,6 @@
 /** Advises the owner of a generated app that has never run. */
+
+import { lastLogLines } from "../../apply/workloads/last_log_lines.ts";
 import type { DeployContext } from "../../model/api/context.ts";
 import type { DeploymentId } from "../../model/record/record.ts";
 import type { Trial } from "../../model/releases/open_trial.ts";
@@ -6,26 +8,33 @@ import { readSettings } from "../../model/settings/saved.ts";
 import type { ConversionSettings } from "../../model/settings/schema.ts";
 import type { RolloutIssue } from "./rules.ts";
 
-/** Returns one more line for the failure: the flag that the log asks for, or else the version that Wherry chose. */
+/** The errors by which Node.js, Python, PHP and Java reject code that was written for another version. */
+const versionError =
+  /SyntaxError|ImportError|ERR_REQUIRE_ESM|ERR_OSSL_EVP_UNSUPPORTED|NODE_MODULE_VERSION|Parse error|requires? (a )?(PHP|Node|Python)\b|UnsupportedClassVersionError|InaccessibleObjectException|module '\w+' has no attribute|No module named '(distutils|imp|cgi|pkg_resources)'/i;
+
+/** Returns one more line for the failure, if the log asks for a flag, or suggests another version of the language. */
 export async function firstStartAdvice(
-  { api }: Pick<DeployContext, "api">,
+  context: DeployContext,
   id: DeploymentId | undefined,
   { fallback }: Pick<Trial, "fallback">,
   { code, object }: RolloutIssue,
-  logLines: readonly string[] = [],
+  logLines?: readonly string[],
 ): Promise<string> {
   if (id === undefined || fallback !== undefined || !/^(web$|release)/.test(object.name)) return "";
   // An error here must not take the place of the deploy's own.
-  const settings = await readSettings(api, id).catch(() => undefined);
+  const settings = await readSettings(context.api, id).catch(() => undefined);
   if (settings?.detected === undefined) return "";
   const hasExited = code === "Crash" || code === "JobFailed";
-  const advice = databaseAdvice(logLines.join("\n"), settings) ?? (hasExited && settings.detected.versionAdvice);
+  const log = (logLines ?? (await lastLogLines(context, object, {}))).join("\n");
+  const advice =
+    databaseAdvice(log, settings) ?? (hasExited && versionError.test(log) && settings.detected.versionAdvice);
   return advice ? `\n${advice}` : "";
 }
 
 export function databaseAdvice(log: string, { variables = {}, databases = {} }: ConversionSettings) {
   const hasServer = Object.keys(databases).some((name) => name !== "redis");
-  if (/\bDATABASE_URL\b/.test(log) && !hasServer && !variables.DATABASE_URL)
+  const needsServer = /\bDATABASE_URL\b|(localhost|127\.0\.0\.1):(5432|3306)\b/i.test(log);
+  if (needsServer && !hasServer && !variables.DATABASE_URL)
     return "DATABASE_URL is not set. Add a database with --with postgres or --with mariadb, or set it with -e";
   const create = "The database lacks a table. Give the command that creates the tables with --release-command";
   if (log.includes("no such table"))

@@ -5,6 +5,7 @@ import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
+import { scheduledForLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { postgresImagesCondition } from "../../../wherry_api/deploy/postgres_image.ts";
 import { dependsOnAnnotation } from "../../compose/service/context.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
@@ -186,4 +187,19 @@ test.each([
   Object.assign(Object(running.object.status), { conditions: [{ type: postgresImagesCondition, message }] });
   const earlier = fallback({ images: [{ workload: "Deployment/app", container: "app", image: old }] });
   expect(describeMigrationRisk(trialOf([service]), earlier, from(), [service, running]) !== undefined).toBe(may);
+});
+
+test.each([
+  ["keeps its command line", ["cleanup"], undefined],
+  ["has another command line", ["migrate"], "the CronJob app has run"],
+  ["is new", undefined, "the CronJob app has run"],
+])("a scheduled command that %s has run with a new image", (_, earlierArgs, expected) => {
+  const schedule = (image: string, args: string[]) => {
+    const spec = { jobTemplate: { spec: { template: { spec: { containers: [{ name: "app", image, args }] } } } } };
+    const labels = { [scheduledForLabel]: "web" };
+    return live(cronJobKind, "app", { spec, status: { lastScheduleTime: after } }, { labels });
+  };
+  const objects = [schedule("app:2", ["cleanup"]), pod({ image: "app:2", phase: "Succeeded" })];
+  const old = earlierArgs === undefined ? [] : [schedule("app:1", earlierArgs).object];
+  expect(describeMigrationRisk(trialOf(objects), fallback(), from(old), objects)).toBe(expected);
 });

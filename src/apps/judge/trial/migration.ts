@@ -60,7 +60,8 @@ export function describeMigrationRisk(
   objects: readonly LiveObject[],
 ): string | undefined {
   const fallbackObjects = versions.old.objects;
-  const steps = trial.workloads.filter((step) => !hasServedBeside(step, trial, versions, objects));
+  const changed = trial.workloads.filter((one) => !keepsScheduledCommand(one, fallbackObjects, objects));
+  const steps = changed.filter((step) => !hasServedBeside(step, trial, versions, objects));
   for (const { kind, namespace, name } of steps) {
     const workload = findByKindAndName(objects, kind, namespace, name);
     const isSinceTrialStart = (time: unknown) => typeof time === "string" && time >= trial.startedAt;
@@ -98,7 +99,7 @@ export function describeMigrationRisk(
         return `${step} with a new command, variable or file`;
     }
   }
-  return describeNewImageWithVolume(trial.workloads, fallback, versions, objects);
+  return describeNewImageWithVolume(changed, fallback, versions, objects);
 }
 
 /**
@@ -125,6 +126,15 @@ function hasServedBeside(
 
 const liveWorkloads = (refs: readonly ObjectRef[], objects: readonly LiveObject[]) =>
   refs.flatMap(({ kind, namespace, name }) => findByKindAndName(objects, kind, namespace, name) ?? []);
+
+/** A service's scheduled command gets each new image with its service, which does not make it a migration. */
+function keepsScheduledCommand(ref: ObjectRef, fallbackObjects: readonly AnyObject[], objects: readonly LiveObject[]) {
+  const before = fallbackObjects.find((one) => one.kind === ref.kind && one.metadata?.name === ref.name);
+  const [live] = liveWorkloads([ref], objects);
+  if (before === undefined || live?.object.metadata?.labels?.[scheduledForLabel] === undefined) return false;
+  const commandLineOf = (one: AnyObject) => containersOf(one).map((it) => [listAt(it, "command"), listAt(it, "args")]);
+  return equalJson(commandLineOf(before), commandLineOf(live.object));
+}
 
 /** Whether a release command has the image name, command and files that it had in the fallback. */
 function repeatsCommand(fallbackObjects: readonly AnyObject[], objects: readonly LiveObject[], job: LiveObject) {

@@ -293,8 +293,8 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
 function counts(failure: Failure, object: ObjectRef, { crashes }: Observation, appliedAtMs: number): boolean {
   if (crashes?.failing && includesRef([crashes.failing], object)) return true;
   const { type, crashedAtMs = Number.POSITIVE_INFINITY } = failure;
-  const databases = crashes?.databases?.filter(({ ref }) => !includesRef([ref], object));
-  if (type === "exited" && databases?.some(({ untilMs }) => crashedAtMs <= untilMs)) return false;
+  const starters = crashes?.starters?.filter(({ excuses }) => includesRef(excuses, object));
+  if (type === "exited" && starters?.some(({ untilMs }) => crashedAtMs <= untilMs)) return false;
   // The pause before a restart can outlast the grace period, although the cause of the crash has gone.
   const isExcused = includesRef(crashes?.excused, object);
   return hasFailed({ ...failure, atMs: (isExcused && failure.crashedAtMs) || failure.atMs }, appliedAtMs);

@@ -43,8 +43,14 @@ export interface CrashVerdict {
   readonly failing?: ObjectRef | undefined;
   /** Those whose last run started before another service listened, as it does now. They deserve another run. */
   readonly excused: readonly ObjectRef[];
-  /** The databases that were seen to start, and until when they may be the reason for another service's crash. */
-  readonly databases?: readonly { readonly ref: ObjectRef; readonly untilMs: number }[];
+  readonly starters?: readonly Starter[];
+}
+
+/** A service that was seen to start, and whose start may be the reason for another's crash. */
+interface Starter {
+  /** Those whose crashes it excuses. */
+  readonly excuses: readonly ObjectRef[];
+  readonly untilMs: number;
 }
 
 type Context = Pick<DeployContext, "api" | "clock">;
@@ -57,7 +63,7 @@ export class CrashCount {
   /** By `runOf`. It is 0 for a pod without a port. */
   readonly #listensSinceMs = new Map<string, number>();
   /** By `keyOf`. */
-  readonly #databases = new Map<string, { ref: ObjectRef; untilMs: number; isStarting: boolean }>();
+  readonly #starters = new Map<string, Starter & { readonly isStarting: boolean }>();
 
   /** `workloads` are the app's, and `judged` those whose crashes count. `before` shows what listened already. */
   async observe(context: Context, workloads: readonly LiveWorkload[], judged: readonly ObjectRef[], before?: Before) {
@@ -67,11 +73,14 @@ export class CrashCount {
       (one) => (own.some((other) => other !== one) || isDatabase(one)) && mayListen(one, nowMs),
     );
     await this.#findListeners(context, awaited, before);
-    for (const database of awaited.filter(isDatabase)) {
-      const { ref } = database;
-      const isStarting = this.#listeningTimesOf(database).includes(undefined) && !readinessOf(database, nowMs).failure;
-      if (isStarting || this.#databases.get(keyOf(ref))?.isStarting)
-        this.#databases.set(keyOf(ref), { ref, untilMs: nowMs + exitDelayMs, isStarting });
+    const starters = awaited.filter((one) => isDatabase(one) || (own.includes(one) && shouldListen(one, before)));
+    for (const starter of starters) {
+      const key = keyOf(starter.ref);
+      const isStarting = this.#listeningTimesOf(starter).includes(undefined) && !readinessOf(starter, nowMs).failure;
+      if (!isStarting && !this.#starters.get(key)?.isStarting) continue;
+      // A worker has the ports of its web server's image, and never listens.
+      const others = workloads.filter((one) => one !== starter && (isDatabase(starter) || !sharesImage(one, starter)));
+      this.#starters.set(key, { excuses: others.map(({ ref }) => ref), untilMs: nowMs + exitDelayMs, isStarting });
     }
     for (const workload of own) {
       const times = awaited.filter((one) => one !== workload).flatMap((one) => this.#listeningTimesOf(one));
@@ -106,7 +115,7 @@ export class CrashCount {
     return {
       failing: failsEarly(crashes, isOnlyVersion) ? last?.ref : undefined,
       excused: excused.map(({ ref }) => ref),
-      databases: [...this.#databases.values()],
+      starters: [...this.#starters.values()],
     };
   }
 
@@ -137,6 +146,16 @@ export class CrashCount {
 
 const isDatabase = ({ object, currentPods }: LiveWorkload) =>
   containersOf(object).some((container) => describeLive(object, container, currentPods).isServer);
+
+/** True if the deploy has added the service, or if its previous version listened. */
+function shouldListen({ ref, object }: LiveWorkload, before: Before): boolean {
+  if (before === undefined) return false;
+  const isAdded = (timeMs(object.metadata?.creationTimestamp) ?? 0) >= (timeMs(before.startedAt) ?? 0);
+  return isAdded || (before.baseline !== undefined && hasListened(before.baseline, ref));
+}
+
+const sharesImage = (a: LiveWorkload, b: LiveWorkload) =>
+  containersOf(a.object).some(({ image }) => containersOf(b.object).some((one) => one.image === image));
 
 const mayListen = (workload: LiveWorkload, nowMs: number) =>
   workload.ref.kind !== "Job" && !/^(idle|completed)$/.test(readinessOf(workload, nowMs).stage);

@@ -107,6 +107,23 @@ scenario("crashes do not fail a release while its database has yet to listen", a
   expect(await deploy(shop, services, " --wait")).toMatchObject({ code: 0 });
 });
 
+scenario(
+  "a service that the deploy has added excuses crashes until it listens, unless it has the same image",
+  async (shop, cluster) => {
+    cluster.node.docker.addRegistryImage("search:8");
+    const slow = { expose: [9200], command: "--sim sleep 75000 listen 0.0.0.0:9200 200" };
+    const waiting = () => web(`sim crash-until ${cluster.nowMs() + 75_000} ${serves}`);
+    await deploy(shop, [web(`sim ${serves}`)], " --wait");
+    const search = service("search", { ...slow, image: "search:8" });
+    expect(await deploy(shop, [waiting(), search], " --wait")).toMatchObject({ code: 0 });
+
+    const worker = service("worker", { ...slow, command: "sim sleep 9000000" });
+    const { stderr, seconds } = await deploy(shop, [web(crash), search, worker]);
+    expect(stderr).toContain("Rolled back");
+    expect(seconds).toBeLessThan(100);
+  },
+);
+
 for (const isOfSource of [false, true])
   scenario(`the named command discards an unfinished setup (Git: ${isOfSource})`, async (shop, cluster) => {
     cluster.node.docker.addRegistryImage("postgres:17");

@@ -148,8 +148,10 @@ scenario("a build error that no version would fix does not name the version", as
   }
 });
 
-scenario("only a first start that fails names the version that Wherry chose", async (shop, cluster) => {
-  const crashing = { ...files, Procfile: "web: sim print oops exit 1\n" };
+scenario("only a first start that fails as on another version names the version", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, { ...files, Procfile: "web: sim print oops exit 1\n" });
+  expect((await shop.run("deploy")).stderr).toMatch(/^(?!.*Wherry chose).*has failed/s);
+  const crashing = { ...files, Procfile: "web: sim print SyntaxError exit 1\n" };
   await cluster.writeProjectFiles(projectDir, crashing);
   expect((await shop.run("deploy")).stderr).toContain(advice);
   await shop.run(`source add ${await cluster.push("site", crashing)} --name site`);
