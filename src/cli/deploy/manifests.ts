@@ -17,7 +17,7 @@ import { UsageError } from "../errors.ts";
 import type { DetectedFiles } from "./detect.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
-import { trialOnServer } from "./trial.ts";
+import { trialOnServer } from "../compose/trial.ts";
 
 /** Returns undefined after a dry run. */
 export async function deployManifests(

@@ -39,7 +39,7 @@ import { printable } from "../output/table.ts";
 import { isAboutMounts, type KeptMounts } from "./kept_mounts.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
-import { trialOnServer } from "./trial.ts";
+import { trialOnServer } from "../compose/trial.ts";
 
 /** Returns undefined after a dry run. */
 export async function deployProject(

@@ -39,7 +39,7 @@ import { callSourceApi, waitAndReportSync } from "../sources/source_api.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import { changeNotes, type DeployRequest } from "./settings.ts";
-import { trialOnServer } from "./trial.ts";
+import { trialOnServer } from "../compose/trial.ts";
 
 /**
  * Decides what `wherry deploy --name APP` without a directory refers to. Returns the app if its

@@ -10,10 +10,10 @@ import { nameSuffix } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
-import { composeContext } from "../compose/deployment.ts";
+import { composeContext } from "./deployment.ts";
 import { showNotices } from "../output/events.ts";
 import { printableLines } from "../output/printable_lines.ts";
-import type { DeployRequest } from "./settings.ts";
+import type { DeployRequest } from "../deploy/settings.ts";
 
 export function trialOnServer(
   cli: Cli,
