@@ -110,7 +110,7 @@ export async function downloadFiles(
   const withDatabase = sets.filter(({ files }) => files?.some(({ kind }) => kind === "database"));
   if (withDatabase.some(({ state }) => state === "running"))
     await cli.warn(
-      "note: a running container's database may have changed during the copy. For an exact one, stop the app first",
+      "note: a running container's database may have changed during the copy. For a consistent copy, stop the app first",
     );
   if (withDatabase.length > 1)
     await cli.warn("note: several containers have a database. After a restart, the newest one may be empty");

@@ -100,7 +100,7 @@ export function define(cli: Cli) {
       };
       if (name !== undefined) await requireRoleDeploy(cli, { name });
       if (flags.pull && flags.dryRun)
-        await showNotices(cli, noteOf`NoPullInDryRun: a dry run asks no registry, so it shows no newer images`);
+        await showNotices(cli, noteOf`NoPullInDryRun: a dry run does not check for newer images`);
       if (flags.printDockerfile && (template ?? image ?? flags.savedFiles ?? flags.printCompose) !== undefined)
         throw new UsageError(
           "--print-dockerfile cannot be combined with --template, --image, --saved-files or --print-compose",
