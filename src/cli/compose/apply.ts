@@ -1,7 +1,6 @@
 /** `wherry apply -f` for a Compose file: deploys as `compose up` does, but with kubectl's flags and output. */
 
-import { type Preview, preview } from "../../apps/check/preview.ts";
-import { deployApp } from "../../apps/deploy/deploy_app.ts";
+import { preview } from "../../apps/check/preview.ts";
 import type { DeployEvent } from "../../apps/model/api/context.ts";
 import type { ApplyObjectResult } from "../../apps/model/api/objects.ts";
 import { keyOf, type Manifest, refOf } from "../../apps/model/objects/manifest.ts";
@@ -14,11 +13,11 @@ import { markDeployedBuilds, recordBuilds } from "./builds/history.ts";
 import { buildWithLocalDocker } from "./builds/local_docker.ts";
 import { withBaseBuilds } from "./builds/selection.ts";
 import { selectProjectFiles } from "./builds/untracked_files.ts";
+import { bundleWithDebugRules } from "./debug_rules.ts";
 import { type ComposeDeployment, checkDataNotInUseOnHost, manifestFilter, reloadServices } from "./deployment.ts";
-import { noteFirewallGaps } from "./firewall_notes.ts";
 import { isInFork, movedTagError } from "./fork_images.ts";
-import { checkPreview, reportAllowedHazards, unconfirmedHazards, withAllowFlagHints } from "./hazards.ts";
-import { releasePortReservations } from "./port_reservations.ts";
+import { checkPreview, unconfirmedHazards, withAllowFlagHints } from "./hazards.ts";
+import { runDeploy } from "./run_deploy.ts";
 import { readNamespace } from "./target.ts";
 
 export interface ProjectApplyOptions {
@@ -44,11 +43,12 @@ export async function applyProject(
   const { allow, isDryRun, plainManifests } = options;
   // With --build, the local Docker builds the images. Plan again, ignoring any images that the cluster built earlier.
   const deployment = options.shouldBuild ? await reloadServices(cli, planned, {}) : planned;
-  const { target, converted, bundle } = deployment;
+  const { target, converted } = deployment;
   const context = await deployContext(cli);
   const isSelected = manifestFilter(deployment);
   await checkNamespace(cli, target.namespace, plainManifests);
   await checkDataNotInUseOnHost(cli, deployment);
+  const bundle = await bundleWithDebugRules(cli, deployment, allow);
   const check = async () => {
     const result = await preview(context, bundle, { only: isSelected, allow });
     // The non-Compose files have not been applied yet, and may fix problems that this preview reports. So if there are
@@ -81,16 +81,15 @@ export async function applyProject(
     const builds = withBaseBuilds(converted.builds, deployment.services);
     builtImages = await buildWithLocalDocker(cli, builds, await selectProjectFiles(cli, deployment, builds, allow));
     await recordBuilds(context.api, target, converted.builds, {});
-    return { bundle };
+    // The user may have answered which of the files that Git does not track are in the image.
+    return { bundle: await bundleWithDebugRules(cli, deployment, allow) };
   };
-  const onPreviewed = async (result: Preview) => {
+  const noteUnbuiltImages = async () => {
     for (const { service, image } of options.shouldBuild ? [] : converted.builds)
       if (deployment.images[service] === undefined)
         await cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
-    await releasePortReservations(cli, bundle.manifests.filter(isSelected));
-    await noteFirewallGaps(cli, bundle.manifests, result);
   };
   const appliedByKey = new Map<string, ApplyObjectResult>();
   const write = async (manifest: Manifest) => {
@@ -105,27 +104,21 @@ export async function applyProject(
     const applied = appliedByKey.get(keyOf(event.object));
     return applied && event.action !== "deleted" ? options.show({ ...applied, operation: event.action }) : undefined;
   };
-  const result = await withAllowFlagHints(
-    deployApp(
-      { ...context, report },
-      {
-        bundle,
-        build: options.shouldBuild ? build : undefined,
-        options: {
-          waitsForOldPodsToStop: true,
-          refreshesServices: true,
-          onChecked: (result) => reportAllowedHazards(cli, result, allow),
-          only: isSelected,
-          allow,
-          onPreviewed,
-          write,
-          mustRecreate: ({ object }) => imageNamesOf(object).some((image) => builtImages.get(image)?.hasImageChanged),
-          release: { via: "cli" },
-        },
-      },
-    ),
-    /* hazardExitCode */ 2,
-  );
+  const hasNewImage = ({ object }: Manifest) =>
+    imageNamesOf(object).some((image) => builtImages.get(image)?.hasImageChanged);
+  const deploy = {
+    bundle,
+    build: options.shouldBuild ? build : undefined,
+    options: {
+      allow,
+      only: isSelected,
+      refreshesServices: true,
+      mustRecreate: hasNewImage,
+      onPreviewed: noteUnbuiltImages,
+      write,
+    },
+  };
+  const result = await withAllowFlagHints(runDeploy(cli, { ...context, report }, deploy), /* hazardExitCode */ 2);
   if (converted.builds.length > 0) await markDeployedBuilds(context.api, target);
   const orphans = result.preview.changes.filter(({ action }) => action === "orphan");
   const names = orphans.map(({ object: { apiVersion, kind, name } }) =>

@@ -11,8 +11,7 @@ import { projectOfNamespace } from "../../apps/compose/project/namespace.ts";
 import type { Project } from "../../apps/compose/project/project.ts";
 import { withRunningGuests } from "../../apps/compose/project/selection.ts";
 import type { BuiltImages } from "../../apps/compose/service/context.ts";
-import { type DeployResult, deployApp } from "../../apps/deploy/deploy_app.ts";
-import type { App } from "../../apps/deploy/steps/app.ts";
+import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
 import { loadApp } from "../../apps/load/load_app.ts";
 import { type ConvertedApp, convertApp, readResultOf } from "../../apps/load/read/convert.ts";
 import { withRelativePaths } from "../../apps/load/read/tree_files.ts";
@@ -35,10 +34,10 @@ import { buildsOf } from "./builds/selection.ts";
 import { bundleWithDebugRules } from "./debug_rules.ts";
 import { checkNotWrittenByDocker } from "./docker_project.ts";
 import { localDirectories, projectFiles, withDeployedModes } from "./files.ts";
-import { noteFirewallGaps } from "./firewall_notes.ts";
-import { checkPreview, reportAllowedHazards, withAllowFlagHints } from "./hazards.ts";
+import { checkPreview, withAllowFlagHints } from "./hazards.ts";
 import { checkNoImportInProgress } from "./import_record.ts";
-import { releasePortReservations } from "./port_reservations.ts";
+import { composeContext } from "./progress.ts";
+import { type CommandDeploy, runDeploy } from "./run_deploy.ts";
 import { DefinitionCollector } from "./stored_definition.ts";
 import { projectExists, readNamespace, type TargetWithFiles } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
@@ -219,8 +218,6 @@ export async function ensureNamespace(cli: Cli, { target, bundle }: ComposeDeplo
   await api.json({ method: "POST", path: resourcePath(namespaceKind, undefined), body: manifest.object });
 }
 
-const actionLabels = { created: "Created", configured: "Updated", unchanged: "Unchanged", deleted: "Removed" };
-
 export interface DeployOptions
   extends Pick<
       ApplyBundleOptions,
@@ -231,9 +228,8 @@ export interface DeployOptions
       | "settingsChange"
       | "mustRecreate"
       | "onPreviewed"
-      | "readyTimeoutMs"
     >,
-    Pick<App, "review" | "attach" | "trial" | "policy" | "images"> {
+    Pick<CommandDeploy, "review" | "attach" | "flags"> {
   /** Pulls and builds images, and returns the deployment with them. */
   readonly build?: (() => Promise<ComposeDeployment>) | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -241,32 +237,11 @@ export interface DeployOptions
   readonly isQuiet?: boolean | undefined;
 }
 
-/**
- * Returns a deploy context that reports progress like Compose: on stderr, and only for services, volumes and routes.
- */
-export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = new Set()): Promise<DeployContext> {
-  const context = await deployContext(cli);
-  const report: DeployContext["report"] = (event) => {
-    if (event.type !== "object" || cli.events) return context.report(event);
-    const { object, action } = event;
-    const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
-    if (isComposeWorkloadKind(object))
-      return cli.warn(
-        ` Service ${object.name} ${isRecreated ? "Recreated" : event.isRerun ? "Started" : actionLabels[action]}`,
-      );
-    const noun = { PersistentVolumeClaim: "Volume", Ingress: "Route" }[object.kind];
-    return noun === undefined || action === "unchanged"
-      ? undefined
-      : cli.warn(` ${noun} ${object.name} ${actionLabels[action]}`);
-  };
-  return { ...context, report };
-}
-
 /** Deploys the services. If one does not start, prints the reason and returns a result with `isOk: false`. */
 export async function deployServices(
   cli: Cli,
   planned: ComposeDeployment,
-  { build, review, attach, trial, policy, images, signal, isQuiet, ...options }: DeployOptions = {},
+  { build, review, attach, flags, signal, isQuiet, ...options }: DeployOptions = {},
 ): Promise<DeployResult> {
   const { target } = planned;
   await checkNamespaceIsFree(cli, target);
@@ -284,13 +259,10 @@ export async function deployServices(
     if (isForced) recreated.add(manifest.name);
     return isForced;
   };
-  const onChecked = async (result: Preview) => (isQuiet ? undefined : reportAllowedHazards(cli, result, options.allow));
   const onPreviewed = async (result: Preview) => {
     await options.onPreviewed?.(result);
     for (const { object, fields } of result.changes)
       if (fields.length === 1 && fields[0]?.path.endsWith(exactImagesAnnotation)) recreated.add(object.name);
-    await releasePortReservations(cli, deployment.bundle.manifests.filter(only));
-    await noteFirewallGaps(cli, deployment.bundle.manifests, result);
   };
   // A quiet deploy prints no notes, so it must not record them as shown.
   const bundleOf = async (loaded: ComposeDeployment) => {
@@ -302,30 +274,17 @@ export async function deployServices(
     isSelected = manifestFilter(deployment);
     return { bundle: await bundleOf(deployment), buildLog: deployment.buildLog };
   };
-  const release = { via: "cli", buildLog: planned.buildLog } as const;
-  const result = await withAllowFlagHints(
-    deployApp(
-      { ...context, report, signal },
-      {
-        bundle: await bundleOf(planned),
-        review,
-        build: build && buildImages,
-        attach,
-        trial,
-        policy,
-        images,
-        options: {
-          ...options,
-          waitsForOldPodsToStop: trial === undefined,
-          only,
-          mustRecreate,
-          onPreviewed,
-          onChecked,
-          release,
-        },
-      },
-    ),
-  );
+  const deploy = {
+    bundle: await bundleOf(planned),
+    options: { ...options, only, mustRecreate, onPreviewed },
+    review,
+    build: build && buildImages,
+    attach,
+    flags,
+    origin: { buildLog: planned.buildLog },
+    isQuiet,
+  };
+  const result = await withAllowFlagHints(runDeploy(cli, { ...context, report, signal }, deploy));
   if (deployment.converted.builds.length > 0) await markDeployedBuilds(context.api, target);
   return result;
 }

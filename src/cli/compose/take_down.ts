@@ -21,9 +21,10 @@ import { ExitError } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
 import { rememberCurrentImages } from "./builds/history.ts";
 import { type Container, findServices, listOneOffContainers } from "./containers.ts";
-import { composeContext, convertProject } from "./deployment.ts";
+import { convertProject } from "./deployment.ts";
 import { checkPreview, withAllowFlagHints } from "./hazards.ts";
 import { reportStep } from "./lifecycle.ts";
+import { composeContext } from "./progress.ts";
 import type { TargetProject } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 

@@ -10,15 +10,17 @@ import { nameSuffix } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
-import { composeContext } from "./deployment.ts";
 import { showNotices } from "../output/events.ts";
 import { printableLines } from "../output/printable_lines.ts";
-import type { DeployRequest } from "../deploy/settings.ts";
+import { composeContext } from "./progress.ts";
 
-export function trialOnServer(
-  cli: Cli,
-  flags: Pick<DeployRequest, "timeoutMs" | "rollsBack" | "waitsForVerdict">,
-): App["trial"] {
+export interface TrialFlags {
+  readonly timeoutMs?: number | undefined;
+  readonly rollsBack?: boolean | undefined;
+  readonly waitsForVerdict?: true | undefined;
+}
+
+export function trialOnServer(cli: Cli, flags: TrialFlags): App["trial"] {
   const { timeoutMs = defaultTrialTimeoutMs, rollsBack = true, waitsForVerdict } = flags;
   const follow = followTrial(cli);
   return { timeoutMs, rollsBack, follow: (request, signal) => follow({ ...request, waitsForVerdict }, signal) };

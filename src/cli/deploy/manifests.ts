@@ -1,7 +1,5 @@
 /** Applies a named set of manifests for `wherry deploy`. Unlike `wherry apply`, this records a release. */
 
-import { type Preview, preview, withEdits } from "../../apps/check/preview.ts";
-import { deployApp } from "../../apps/deploy/deploy_app.ts";
 import { noPullForManifests } from "../../apps/deploy/protocol/protocol.ts";
 import { loadApp } from "../../apps/load/load_app.ts";
 import { readInThisProcess } from "../../apps/load/resolve_bundle.ts";
@@ -12,12 +10,11 @@ import { isSet, settingNames } from "../../apps/model/settings/schema.ts";
 import { settingTable } from "../../apps/model/settings/table.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../client/deploy_context.ts";
-import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
+import { runDeploy } from "../compose/run_deploy.ts";
 import { UsageError } from "../errors.ts";
 import type { DetectedFiles } from "./detect.ts";
-import { type DeployedApp, printChanges } from "./report.ts";
+import { type DeployedApp, printDryRun } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
-import { trialOnServer } from "../compose/trial.ts";
 
 /** Returns undefined after a dry run. */
 export async function deployManifests(
@@ -25,7 +22,7 @@ export async function deployManifests(
   request: DeployRequest,
   { tree, paths, notes, alternative }: DetectedFiles,
 ): Promise<DeployedApp | undefined> {
-  const { name, allow, prunes, policy } = request;
+  const { name, allow, prunes } = request;
   if (request.pull) throw new UsageError(noPullForManifests);
   const setting = settingNames.find((one) => isSet(request.change[one]));
   if (setting !== undefined)
@@ -55,13 +52,6 @@ export async function deployManifests(
   const context = { ...(await deployContext(cli)), manager: fieldManagerForUser(await currentUser(api), "deploy") };
   const options = { allow, prunes, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying ${name} from ${paths.length === 1 ? paths[0] : `${paths.length} manifest files`}`);
-  if (request.isDryRun) {
-    const result = await preview(context, bundle, options);
-    checkPreview(result, allow);
-    await printChanges(cli, await withEdits(context.api, bundle, result));
-    return undefined;
-  }
-  const onPreviewed = (result: Preview) => reportAllowedHazards(cli, result, allow);
-  const app = { bundle, policy, options: { ...options, onPreviewed, release: { via: "cli" } } } as const;
-  return { name, result: await deployApp(context, { ...app, trial: trialOnServer(cli, request) }) };
+  if (request.isDryRun) return printDryRun(cli, context, bundle, options);
+  return { name, result: await runDeploy(cli, context, { bundle, options, flags: request }) };
 }

@@ -39,7 +39,6 @@ import { printable } from "../output/table.ts";
 import { isAboutMounts, type KeptMounts } from "./kept_mounts.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
-import { trialOnServer } from "../compose/trial.ts";
 
 /** Returns undefined after a dry run. */
 export async function deployProject(
@@ -103,10 +102,7 @@ export async function deployProject(
     ...options,
     review,
     build,
-    trial: trialOnServer(cli, request),
-    readyTimeoutMs: request.timeoutMs,
-    policy: request.policy,
-    images: { pulls: request.pull },
+    flags: request,
     onPreviewed: () => recordBuilds(api, target, builds, images),
   }).catch(async (error: unknown) => {
     const { settings } = target.definition;

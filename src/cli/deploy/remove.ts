@@ -11,8 +11,8 @@ import { projectOf, type Selection } from "../apps/selection.ts";
 import type { Cli } from "../cli.ts";
 import { rememberCurrentImages } from "../compose/builds/history.ts";
 import { listOneOffContainers } from "../compose/containers.ts";
-import { composeContext } from "../compose/deployment.ts";
 import { allowFlags } from "../compose/hazards.ts";
+import { composeContext } from "../compose/progress.ts";
 import {
   checkRemoval,
   deletedObjectsOf,

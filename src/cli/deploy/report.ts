@@ -1,9 +1,11 @@
 /** Prints the outcome of `wherry deploy`. */
 
-import type { Preview } from "../../apps/check/preview.ts";
+import { previewWithImages } from "../../apps/apply/images/resolve.ts";
+import { type Preview, type PreviewOptions, withEdits } from "../../apps/check/preview.ts";
 import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
 import { continuationText, failureDetails } from "../../apps/judge/trial/conclusion.ts";
-import { deploymentIdOf } from "../../apps/model/bundle.ts";
+import type { DeployContext } from "../../apps/model/api/context.ts";
+import { type Bundle, deploymentIdOf } from "../../apps/model/bundle.ts";
 import { keyOf, refOf } from "../../apps/model/objects/manifest.ts";
 import { isComposeWorkloadKind } from "../../apps/model/objects/workloads.ts";
 import { readReleases } from "../../apps/model/releases/ledger.ts";
@@ -13,6 +15,7 @@ import { SecretMasker } from "../../lib/secret_masker.ts";
 import { legacyTextForOwner } from "../../wherry_api/deploy/legacy_text.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
+import { checkPreview } from "../compose/hazards.ts";
 import { ExitError, withFailure } from "../errors.ts";
 import { trustInternalCaHint } from "../objects/expose_host.ts";
 import { showNotices, warningOf } from "../output/events.ts";
@@ -49,6 +52,18 @@ export async function printChanges(cli: Cli, preview: Preview, { showsFields = f
     await (cli.events?.emit({ type: "change", action, kind, name, namespace, dryRun: true }) ??
       cli.print(printableLines(`${kind} ${name}: ${action}${paths.join("")}`)));
   }
+}
+
+/** Prints what a deploy of `bundle` would change. Throws if the deploy would be refused. */
+export async function printDryRun(
+  cli: Cli,
+  context: DeployContext,
+  bundle: Bundle,
+  options: PreviewOptions,
+): Promise<undefined> {
+  const preview = await previewWithImages(context, bundle, options);
+  checkPreview(preview, options.allow);
+  await printChanges(cli, await withEdits(context.api, bundle, preview));
 }
 
 function changesInternalDomain({ bundle, preview }: DeployResult): boolean {

@@ -1,10 +1,7 @@
 /** Deploys an app's saved files with changed settings, for a `wherry deploy` outside the app's directory. */
 
-import { previewWithImages } from "../../apps/apply/images/resolve.ts";
-import { type Preview, withEdits } from "../../apps/check/preview.ts";
 import { normalisedProjectName } from "../../apps/compose/project/namespace.ts";
 import { composeFileNames } from "../../apps/compose/syntax/file_names.ts";
-import { deployApp } from "../../apps/deploy/deploy_app.ts";
 import { changePolicy } from "../../apps/deploy/policy/policy.ts";
 import type { DeployRequest as FilesRequest } from "../../apps/deploy/protocol/protocol.ts";
 import { loadRequest, savedRequestOf } from "../../apps/deploy/route/load_request.ts";
@@ -26,8 +23,8 @@ import { isCiJob } from "../access/own_role.ts";
 import { toNamespaceText } from "../apps/find_app.ts";
 import { showBuilds } from "../builds/show_build.ts";
 import type { Cli } from "../cli.ts";
-import { composeContext } from "../compose/deployment.ts";
-import { checkPreview, reportAllowedHazards } from "../compose/hazards.ts";
+import { composeContext } from "../compose/progress.ts";
+import { runDeploy } from "../compose/run_deploy.ts";
 import { findTarget, type TargetProject } from "../compose/target.ts";
 import { UsageError, withFailure } from "../errors.ts";
 import { showNotices, warningOf } from "../output/events.ts";
@@ -37,9 +34,8 @@ import { acceptsHazards, canAskAboutHazards } from "../settings/hazard_prompt.ts
 import { hasPolicyFlags } from "../settings/setting_flags.ts";
 import { callSourceApi, waitAndReportSync } from "../sources/source_api.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
-import { type DeployedApp, printChanges } from "./report.ts";
+import { type DeployedApp, printDryRun } from "./report.ts";
 import { changeNotes, type DeployRequest } from "./settings.ts";
-import { trialOnServer } from "../compose/trial.ts";
 
 /**
  * Decides what `wherry deploy --name APP` without a directory refers to. Returns the app if its
@@ -186,12 +182,7 @@ export async function deployFiles(
   const { bundle, buildPlan } = loaded;
   cli.events?.setResult({ app: files.name, namespace: bundle.namespace });
   const options = { ...loaded.options, howToPrune: "add --remove-orphans", settingsChange: flags.change };
-  if (flags.isDryRun) {
-    const result = await previewWithImages(context, bundle, options);
-    checkPreview(result, allow);
-    await printChanges(cli, await withEdits(context.api, bundle, result));
-    return undefined;
-  }
+  if (flags.isDryRun) return printDryRun(cli, context, bundle, options);
   const build =
     buildPlan &&
     (async () => {
@@ -200,19 +191,13 @@ export async function deployFiles(
       );
       return { bundle: await loaded.bundleWith(images), buildLog: log };
     });
-  const onChecked = (result: Preview) => reportAllowedHazards(cli, result, allow);
-  const result = await deployApp(context, {
+  const result = await runDeploy(cli, context, {
     bundle,
-    options: {
-      ...options,
-      onChecked,
-      readyTimeoutMs: flags.timeoutMs,
-      release: { via: "cli", commit: origin?.commit, isVariableChange: flags.isVariableChange },
-    },
+    options,
     build: buildPlan?.servicesToBuild.length || loaded.hasAnswers ? build : undefined,
-    policy: flags.policy,
-    images: { pulls: flags.pull, named: origin?.image },
-    trial: trialOnServer(cli, flags),
+    flags,
+    origin: { commit: origin?.commit },
+    namedImage: origin?.image,
   });
   return { name: files.name ?? "", result, variables: files.variables };
 }

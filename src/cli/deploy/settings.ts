@@ -1,6 +1,5 @@
 /** Merges the flags of `wherry deploy` with the settings saved by earlier deploys. Does no I/O. */
 
-import type { PolicyChange } from "../../apps/deploy/protocol/protocol.ts";
 import { hasEntry } from "../../apps/model/settings/entry_keys.ts";
 import type { ConversionSettings, SavedSettings } from "../../apps/model/settings/schema.ts";
 import {
@@ -15,9 +14,10 @@ import { withNamedWeb } from "../../apps/model/settings/update_order.ts";
 import { quoted } from "../../health/diagnosis/command_text.ts";
 import { isRecord } from "../../lib/record.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
+import type { ReleaseFlags } from "../compose/run_deploy.ts";
 import type { Notice } from "../output/events.ts";
 
-export interface DeployRequest {
+export interface DeployRequest extends ReleaseFlags {
   /** An absolute path. */
   readonly directory: string;
   readonly name?: string | undefined;
@@ -27,22 +27,14 @@ export interface DeployRequest {
   readonly hasEnvFile: boolean;
   /** The absolute paths of --env-file, which a build must not get unasked. */
   readonly envFiles?: readonly string[] | undefined;
-  /** True for `wherry env`. */
-  readonly isVariableChange?: boolean | undefined;
   /** True to start from the running release's settings, even if a failed deploy has left others. */
   readonly dropsFailedFlags?: boolean | undefined;
   /** True to run every build step again (--no-cache). */
   readonly noCache?: boolean | undefined;
-  /** True to ask the registries for newer images (--pull). */
-  readonly pull?: boolean | undefined;
   /** The IDs of the risky changes that the user accepted with --allow. */
   readonly allow?: readonly string[] | undefined;
   /** True to delete objects that are no longer in the files (--remove-orphans). */
   readonly prunes?: boolean | undefined;
-  readonly timeoutMs?: number | undefined;
-  readonly rollsBack?: boolean | undefined;
-  readonly waitsForVerdict?: true | undefined;
-  readonly policy?: PolicyChange | undefined;
   /** True to print the whole log of each build. */
   readonly isVerbose?: boolean | undefined;
   readonly isDryRun?: boolean | undefined;

@@ -16,13 +16,13 @@ import {
   type ComposeDeployment,
   checkDataNotInUseOnHost,
   checkDeployment,
-  composeContext,
   deployServices,
   loadServices,
 } from "../../compose/deployment.ts";
 import { warnOfDockerProject } from "../../compose/docker_project.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { dockerHostsIfAllReachable } from "../../compose/node_images.ts";
+import { composeContext } from "../../compose/progress.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads } from "../../compose/readiness.ts";
 import { checkCanStopOrStart, stopOrStartServices } from "../../compose/stop_start.ts";

@@ -80,7 +80,7 @@ scenario("a web server on the project's directory is asked about once", async (s
   const command = "sim listen 0.0.0.0:80 200 print httpd";
   const web = service("web", { command, ports: ["8080:80"], volumes: [".:/www:ro"] });
   await cluster.writeProjectFiles(projectDir, { ...composeFile(web), ".env": "TOKEN=made-up" });
-  for (const line of ["deploy", "compose up -d"])
+  for (const line of ["deploy", "compose up -d", "apply -f compose.yaml"])
     expect((await shop.run(line)).stderr).toContain("--allow restriction:secrets:web");
   await shop.mustRun("deploy --allow restriction:secrets:web");
   await shop.mustRun("deploy");
