@@ -1,4 +1,7 @@
-/** Gives an invited user's deploy the app's own version of each mounted file that is not code. See DESIGN.md. */
+/**
+ * Gives an invited user's deploy the app's own version of each mounted file that is not code. This file gathers the
+ * facts and carries out the decisions, which `mounts/rules.ts` makes. See DESIGN.md.
+ */
 
 import { posix } from "node:path";
 import type { LocalDirectories, LocalFile, MountSource } from "../../apps/compose/service/context.ts";
@@ -10,17 +13,19 @@ import type { Cli } from "../cli.ts";
 import { localDirectories, readLocalFiles } from "../compose/files.ts";
 import { withFailure } from "../errors.ts";
 import { printable } from "../output/table.ts";
-import { absolutePath } from "../path.ts";
 import { acceptsHazards, ask, canAskAboutHazards } from "../settings/hazard_prompt.ts";
-import { shellQuote } from "../ssh.ts";
 import { byPath, DeployedFiles, type DeployedInput, filesOf, linksLoss, unreadLoss } from "./deployed_files.ts";
 import type { LiveFile, ServiceMount } from "./live_files.ts";
-
-const replacePrefix = "replace:";
-const copyPrefix = "copy:";
-
-/** Whether `KeptMounts`, and not the planner, answers to this value of `--allow`. */
-export const isAboutMounts = (id: string) => id.startsWith(replacePrefix) || id.startsWith(copyPrefix);
+import { allowedPaths, allowFlag, allowId, type Consent, nameIn } from "./mounts/allow_flags.ts";
+import { mountNotes } from "./mounts/notes.ts";
+import {
+  classifySource,
+  decideEntry,
+  decideIgnored,
+  decideMixed,
+  type MixedDecision,
+  type Outcome,
+} from "./mounts/rules.ts";
 
 /** The app as it runs, and who deploys it from where. */
 export interface MountsInput extends DeployedInput {
@@ -34,8 +39,13 @@ export interface MountsInput extends DeployedInput {
 /** The app's and the deployer's version of a mount's source. */
 interface Versions {
   readonly source: string;
+  readonly isDirectory: boolean;
   /** The app's mounts of the source. */
   readonly mounts: readonly ServiceMount[];
+  /** Whether one of those mounts is writable. */
+  readonly isWritable: boolean;
+  /** Whether the app mounts the source from a path on the server. */
+  readonly isOnServer: boolean;
   /** The paths of the deployer's files, relative to the source. */
   readonly own: readonly string[];
   readonly stored: MountSource | undefined;
@@ -43,15 +53,29 @@ interface Versions {
   readonly kept: MountSource | undefined;
 }
 
-/**
- * `withheld` is a kept directory that may be a build's output. `omitted` and `added` have no deployed version. `data`
- * is a directory, and `detached` a file, that the app can write on the server. `dropped` and `left` are files that only
- * the server has, although Git does not ignore them: a copy lacks the former, and the latter stay in place.
- */
-type Outcome = "kept" | "withheld" | "replaced" | "omitted" | "added" | "data" | "detached" | "dropped" | "left";
+/** A path on a server. */
+interface ServerPath {
+  readonly node: string;
+  readonly path: string;
+}
+
+/** The deployer's code in a directory, with the chosen version of each ignored entry. */
+interface MergedCopy {
+  readonly files: MountSource["files"];
+  /** The app's links, which a copy cannot hold. */
+  readonly links: readonly string[];
+  /** The outcome of each ignored entry. */
+  readonly outcomes: ReadonlyMap<string, Outcome>;
+}
 
 const isContent = (path: string) => !placeholderFilePattern.test(path);
-const maxNames = 10;
+const pathsOf = (files: readonly { readonly path: string }[]) => files.map(({ path }) => path);
+
+function serverPathOf(mounts: readonly ServiceMount[]): ServerPath | undefined {
+  for (const { backing } of mounts)
+    if (backing.type === "hostPath" && backing.node !== undefined) return { node: backing.node, path: backing.path };
+  return undefined;
+}
 
 export class KeptMounts implements LocalDirectories {
   readonly nodeName: LocalDirectories["nodeName"];
@@ -80,105 +104,158 @@ export class KeptMounts implements LocalDirectories {
   }
 
   async #decide(source: string): Promise<MountSource | undefined> {
-    const { ignored } = this.#input;
+    if (await this.#isAsForOwner(source)) return this.#own.read(source);
+    const versions = await this.#readVersions(source);
+    const { isDirectory, isOnServer, own, stored, kept } = versions;
+    const paths = isDirectory ? [...own, ...pathsOf(filesOf(stored))] : [""];
+    const ignored = await this.#ignoredAmong(source, paths);
+    const hasCode = paths.some((path) => !ignored.has(path) && isContent(path));
+    const type = classifySource({
+      isDirectory,
+      isOnServer,
+      hasCode,
+      hasIgnoredFiles: ignored.size > 0,
+      isIgnoredAsWhole: isDirectory && !hasCode && (await this.#input.ignored.coversAllOf(source)),
+      isWritableDirectoryOnServer: isOnServer && versions.isWritable && kept?.kind === "directory",
+    });
+    switch (type) {
+      case "code":
+        return this.#own.read(source);
+      case "data":
+        if (own.some(isContent)) this.#outcomes.set(source, "data");
+        return kept;
+      case "ignored":
+        return this.#readIgnored(versions);
+      case "mixed":
+        return this.#readMixed(versions, hasCode);
+    }
+  }
+
+  /** Whether the source has become a volume, or is the server's file itself. It then has only one version. */
+  async #isAsForOwner(source: string): Promise<boolean> {
     const mounts = this.#deployed.mountsOf(source);
-    const [onServer] = mounts.flatMap(({ backing }) =>
-      backing.type === "hostPath" && backing.node !== undefined ? { node: backing.node, path: backing.path } : [],
-    );
-    const isVolume = mounts.some(({ backing, isWritable }) => backing.type === "claim" && isWritable);
-    if (isVolume || (onServer?.path === source && onServer.node === (await this.nodeName())))
-      return this.#own.read(source);
+    if (mounts.some(({ backing, isWritable }) => backing.type === "claim" && isWritable)) return true;
+    const onServer = serverPathOf(mounts);
+    return onServer?.path === source && onServer.node === (await this.nodeName());
+  }
+
+  async #readVersions(source: string): Promise<Versions> {
+    const mounts = this.#deployed.mountsOf(source);
+    const onServer = serverPathOf(mounts);
     const ownKind = await this.#cli.env.files.kindOf(source);
     let stored = await this.#deployed.readStored(source);
     const isFile = (ownKind ?? stored?.kind) === "file";
-    if (this.#deployed.isNew(source) && (!isFile || (await ignored.has(source))))
+    if (this.#deployed.isNew(source) && (!isFile || (await this.#input.ignored.has(source))))
       stored = await this.#readCurrent(source, stored, isFile);
     const isDirectory = ownKind !== "file" && (stored?.kind ?? ownKind) === "directory";
-    const own = ownKind === (isDirectory ? "directory" : "file") ? await this.#listOwn(source, isDirectory) : [];
-    const all = isDirectory ? [...own, ...filesOf(stored).map(({ path }) => path)] : [""];
-    const unversioned = await this.#ignoredAmong(source, all);
-    const hasCode = all.some((path) => !unversioned.has(path) && isContent(path));
+    const kind = isDirectory ? "directory" : "file";
     // Docker has created a directory that the server lacked at the last deploy.
     const current = stored ?? (onServer && ({ kind: "directory", files: "tooLarge" } as const));
-    const kept = current && { ...current, keptAs: onServer ?? ("copy" as const) };
-    const versions = { source, mounts, own, stored, kept };
-    if (!hasCode && onServer && kept?.kind === "directory" && mounts.some(({ isWritable }) => isWritable)) {
-      if (own.some(isContent)) this.#outcomes.set(source, "data");
-      return kept;
-    }
-    if (!hasCode && (!isDirectory || (await ignored.coversAllOf(source)))) return this.#choose(versions, isDirectory);
-    const isMixed = isDirectory && (hasCode || unversioned.size > 0 || onServer !== undefined);
-    return isMixed ? this.#mix(versions, hasCode) : this.#own.read(source);
+    return {
+      source,
+      isDirectory,
+      mounts,
+      isWritable: mounts.some(({ isWritable }) => isWritable),
+      isOnServer: onServer !== undefined,
+      own: ownKind === kind ? await this.#listOwn(source, isDirectory) : [],
+      stored,
+      kept: current && { ...current, keptAs: onServer ?? "copy" },
+    };
   }
 
-  /** Decides about a file or a directory that is ignored as a whole. */
-  async #choose({ source, mounts, own, stored, kept }: Versions, isDirectory: boolean) {
-    const hasCopy = own.some(isContent);
-    if (stored === undefined && mounts.length === 0) {
-      if (hasCopy) this.#outcomes.set(source, "added");
-      return this.#own.read(source);
-    }
-    const { live } = hasCopy && isDirectory ? await this.#deployed.readOnServer(source) : {};
-    const isWritable = mounts.some((one) => one.isWritable);
-    const isLargeData = hasCopy && isWritable && (await readLocalFiles(this.#cli, source)) === "tooLarge";
-    if (!hasCopy || isLargeData || !(await this.#findDifference(source, own, live ?? filesOf(stored)))) {
-      this.#outcomes.set(source, "kept");
-      return kept;
-    }
-    const replaces = this.#input.isJob || this.#isAllowed(source) || (isDirectory && (await this.#asks(source)));
-    const replaced = isWritable && typeof kept?.keptAs === "object" ? "detached" : "replaced";
-    if (!this.#input.privateFiles.includes(source))
-      this.#outcomes.set(source, replaces ? replaced : isDirectory ? "withheld" : "kept");
-    if (!replaces) return kept;
+  async #readIgnored(versions: Versions): Promise<MountSource | undefined> {
+    const { source, isDirectory } = versions;
+    const isNew = versions.stored === undefined && versions.mounts.length === 0;
+    const hasOwnFiles = versions.own.some(isContent);
+    const differs = !isNew && hasOwnFiles && (await this.#differsAsWhole(versions));
+    const { use, outcome } = decideIgnored({
+      isDirectory,
+      isNew,
+      hasOwnFiles,
+      differs,
+      wantsOwn: differs && (await this.#wantsOwn(source, { mayAsk: isDirectory })),
+      isPrivate: this.#input.privateFiles.includes(source),
+      isWritableOnServer: versions.isWritable && versions.isOnServer,
+    });
+    if (outcome !== undefined) this.#outcomes.set(source, outcome);
+    if (use === "kept") return versions.kept;
+    const own = await this.#own.read(source);
     // The deployer's host may be a server, where the app may not mount their checkout.
-    const replacement = await this.#own.read(source);
-    return replacement && { ...replacement, keptAs: "copy" as const };
+    return use === "ownCopy" ? own && { ...own, keptAs: "copy" } : own;
   }
 
-  /** Decides about each file of a directory that has code too. */
-  async #mix({ source, mounts, own, stored, kept }: Versions, hasCode: boolean) {
+  async #differsAsWhole({ source, isDirectory, isWritable, own, stored }: Versions): Promise<boolean> {
+    const { live } = isDirectory ? await this.#deployed.readOnServer(source) : {};
+    // The deployer's large and writable files are their own data, and no version of the app's.
+    if (isWritable && (await readLocalFiles(this.#cli, source)) === "tooLarge") return false;
+    return (await this.#findDifference(source, own, live ?? filesOf(stored))) !== undefined;
+  }
+
+  async #readMixed(versions: Versions, hasCode: boolean): Promise<MountSource | undefined> {
+    const { source, isOnServer, own, stored } = versions;
     const { live, cause } = hasCode || own.some(isContent) ? await this.#deployed.readOnServer(source) : {};
-    const theirs = live ?? filesOf(stored);
-    const ignored = await this.#ignoredAmong(source, [...own, ...theirs.map(({ path }) => path)]);
-    const { files, links, outcomes } = await this.#merge(source, theirs, own, ignored);
-    for (const [path, outcome] of outcomes)
+    const deployed = live ?? filesOf(stored);
+    const ignored = await this.#ignoredAmong(source, [...own, ...pathsOf(deployed)]);
+    const copy = await this.#merge(source, deployed, own, ignored);
+    const isUnreadable = cause !== undefined;
+    const isUnknown = live === undefined && stored?.files === "tooLarge";
+    const { difference, serverOnly } = isOnServer
+      ? await this.#compareCode(versions, deployed, ignored, hasCode && !isUnknown)
+      : { serverOnly: [] };
+    const replacesEntry = [...copy.outcomes.values()].includes("replaced");
+    const decision = decideMixed({
+      isOnServer,
+      hasCode,
+      hasIgnoredFiles: copy.outcomes.size > 0,
+      hasIgnoreRules: isUnreadable && (await this.#input.ignored.hasRulesFor([source])),
+      isUnreadable,
+      isUnknown,
+      needsCopy: replacesEntry || difference !== undefined || (isUnreadable && this.#wantsCopy(source)),
+      isCopyEmpty: copy.files !== "tooLarge" && !pathsOf(copy.files).some(isContent),
+      isCopyTooLarge: copy.files === "tooLarge",
+      isReplaceAllowed: this.#isReplaceAllowed(source),
+    });
+
+    if (decision.use === "refusal") throw await this.#tooLargeError(source, difference, versions.mounts);
+    if (decision.loss === "links") await this.#acceptLoss(source, linksLoss(copy.links.map(this.#nameOf)));
+    if (decision.loss === "unreadFiles") await this.#acceptLoss(source, unreadLoss(cause ?? "", stored));
+    if (decision.isUnchecked) this.#unchecked.set(source, cause ?? "");
+    this.#recordMixed(source, decision, copy, serverOnly);
+    if (decision.use === "kept") return versions.kept;
+    if (decision.use === "own") return this.#own.read(source);
+    return { kind: "directory", files: copy.files, keptAs: "copy" };
+  }
+
+  #recordMixed(source: string, decision: MixedDecision, copy: MergedCopy, serverOnly: readonly string[]): void {
+    // Another mount may have the same entry. What needs the deployer's attention outranks that mount's outcome.
+    for (const [path, outcome] of copy.outcomes)
       if (outcome === "replaced" || outcome === "withheld" || !this.#outcomes.has(path))
         this.#outcomes.set(path, outcome);
-    const copy = { kind: "directory", files, keptAs: "copy" } as const;
-    const replaces = [...outcomes.values()].includes("replaced");
-    const isUnknown = live === undefined && stored?.files === "tooLarge";
-    if (typeof kept?.keptAs !== "object") {
-      if (isUnknown && files !== "tooLarge" && !files.some(({ path }) => isContent(path))) return kept;
-      return outcomes.size === 0 ? this.#own.read(source) : copy;
-    }
+    if (decision.outcome !== undefined) this.#outcomes.set(source, decision.outcome);
+    if (decision.serverOnly === undefined) return;
+    for (const path of serverOnly) this.#outcomes.set(posix.join(source, path), decision.serverOnly);
+  }
 
+  /** Returns a file in which the deployer's code differs from the server's, and the code that only the server has. */
+  async #compareCode(
+    { source, isWritable, own, stored }: Versions,
+    deployed: readonly LiveFile[],
+    ignored: ReadonlySet<string>,
+    isComparable: boolean,
+  ): Promise<{ difference?: string | undefined; serverOnly: readonly string[] }> {
     const isCode = (path: string) =>
       !ignored.has(path) &&
       isContent(path) &&
       !/(^|\/)\.git(\/|$)/.test(path) &&
       !this.#deployed.isHidden(source, path);
-    const ownCode = own.filter(isCode);
-    const theirCode = theirs.filter(({ path, bytes }) => bytes && isCode(path));
-    const known = new Set([...own, ...filesOf(stored).map(({ path }) => path)]);
-    const markUnknown = (outcome: Outcome) => {
-      for (const { path } of theirCode) if (!known.has(path)) this.#outcomes.set(posix.join(source, path), outcome);
-    };
-    const wantsCopy = this.#isAllowed(source) || this.#allowed(copyPrefix).includes(source);
+    const deployedCode = deployed.filter(({ path, bytes }) => bytes && isCode(path));
+    const known = new Set([...own, ...pathsOf(filesOf(stored))]);
+    const serverOnly = pathsOf(deployedCode).filter((path) => !known.has(path));
+    if (!isComparable) return { serverOnly };
     // The app may have written the files that only the server has.
-    const mayBeData = !wantsCopy && mounts.some(({ isWritable }) => isWritable);
-    const compared = mayBeData ? theirCode.filter(({ path }) => known.has(path)) : theirCode;
-    const difference = hasCode && !isUnknown ? await this.#findDifference(source, ownCode, compared) : undefined;
-    if (!replaces && difference === undefined && !(wantsCopy && cause !== undefined)) {
-      if (hasCode && cause !== undefined) this.#unchecked.set(source, cause);
-      if (hasCode) markUnknown("left");
-      return kept;
-    }
-    if (files === "tooLarge") throw await this.#tooLargeError(source, difference, mounts);
-    if (this.#isAllowed(source)) this.#outcomes.set(source, "replaced");
-    else if (cause === undefined) await this.#acceptLoss(source, linksLoss(links.map(this.#nameOf)));
-    else if (await this.#input.ignored.hasRulesFor([source])) await this.#acceptLoss(source, unreadLoss(cause, stored));
-    markUnknown("dropped");
-    return copy;
+    const mayBeData = isWritable && !this.#wantsCopy(source);
+    const compared = mayBeData ? deployedCode.filter(({ path }) => known.has(path)) : deployedCode;
+    return { difference: await this.#findDifference(source, own.filter(isCode), compared), serverOnly };
   }
 
   async #tooLargeError(
@@ -190,7 +267,7 @@ export class KeptMounts implements LocalDirectories {
     const differs = difference === undefined ? "" : `your ${this.#nameOf(difference)} differs from the server's, and `;
     const fits = (await readLocalFiles(this.#cli, source)) !== "tooLarge";
     const replace = fits
-      ? `. To deploy only your files, without the app's ignored ones, add ${this.#flagFor(source)}`
+      ? `. To deploy only your files, without the app's ignored ones, add ${allowFlag(this.#input.directory, source, "replace")}`
       : "";
     // A volume around the mount would hide the files that the image has there.
     const isCovered = this.#input.mounts.some(
@@ -208,7 +285,7 @@ export class KeptMounts implements LocalDirectories {
 
   /** Returns the app's files for a new mount of `source`. */
   async #readCurrent(source: string, stored: MountSource | undefined, isFile: boolean) {
-    if (this.#isAllowed(source)) return stored;
+    if (this.#isReplaceAllowed(source)) return stored;
     const { current, loss } = await this.#deployed.readCurrent(source, stored, isFile);
     await this.#acceptLoss(source, loss);
     return current;
@@ -216,22 +293,22 @@ export class KeptMounts implements LocalDirectories {
 
   /** Throws if a copy of `source` may lack some of the app's files, unless the user accepts that. */
   async #acceptLoss(source: string, loss: string | undefined): Promise<void> {
-    if (loss === undefined || this.#allowed(copyPrefix).includes(source)) return;
+    if (loss === undefined || this.#allowed("copy").includes(source)) return;
     const text = printable(`${this.#nameOf(source)} would become a copy of the server's files, which ${loss}`);
-    const flag = printable(this.#flagFor(source, copyPrefix));
+    const flag = printable(allowFlag(this.#input.directory, source, "copy"));
     if (await acceptsHazards(this.#cli, [{ id: flag, text }])) return;
     const cause = `nothing was changed, because ${text}. To keep the server's files, deploy there`;
-    const flags = ["--allow", copyPrefix + this.#nameOf(source)];
+    const flags = ["--allow", allowId(this.#input.directory, source, "copy")];
     throw withFailure(new Error(`${cause}. To go ahead anyway, add: ${flag}`), { code: "Hazard", cause, flags });
   }
 
-  /** Returns a file in which the deployer's `paths` differ from `theirs`. Like Git, it ignores most of the mode. */
-  async #findDifference(source: string, paths: readonly string[], theirs: readonly LiveFile[]) {
+  /** Returns a file in which the deployer's `paths` differ from `deployed`. Like Git, it ignores most of the mode. */
+  async #findDifference(source: string, paths: readonly string[], deployed: readonly LiveFile[]) {
     const own = new Set(paths);
-    const theirFiles = new Map(theirs.map((file) => [file.path, file]));
-    for (const path of new Set([...own, ...theirFiles.keys()].filter(isContent))) {
+    const deployedByPath = new Map(deployed.map((file) => [file.path, file]));
+    for (const path of new Set([...own, ...deployedByPath.keys()].filter(isContent))) {
       const file = posix.join(source, path);
-      const { mode = 0, bytes } = theirFiles.get(path) ?? {};
+      const { mode = 0, bytes } = deployedByPath.get(path) ?? {};
       if (!own.has(path) || bytes === undefined) return file;
       for await (const mine of checkoutOf(this.#cli).walk(file)) {
         if (mine.size !== bytes.length || ((mine.mode ^ mode) & 0o100) !== 0) return file;
@@ -247,51 +324,54 @@ export class KeptMounts implements LocalDirectories {
     return found;
   }
 
-  /** Returns the deployer's code in the directory `source`, with the chosen version of each ignored file. */
-  async #merge(source: string, all: readonly LiveFile[], own: readonly string[], ignored: ReadonlySet<string>) {
-    const kept = [] as LiveFile[];
-    const skipped = new Set<string>();
-    const outcomes = new Map<string, Outcome>();
+  async #merge(
+    source: string,
+    deployed: readonly LiveFile[],
+    own: readonly string[],
+    ignored: ReadonlySet<string>,
+  ): Promise<MergedCopy> {
     const ownPaths = new Set(own);
-    const theirFiles = new Map(all.map((file) => [file.path, file]));
-    for (const [unit, paths] of await this.#unitsOf(source, own, ignored)) {
-      const mine = paths.filter((path) => ownPaths.has(path));
-      const theirs = paths.flatMap((path) => theirFiles.get(path) ?? []);
-      const named = posix.join(source, unit);
-      const isDirectory = !ignored.has(unit);
-      const differs = (await this.#findDifference(source, mine, theirs)) !== undefined;
-      const isOffered = differs && mine.some(isContent);
-      const isAsked = isDirectory && theirs.length > 0;
-      const replacesAll =
-        isOffered && (this.#input.isJob || this.#isAllowed(named) || (isAsked && (await this.#asks(named))));
-      const replaces = (path: string) => replacesAll || (differs && this.#isAllowed(posix.join(source, path)));
-      for (const path of paths) if (!replaces(path)) skipped.add(path);
-      for (const file of theirs) if (!replaces(file.path)) kept.push(file);
-      const unreplaced = isOffered && isAsked ? "withheld" : theirs.length > 0 ? "kept" : "omitted";
-      outcomes.set(named, paths.some(replaces) ? "replaced" : unreplaced);
+    const deployedByPath = new Map(deployed.map((file) => [file.path, file]));
+    const outcomes = new Map<string, Outcome>();
+    const unreplaced = new Set<string>();
+    for (const [entry, paths] of await this.#entriesOf(source, own, ignored)) {
+      const entryPath = posix.join(source, entry);
+      const ownFiles = paths.filter((path) => ownPaths.has(path));
+      const deployedFiles = paths.flatMap((path) => deployedByPath.get(path) ?? []);
+      const isDirectory = !ignored.has(entry);
+      const isDeployed = deployedFiles.length > 0;
+      const isSame = (await this.#findDifference(source, ownFiles, deployedFiles)) === undefined;
+      const differs = !isSame && ownFiles.some(isContent);
+      const wantsAll = differs && (await this.#wantsOwn(entryPath, { mayAsk: isDirectory && isDeployed }));
+      const isWanted = (path: string) => wantsAll || (!isSame && this.#isReplaceAllowed(posix.join(source, path)));
+      outcomes.set(entryPath, decideEntry({ isDirectory, isDeployed, differs, wantsOwn: paths.some(isWanted) }));
+      for (const path of paths) if (!isWanted(path)) unreplaced.add(path);
     }
+    const kept = [...unreplaced].flatMap((path) => deployedByPath.get(path) ?? []);
     const links = kept.flatMap(({ path, bytes }) => (bytes === undefined ? posix.join(source, path) : []));
-    const others = kept.flatMap(({ bytes, ...file }): LocalFile[] => (bytes === undefined ? [] : [{ ...file, bytes }]));
-    const files = own.length === 0 ? others : await readLocalFiles(this.#cli, source, skipped, others);
-    return { files: files === "tooLarge" ? files : files.toSorted(byPath), links, outcomes } as const;
+    const keptFiles = kept.flatMap(({ bytes, ...file }): LocalFile[] =>
+      bytes === undefined ? [] : [{ ...file, bytes }],
+    );
+    const files = own.length === 0 ? keptFiles : await readLocalFiles(this.#cli, source, unreplaced, keptFiles);
+    return { files: files === "tooLarge" ? files : files.toSorted(byPath), links, outcomes };
   }
 
   /** Groups the ignored paths by what is kept or replaced as one: a directory that is ignored as a whole, or a file. */
-  async #unitsOf(source: string, own: readonly string[], ignored: ReadonlySet<string>) {
+  async #entriesOf(source: string, own: readonly string[], ignored: ReadonlySet<string>) {
     const code = own.filter((path) => !ignored.has(path) && isContent(path));
     const isWhole = async (directory: string) =>
       directory !== "." &&
       (await this.#input.ignored.coversAllOf(posix.join(source, directory))) &&
       !code.some((path) => path.startsWith(`${directory}/`));
-    const units = new Map<string, string[]>();
+    const entries = new Map<string, string[]>();
     for (const path of ignored) {
-      let unit = path;
-      while (await isWhole(posix.dirname(unit))) unit = posix.dirname(unit);
-      const paths = units.get(unit) ?? [];
+      let entry = path;
+      while (await isWhole(posix.dirname(entry))) entry = posix.dirname(entry);
+      const paths = entries.get(entry) ?? [];
       paths.push(path);
-      units.set(unit, paths);
+      entries.set(entry, paths);
     }
-    return units;
+    return entries;
   }
 
   async #listOwn(source: string, isDirectory: boolean): Promise<string[]> {
@@ -301,89 +381,40 @@ export class KeptMounts implements LocalDirectories {
     return paths;
   }
 
-  async #asks(source: string): Promise<boolean> {
-    if (!canAskAboutHazards(this.#cli)) return false;
-    const question = `Git ignores ${this.#nameOf(source)}, and yours differs from the one that ${this.#input.app} runs with. Replace it with yours, such as a build's output? [y/N] `;
+  /** Whether the deployer wants their version of an ignored path, which differs from the app's. */
+  async #wantsOwn(path: string, { mayAsk }: { readonly mayAsk: boolean }): Promise<boolean> {
+    if (this.#input.isJob || this.#isReplaceAllowed(path)) return true;
+    if (!mayAsk || !canAskAboutHazards(this.#cli)) return false;
+    const question = `Git ignores ${this.#nameOf(path)}, and yours differs from the one that ${this.#input.app} runs with. Replace it with yours, such as a build's output? [y/N] `;
     return /^y(es)?$/i.test(await ask(this.#cli.env.terminal, question));
   }
 
-  #nameOf = (path: string) => posix.relative(this.#input.directory, path) || ".";
-  #isAllowed = (path: string) =>
-    !this.#input.privateFiles.includes(path) && this.#allowed(replacePrefix).some((one) => isWithin(path, one));
-  #allowed = (prefix: string) =>
-    this.#input.allow.flatMap((id) =>
-      id.startsWith(prefix) ? absolutePath(this.#input.directory, id.slice(prefix.length)) : [],
-    );
-
-  #flagFor(path: string, prefix = replacePrefix): string {
-    const id = prefix + this.#nameOf(path);
-    return `--allow ${/^[\w:./@+-]+$/.test(id) ? id : shellQuote(id)}`;
+  #wantsCopy(source: string): boolean {
+    return this.#isReplaceAllowed(source) || this.#allowed("copy").includes(source);
   }
+
+  #isReplaceAllowed(path: string): boolean {
+    return !this.#input.privateFiles.includes(path) && this.#allowed("replace").some((one) => isWithin(path, one));
+  }
+
+  #allowed(consent: Consent): string[] {
+    return allowedPaths(this.#input.directory, this.#input.allow, consent);
+  }
+
+  #nameOf = (path: string) => nameIn(this.#input.directory, path);
 
   /** Describes what `read` has decided so far. */
   notes(): string[] {
-    const { app, ignored } = this.#input;
-    const pathsOf = (...wanted: Outcome[]) =>
-      [...this.#outcomes].flatMap(([path, outcome]) => (wanted.includes(outcome) ? path : []));
-    const note = (paths: readonly string[], text: (names: string) => string) =>
-      paths.length === 0 ? [] : [text(paths.map(this.#nameOf).join(", "))];
-    const hint = (outcome: Outcome) =>
-      `To deploy yours, add ${pathsOf(outcome)
-        .map((path) => this.#flagFor(path))
-        .join(" ")}`;
-    const built = this.#input.allow.flatMap((id) =>
-      id.startsWith(replacePrefix) && isUsedByBuild(this.#cli, id)
-        ? absolutePath(this.#input.directory, id.slice(replacePrefix.length))
-        : [],
-    );
-    const unused = this.#allowed(replacePrefix).filter(
-      (one) => ![...this.#outcomes.keys(), ...built].some((to) => isWithin(to, one) || isWithin(one, to)),
-    );
-    const shortNote = (paths: readonly string[], text: (names: string) => string) =>
-      note(paths.slice(0, maxNames), (names) =>
-        text(paths.length > maxNames ? `${names} and ${paths.length - maxNames} more` : names),
-      );
-    return [
-      ...[...this.#unchecked].map(
-        ([path, cause]) =>
-          `your ${this.#nameOf(path)} is not deployed: ${app} keeps the one on the server, which may differ and cannot be read (${cause}). To deploy yours as a copy, which may lack the server's ignored files, add ${this.#flagFor(path, copyPrefix)}`,
-      ),
-      ...shortNote(
-        pathsOf("dropped"),
-        (names) => `${app} will no longer see the server's ${names}, which this checkout lacks`,
-      ),
-      ...shortNote(
-        pathsOf("left"),
-        (names) =>
-          `${app} keeps ${names} on the server, which this checkout lacks, because the app may have written it`,
-      ),
-      ...note(pathsOf("kept"), (names) => `${app} keeps its own ${names}, which Git ignores`),
-      ...note(pathsOf("withheld"), (names) => `${app} keeps its own ${names}, which Git ignores. ${hint("withheld")}`),
-      ...note(
-        pathsOf("omitted"),
-        (names) => `${app} does not get your ${names}, which Git ignores. ${hint("omitted")}`,
-      ),
-      ...note(
-        pathsOf("data"),
-        (names) => `${app} keeps its data in ${names} on the server, so this checkout's files there are not deployed`,
-      ),
-      ...note(
-        pathsOf("detached"),
-        (names) =>
-          `${app} can write to its ${names} on the server. If this deploy goes ahead, a read-only copy of this checkout's replaces it. To keep the app's, deploy without yours`,
-      ),
-      ...note(pathsOf("replaced"), (names) => `this deploy replaces the app's ${names} with this checkout's`),
-      ...note(pathsOf("added"), (names) => `${app} has no ${names} yet, so it gets this checkout's, which Git ignores`),
-      ...note(
-        unused,
-        (names) =>
-          `--allow replaces nothing at ${names}, because no file that Git ignores is mounted or built in there`,
-      ),
-      ...(ignored.gitProblem && pathsOf("kept", "withheld", "omitted").length > 0
-        ? [
-            `a file that .gitignore names is kept even if it is tracked, because Git did not answer: ${ignored.gitProblem}`,
-          ]
-        : []),
-    ];
+    const { app, directory, allow, ignored } = this.#input;
+    const usedByBuilds = allow.filter((id) => isUsedByBuild(this.#cli, id));
+    return mountNotes({
+      app,
+      directory,
+      outcomes: this.#outcomes,
+      unchecked: this.#unchecked,
+      allowed: this.#allowed("replace"),
+      allowedForBuilds: allowedPaths(directory, usedByBuilds, "replace"),
+      gitProblem: ignored.gitProblem,
+    });
   }
 }

@@ -36,7 +36,8 @@ import { withFailure } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
 import { printableLines } from "../output/printable_lines.ts";
 import { printable } from "../output/table.ts";
-import { isAboutMounts, type KeptMounts } from "./kept_mounts.ts";
+import type { KeptMounts } from "./kept_mounts.ts";
+import { isAboutMounts } from "./mounts/allow_flags.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
 import type { DeployRequest } from "./settings.ts";
 
