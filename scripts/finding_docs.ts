@@ -2,15 +2,17 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type FindingEntry, findingCatalog } from "../src/health/diagnosis/findings/finding_catalog.ts";
+import { type FindingEntry, type FindingId, findingCatalog } from "../src/health/diagnosis/findings/finding_catalog.ts";
+import { isShownIn } from "../src/health/diagnosis/findings/finding_places.ts";
 
 export const findingsPath = join(import.meta.dirname, "../docs/reference/findings.md");
 
 function section([topic, entries]: [string, Readonly<Record<string, FindingEntry>>]): string {
-  const rows = Object.entries(entries).map(
-    ([id, { condition, severity, isAlert, remedy }]) =>
-      `| \`${id}\` | ${condition} | ${severity} | ${isAlert ? "Yes" : "No"} | ${remedy} |`,
-  );
+  const rows = Object.entries(entries).map(([id, { condition, severity, remedy }]) => {
+    // Safe cast: the catalog's keys are the IDs.
+    const alert = isShownIn("alerts", id as FindingId) ? "Yes" : "No";
+    return `| \`${id}\` | ${condition} | ${severity} | ${alert} | ${remedy} |`;
+  });
   return [
     `## ${topic}`,
     "",

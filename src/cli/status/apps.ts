@@ -9,6 +9,7 @@ import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import { ceilingFindings } from "../../health/diagnosis/findings/ceiling_findings.ts";
+import type { FindingsFor } from "../../health/diagnosis/findings/finding_places.ts";
 import { healthFindings } from "../../health/diagnosis/findings/health_findings.ts";
 import { limitsFindings } from "../../health/diagnosis/findings/limits_findings.ts";
 import type { ClosedRoute } from "../../health/diagnosis/observation.ts";
@@ -31,7 +32,6 @@ import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Forecast, legacyForecastPath } from "../../wherry_api/metrics/forecast.ts";
-import { waitingToStart } from "../../wherry_api/node/memory_short.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { readChecks, readIngressEvidence, readServedIngressRoutes } from "../why/route_checks.ts";
@@ -39,7 +39,15 @@ import { readChecks, readIngressEvidence, readServedIngressRoutes } from "../why
 export interface AppsReport {
   readonly ingresses: readonly Observed<Ingress>[];
   readonly apps: readonly ClusterApp[];
-  readonly findings: readonly Finding[];
+  readonly found: Pick<FindingsFor<"status">, "accessControl" | "apps" | "appLimits">;
+}
+
+/** Stands in for apps that cannot be read. */
+export const noAppFindings: AppsReport["found"] = { accessControl: [], apps: [], appLimits: [] };
+
+/** The findings that the status lists under "Apps". */
+export function appProblemsOf({ accessControl, apps, appLimits }: AppsReport["found"]): Finding[] {
+  return [...accessControl, ...apps, ...appLimits];
 }
 
 interface PrefetchedObjects {
@@ -98,12 +106,11 @@ export async function readApps(
     return {
       apps: outsideForks(apps, namespaces),
       ingresses: outsideForks(ingresses, namespaces),
-      findings: [
-        ...unprotected,
-        ...outsideForks(healthFindings(apps, objects, nowMs, checks.domainChecks), namespaces),
-        ...limitsFindings(refused, apps),
-        ...ceilingFindings(nodes, apps),
-      ],
+      found: {
+        accessControl: unprotected,
+        apps: outsideForks(healthFindings(apps, objects, nowMs, checks.domainChecks), namespaces),
+        appLimits: [...limitsFindings(refused, apps), ...ceilingFindings(nodes, apps)],
+      },
     };
   } catch (error) {
     if (error instanceof StatusError) return error;
@@ -160,7 +167,7 @@ export function formatApps(workloads: readonly ClusterApp[]): string {
   const apps = Map.groupBy(worstFirst(workloads), qualifiedProjectOf);
   const byState = Map.groupBy(apps, ([, members]) => {
     const state = appStateOf(members);
-    const waits = members.some(({ status }) => status.reason === waitingToStart.message);
+    const waits = members.some(({ status }) => status.waitsForMemory);
     return state === "starting" && waits ? "waiting to start because memory is short" : state;
   });
   const texts = [...byState].map(([state, group]) => {

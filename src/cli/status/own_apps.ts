@@ -4,6 +4,7 @@ import { releaseFindings } from "../../apps/judge/trial/findings.ts";
 import { recordLabel } from "../../apps/model/record/keys.ts";
 import { updateReports } from "../../apps/updates/report.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
+import { type FindingsFor, findingsShownIn } from "../../health/diagnosis/findings/finding_places.ts";
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
 import { walFindings } from "../../health/diagnosis/storage/wal_findings.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
@@ -16,7 +17,7 @@ import { invitedApps } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { readClosedRoutes } from "../why/closed_routes.ts";
-import { appToJson, findingLines, formatApps, readApps } from "./apps.ts";
+import { appProblemsOf, appToJson, findingLines, formatApps, readApps } from "./apps.ts";
 import { memorySection, readUsage, type UsageOf } from "./memory.ts";
 import { recoveryLines } from "./recovery.ts";
 import { updateLines } from "./updates.ts";
@@ -71,31 +72,18 @@ export async function readNamespaceHealth(
   const health = await readApps(cli, { pods, services, closedRoutes, namespaces }, checkOptions, namespace);
   if (health instanceof StatusError) throw health;
   const records = await readList(api, configMapKind, namespace, { labelSelector: recordLabel }).catch(() => []);
-  const releaseProblems = releaseFindings(records, namespaces, cli.env.clock.now());
   const own = namespace && (await readObject(api, namespaceKind, undefined, namespace).catch(() => undefined));
   const shown = own ? [own] : namespaces;
   const continuousBackups = shown.flatMap(walStatusesOf);
-  const continuousBackupProblems = walFindings(shown);
   const updates = updateReports(shown, records, cli.env.clock.now());
-  const updateProblems = updates.flatMap(({ problems }) => problems);
-  const sourceProblems = sourceFindings(await listSourcesOrEmpty(cli));
-  const findings = [
-    ...health.findings,
-    ...releaseProblems,
-    ...updateProblems,
-    ...sourceProblems,
-    ...continuousBackupProblems,
-  ];
-  return {
-    health,
-    findings,
-    releaseProblems,
-    updates,
-    updateProblems,
-    sourceProblems,
-    continuousBackups,
-    continuousBackupProblems,
+  const found: FindingsFor<"appStatus"> = {
+    ...health.found,
+    releases: releaseFindings(records, namespaces, cli.env.clock.now()),
+    updates: updates.flatMap(({ problems }) => problems),
+    sources: sourceFindings(await listSourcesOrEmpty(cli)),
+    continuousBackups: walFindings(shown),
   };
+  return { health, found, findings: findingsShownIn("appStatus", found), updates, continuousBackups };
 }
 
 function reportOf(
@@ -105,15 +93,15 @@ function reportOf(
 ) {
   const health = {
     apps: parts.flatMap((one) => one.health.apps),
-    findings: parts.flatMap((one) => one.health.findings),
+    findings: parts.flatMap((one) => appProblemsOf(one.found)),
   };
-  const releaseProblems = parts.flatMap((one) => one.releaseProblems);
+  const releaseProblems = parts.flatMap((one) => one.found.releases);
   const updates = parts.flatMap((one) => one.updates);
-  const updateProblems = parts.flatMap((one) => one.updateProblems);
+  const updateProblems = parts.flatMap((one) => one.found.updates);
   const continuousBackups = parts.flatMap((one) => one.continuousBackups);
-  const continuousBackupProblems = parts.flatMap((one) => one.continuousBackupProblems);
+  const continuousBackupProblems = parts.flatMap((one) => one.found.continuousBackups);
   // Each part has those of all sources.
-  const sourceProblems = parts[0]?.sourceProblems ?? [];
+  const sourceProblems = parts[0]?.found.sources ?? [];
   const memory = memorySection(health.apps, usageOf, []);
   return {
     areAppsUp: ![...health.findings, ...releaseProblems, ...updateProblems, ...continuousBackupProblems].some(

@@ -6,7 +6,7 @@
 import { readReplicationLagMs } from "../../data/volumes/listing/replication_lag.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
 import type { ClusterSnapshot } from "../../health/diagnosis/findings/cluster_findings.ts";
-import { failoverFindings } from "../../health/diagnosis/storage/failovers.ts";
+import type { FindingsFor } from "../../health/diagnosis/findings/finding_places.ts";
 import { heldVolumeFindings } from "../../health/diagnosis/storage/held_volumes.ts";
 import { protectionFindings } from "../../health/diagnosis/storage/protection_findings.ts";
 import { volumeFindings } from "../../health/diagnosis/storage/volume_problems.ts";
@@ -51,10 +51,15 @@ type Input = Pick<
 >;
 
 /** Returns the findings of high and medium severity. A restore is shown at once, because Ctrl-C may have cut it. */
-export const volumeProblemsOf = (input: Input) =>
-  [...heldVolumeFindings(input, 0), ...volumeFindings(input), ...protectionFindings(input)].filter(
-    ({ severity }) => severity !== "low",
-  );
+export function volumeChecksOf(input: Input): Pick<FindingsFor<"status">, "volumes" | "protection"> {
+  const isProblem = ({ severity }: Finding) => severity !== "low";
+  return {
+    volumes: [...heldVolumeFindings(input, 0), ...volumeFindings(input)].filter(isProblem),
+    protection: protectionFindings(input).filter(isProblem),
+  };
+}
+
+export const volumeProblemsOf = (input: Input): Finding[] => Object.values(volumeChecksOf(input)).flat();
 
 export async function readVolumesReport(cli: Cli, input: Input): Promise<VolumesReport> {
   const cluster = await connectVolumeCluster(cli);
@@ -121,8 +126,8 @@ export function volumeLines(
   ];
 }
 
-export const failoverLines = (input: Input): string[] =>
-  failoverFindings(input, input.nowMs).flatMap(({ finding, risk, command }) => [
+export const failoverLines = (failovers: readonly Finding[]): string[] =>
+  failovers.flatMap(({ finding, risk, command }) => [
     `Failover:\t${printable(finding)}`,
     `\t  ${printable(risk)}: ${printable(command)}`,
   ]);

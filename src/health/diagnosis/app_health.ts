@@ -71,6 +71,8 @@ export interface Health {
   readonly reason: string | undefined;
   /** The part of `reason` that names the fault, without the count of ready pods. */
   readonly fault?: string | undefined;
+  /** True if the app is starting because a pod waits for its turn after a reboot. */
+  readonly waitsForMemory?: true;
   /** The one of `reachabilityCauses` that is the reason. */
   readonly cause?: Cause | undefined;
   /** The app's pods, except for failed ones that a later pod or Job has superseded. */
@@ -165,7 +167,8 @@ export function appHealth(input: HealthInput): Health {
   const waitingStates = active.flatMap(containerStatusesOf).map(({ state }) => state?.waiting);
   const missingDisk = waitingStates.find((waiting) => waiting?.reason === missingMountReason);
   if (missingDisk !== undefined) return healthOf("starting", missingDisk.message);
-  if (active.some((pod) => isWaitingToStart(pod, nowMs))) return healthOf("starting", waitingToStart.message);
+  if (active.some((pod) => isWaitingToStart(pod, nowMs)))
+    return { ...healthOf("starting", waitingToStart.message), waitsForMemory: true };
   return healthOf(ready < wanted || failingOrStartingPods.length > 0 || problems.length > 0 ? "starting" : "healthy");
 }
 

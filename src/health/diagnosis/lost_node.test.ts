@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { diagnose } from "./causes/diagnose.ts";
-import { type ClusterSnapshot, clusterFindings } from "./findings/cluster_findings.ts";
+import { type ClusterSnapshot, clusterChecks } from "./findings/cluster_findings.ts";
 import type { Observation } from "./observation.ts";
 import { kubernetesTerms } from "./terms.ts";
 
@@ -60,7 +60,9 @@ function diagnoseCluster(overrides: object) {
   };
   // Safe casts: no other fields are read.
   const { causes } = diagnose(state as unknown as Observation);
-  const findings = clusterFindings(state as unknown as ClusterSnapshot).filter(({ id }) => /Stuck|Volume/.test(id));
+  const findings = Object.values(clusterChecks(state as unknown as ClusterSnapshot))
+    .flat()
+    .filter(({ id }) => /Stuck|Volume/.test(id));
   return { cause: causes[0], causeIds: causes.map(({ id }) => id), findings };
 }
 

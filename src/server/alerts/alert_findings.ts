@@ -22,9 +22,10 @@ import { clusterCaName, isRenewedAutomatically } from "../../health/diagnosis/fi
 import {
   type CertificateView,
   type ClusterSnapshot,
-  clusterFindings,
+  clusterChecks,
   mountFailureSelector,
 } from "../../health/diagnosis/findings/cluster_findings.ts";
+import { findingsShownIn } from "../../health/diagnosis/findings/finding_places.ts";
 import { diskFindings } from "../../health/diagnosis/findings/host_findings.ts";
 import { manifestFindings } from "../../health/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
@@ -132,26 +133,25 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     const sinceMs = timeMs(conditions?.find(({ type }) => type === dating)?.lastTransitionTime);
     return one.id === "NodeNotReady" || one.id === "DiskPressure" ? { ...one, sinceMs } : one;
   };
-  const findings = [
-    // Leave out the findings about failing pods, because `collectAppFindings` reports failures per application.
-    ...clusterFindings(snapshot)
-      .filter(({ id }) => id !== "PodFails" && id !== "PodsFail")
-      .map(dated),
-    ...outsideForks(appFindings, namespaces),
-    ...disks.flat(),
+  const cluster = clusterChecks(snapshot);
+  const findings = findingsShownIn("alerts", {
+    ...cluster,
+    nodes: cluster.nodes.map(dated),
+    appAlerts: outsideForks(appFindings, namespaces),
+    disks: disks.flat(),
     // A failover cannot pass by itself, so it does not wait for `for`.
-    ...failoverFindings(snapshot, snapshot.nowMs).map((one) => ({
+    failovers: failoverFindings(snapshot, snapshot.nowMs).map((one) => ({
       ...one,
       ...failoverOutage(one, snapshot),
       isOutage: true,
     })),
-    ...(await manifestsDirectoryFindings(client, snapshot)),
-    ...drillFindings(snapshot.backupObjects?.namespaces, pods.items),
-    ...walFindings(snapshot.backupObjects?.namespaces),
-    ...(await gitSourceFindings(client)),
-    ...(await updateFindings(client, namespaces, clock.now())),
-    ...(await readReleaseFindings(client, namespaces, clock.now())),
-  ];
+    manifests: await manifestsDirectoryFindings(client, snapshot),
+    drills: drillFindings(snapshot.backupObjects?.namespaces, pods.items),
+    continuousBackups: walFindings(snapshot.backupObjects?.namespaces),
+    sources: await gitSourceFindings(client),
+    updates: await updateFindings(client, namespaces, clock.now()),
+    releases: await readReleaseFindings(client, namespaces, clock.now()),
+  });
   // The history needs each service's outage, but not each volume's.
   return markCovered(findings, snapshot).filter(({ id, isCovered }) => !isCovered || !id.startsWith("Volume"));
 }
@@ -159,7 +159,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
 async function manifestsDirectoryFindings(client: Client, { servers }: ClusterSnapshot): Promise<Finding[]> {
   const select = { namespace: manifestsReportNamespace, labelSelector: manifestsReportLabel };
   const reports = manifestsReportsIn((await client.list(configMapKind, select)).items, servers?.members);
-  return manifestFindings(reports).filter(({ id }) => id === "ManifestFails");
+  return manifestFindings(reports);
 }
 
 async function gitSourceFindings(client: Client): Promise<Finding[]> {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { clusterFindings } from "../../health/diagnosis/findings/cluster_findings.ts";
+import { clusterChecks, emptySnapshot } from "../../health/diagnosis/findings/cluster_findings.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { endpointsKind } from "../../kinds/core/endpoints.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -59,16 +59,7 @@ test("a node with a full disk keeps running its pods and reporting their status"
     const servers = await fetchMembers(first, sim);
     // `tolerates` is the number of further server failures that the cluster can survive.
     expect(servers).toMatchObject({ tolerates: 0, hasQuorum: true });
-    const emptySnapshot = {
-      nodes: [],
-      leases: [],
-      pods: [],
-      claims: [],
-      services: [],
-      certificates: [],
-      backups: undefined,
-    };
-    expect(clusterFindings({ ...emptySnapshot, nowMs: 0, servers })).toMatchObject([
+    expect(Object.values(clusterChecks({ ...emptySnapshot, nowMs: 0, servers })).flat()).toMatchObject([
       { id: "MemberDiskFull", about: "n2" },
     ]);
     const apiAddresses = async () =>

@@ -11,11 +11,12 @@ import { closedRouteFindings } from "../../../health/diagnosis/closed_routes.ts"
 import { type Finding, severities } from "../../../health/diagnosis/finding.ts";
 import { buildxFindings } from "../../../health/diagnosis/findings/build_findings.ts";
 import {
-  type ClusterSnapshot,
-  clusterFindings,
+  clusterChecks,
+  emptySnapshot,
   requestedHostPorts,
 } from "../../../health/diagnosis/findings/cluster_findings.ts";
 import { dockerHeapFindings } from "../../../health/diagnosis/findings/docker_heap.ts";
+import { type FindingsFor, findingsShownIn } from "../../../health/diagnosis/findings/finding_places.ts";
 import { diskForecastFindings } from "../../../health/diagnosis/findings/forecast_findings.ts";
 import { isPodFinding } from "../../../health/diagnosis/findings/health_findings.ts";
 import { hostFindings } from "../../../health/diagnosis/findings/host_findings.ts";
@@ -50,7 +51,7 @@ import { textWidth, wrapText } from "../../output/word_wrap.ts";
 import { absolutePath } from "../../path.ts";
 import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { inspectAgentIfNoKubeconfig } from "../../status/agents.ts";
-import { readApps, readNodeForecasts } from "../../status/apps.ts";
+import { noAppFindings, readApps, readNodeForecasts } from "../../status/apps.ts";
 import { readManifestsReports } from "../../status/manifests.ts";
 import { readClosedRoutes } from "../../why/closed_routes.ts";
 
@@ -129,34 +130,49 @@ export function define(cli: Cli) {
         : [];
       const appsReport = appsResult instanceof StatusError ? undefined : appsResult;
       const podsToCheck = appsReport?.apps.flatMap(({ status }) => status.failingPods);
-      const snapshotOrError = typeof clusterOrError === "string" ? clusterOrError : { ...clusterOrError, podsToCheck };
-      const ownFindings =
-        agent === undefined
-          ? clusterAndHostFindings(cli, hostInfo, snapshotOrError, dataDir ? await nodeCertificates(cli, dataDir) : [])
-          : [...localAgentFindings(agent), ...(hostInfo === undefined ? [] : hostFindings(hostInfo))];
+      const unread: Finding[] = [];
+      let snapshot = emptySnapshot;
+      if (agent === undefined && typeof clusterOrError === "string")
+        unread.push(apiUnreachableFinding(clusterOrError, hostInfo, cli.env.isClient));
+      if (agent === undefined && typeof clusterOrError !== "string") {
+        const localCertificates = dataDir ? await nodeCertificates(cli, dataDir) : [];
+        const certificates = [...localCertificates, ...clusterOrError.certificates];
+        snapshot = { ...clusterOrError, podsToCheck, certificates };
+      }
+      if (appsResult instanceof StatusError) unread.push(appsNotCheckedFinding(appsResult));
+      const cluster = clusterChecks(snapshot);
       // A node reports a broken pod network itself, once that has lasted for a minute.
-      const nodeFindings = (canListObjects ? nodeCheckFindings(await readNodeChecks(cli, clusterOrError)) : []).filter(
-        ({ id, about }) => !ownFindings.some((other) => other.id === id && other.about === about),
-      );
-      const unfilteredFindings = sortBySeverity([
-        ...ownFindings,
-        ...nodeFindings,
-        ...(dataDir ? await tokenFindings(cli.env.disk, dataDir) : []),
-        ...(appsReport?.findings ?? []),
-        ...(appsResult instanceof StatusError ? [appsNotCheckedFinding(appsResult)] : []),
+      const isReported = ({ id, about }: Finding) =>
+        [...cluster.nodes, ...cluster.publicPairs].some((other) => other.id === id && other.about === about);
+      const nodeFindings = canListObjects ? nodeCheckFindings(await readNodeChecks(cli, clusterOrError)) : [];
+      const found: FindingsFor<"doctor"> = {
+        unread,
+        ...cluster,
+        drills: drillFindings(snapshot.backupObjects?.namespaces, snapshot.pods),
+        continuousBackups: walFindings(snapshot.backupObjects?.namespaces),
+        ipv6: snapshot.nodes.flatMap((node) => ipv6Findings(node, snapshot.services)),
+        agent: agent === undefined ? [] : localAgentFindings(agent),
+        host: [
+          ...(hostInfo === undefined ? [] : hostFindings(hostInfo, requestedHostPorts(snapshot))),
+          ...(dataDir ? await tokenFindings(cli.env.disk, dataDir) : []),
+          ...buildxFindings(hostInfo?.hasBuildx),
+        ],
+        nodeChecks: nodeFindings.filter((finding) => !isReported(finding)),
+        ...(appsReport?.found ?? noAppFindings),
         // If the host was inspected, its checks already report the current disk usage. In that case, keep only the
         // forecasts that a disk will fill up ("DiskFills").
-        ...diskForecastFindings(forecasts).filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
-        ...memoryWaitFindings(forecasts),
-        ...outsideForks([...unfinishedRollbackFindings(records), ...closedRouteFindings(closedRoutes)], namespaces),
-        ...outsideForks(await readDefinitionFindings(cli, records), namespaces),
-        ...(canListObjects ? await readAlertSetupFindings((await cli.session()).api) : []),
-        ...(canListObjects ? linkLocalFindings(namespaces ?? [], clusterOrError.pods) : []),
-        ...plainHttpFindings(appsReport?.ingresses ?? []),
-        ...manifestFindings(manifestsReports),
-        ...buildxFindings(hostInfo?.hasBuildx),
-        ...sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
-      ]);
+        disks: diskForecastFindings(forecasts).filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
+        memoryWaits: memoryWaitFindings(forecasts),
+        unfinishedRollbacks: outsideForks(unfinishedRollbackFindings(records), namespaces),
+        closedRoutes: outsideForks(closedRouteFindings(closedRoutes), namespaces),
+        savedFiles: outsideForks(await readDefinitionFindings(cli, records), namespaces),
+        alertSetup: canListObjects ? await readAlertSetupFindings((await cli.session()).api) : [],
+        linkLocal: canListObjects ? linkLocalFindings(namespaces ?? [], clusterOrError.pods) : [],
+        plainHttp: plainHttpFindings(appsReport?.ingresses ?? []),
+        manifests: manifestFindings(manifestsReports),
+        sources: sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
+      };
+      const unfilteredFindings = sortBySeverity(findingsShownIn("doctor", found));
       // If an app is down, its finding already covers its failing pods, so the text output omits the per-pod findings.
       // The JSON output keeps them, because existing scripts read them.
       const findings = onceForEachApp(
@@ -272,29 +288,6 @@ async function inspectHost(
 
 async function dataDirectory({ env }: Cli, dataDirFlag: string | undefined): Promise<string> {
   return absolutePath(env.workingDirectory, dataDirFlag ?? (await findLocalNode(env)).dataDir);
-}
-
-function clusterAndHostFindings(
-  { env }: Cli,
-  hostInfo: HostDiagnostics | undefined,
-  clusterOrError: ClusterSnapshot | string,
-  localCertificates: ClusterSnapshot["certificates"],
-): Finding[] {
-  return [
-    ...(typeof clusterOrError === "string"
-      ? [apiUnreachableFinding(clusterOrError, hostInfo, env.isClient)]
-      : clusterFindings({ ...clusterOrError, certificates: [...localCertificates, ...clusterOrError.certificates] })),
-    ...(typeof clusterOrError === "string"
-      ? []
-      : [
-          ...drillFindings(clusterOrError.backupObjects?.namespaces, clusterOrError.pods),
-          ...walFindings(clusterOrError.backupObjects?.namespaces),
-          ...clusterOrError.nodes.flatMap((node) => ipv6Findings(node, clusterOrError.services)),
-        ]),
-    ...(hostInfo === undefined
-      ? []
-      : hostFindings(hostInfo, typeof clusterOrError === "string" ? [] : requestedHostPorts(clusterOrError))),
-  ];
 }
 
 /** Adds `gravity` and `mends`, the legacy names of `severity` and `autoFixable`, which existing scripts still read. */

@@ -6,12 +6,15 @@ import { readList } from "../../../client/rest/object.ts";
 import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
 import { markCovered } from "../../../health/diagnosis/by_app.ts";
+import type { Finding } from "../../../health/diagnosis/finding.ts";
+import type { FindingsFor } from "../../../health/diagnosis/findings/finding_places.ts";
 import { diskForecastFindings } from "../../../health/diagnosis/findings/forecast_findings.ts";
 import { imageCopyFindings } from "../../../health/diagnosis/findings/image_copy_findings.ts";
 import { manifestFindings } from "../../../health/diagnosis/findings/manifest_findings.ts";
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
+import { failoverFindings } from "../../../health/diagnosis/storage/failovers.ts";
 import { isSingleServer } from "../../../health/diagnosis/storage/replica_problems.ts";
 import { walFindings } from "../../../health/diagnosis/storage/wal_findings.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
@@ -41,7 +44,15 @@ import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { sourceCounts } from "../../sources/source_details.ts";
 import { agentsText, inspectAgentIfNoKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
-import { appToJson, findingLines, formatApps, readApps, readNodeForecasts } from "../../status/apps.ts";
+import {
+  appProblemsOf,
+  appToJson,
+  findingLines,
+  formatApps,
+  noAppFindings,
+  readApps,
+  readNodeForecasts,
+} from "../../status/apps.ts";
 import { appReaches, builtInLines, reachLines } from "../../status/backup_reach.ts";
 import { cloneReports } from "../../status/clones.ts";
 import { manifestCounts, readManifestsReports } from "../../status/manifests.ts";
@@ -54,7 +65,13 @@ import { recoveryLines } from "../../status/recovery.ts";
 import { withSharedReads } from "../../status/shared_reads.ts";
 import { readSurvivalSection } from "../../status/survival.ts";
 import { updateLines } from "../../status/updates.ts";
-import { failoverLines, readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
+import {
+  failoverLines,
+  readVolumesReport,
+  volumeChecksOf,
+  volumeLines,
+  volumeProblemsOf,
+} from "../../status/volumes.ts";
 import { readClosedRoutes } from "../../why/closed_routes.ts";
 import { readChecks } from "../../why/route_checks.ts";
 
@@ -286,9 +303,23 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         backupObjects,
         nodeStorage,
       };
+      const updates = updateReports(namespaces ?? [], records, now);
+      const found: FindingsFor<"status"> = {
+        ...(apps instanceof StatusError ? noAppFindings : apps.found),
+        ...volumeChecksOf(reportInput),
+        releases: releaseFindings(records, namespaces, now),
+        updates: updates.flatMap(({ problems }) => problems),
+        sources: sourceFindings(sources),
+        manifests: manifestFindings(manifestsReports),
+        imageCopies: imageCopyFindings(nodes),
+        disks: diskForecastFindings(forecasts),
+        continuousBackups: walFindings(namespaces),
+        drills: drillFindings(namespaces, pods),
+        failovers: failoverFindings(reportInput, now),
+      };
       // The JSON output keeps every finding, because existing scripts read them.
-      const appProblems = apps instanceof StatusError ? [] : apps.findings;
-      const marked = markCovered([...appProblems, ...volumeProblemsOf(reportInput)], reportInput);
+      const appProblems = appProblemsOf(found);
+      const marked = markCovered([...appProblems, ...found.volumes, ...found.protection], reportInput);
       if (apps instanceof StatusError) {
         lines.push(`Apps:\tcannot be checked: ${apps.message}`);
         report.appsError = apps.message;
@@ -297,8 +328,8 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         const shownAppProblems = marked.slice(0, appProblems.length).filter(({ isCovered }) => !isCovered);
         lines.push(`Apps:\t${formatApps(apps.apps)}`, ...findingLines(shownAppProblems));
         report.apps = apps.apps.map(appToJson);
-        report.appProblems = apps.findings;
-        areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
+        report.appProblems = appProblems;
+        areAppsUp = !hasHighSeverity(appProblems);
       }
       const memory = memorySection(apps instanceof StatusError ? [] : apps.apps, usageOf, forecasts);
       lines.push(...memory.lines);
@@ -311,31 +342,23 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       await addOutsideData();
       lines.push(...(survival?.lines ?? []));
       Object.assign(report, survival?.report);
-      const rollbacks = releaseFindings(records, namespaces, now);
-      areAppsUp = areAppsUp && !rollbacks.some(({ severity }) => severity === "high");
-      const updates = updateReports(namespaces ?? [], records, now);
-      const updateProblems = updates.flatMap(({ problems }) => problems);
+      areAppsUp = areAppsUp && !hasHighSeverity([...found.releases, ...found.updates]);
+      const clusterProblems = [found.manifests, found.disks, found.continuousBackups, found.drills];
+      isClusterHealthy = isClusterHealthy && !hasHighSeverity(clusterProblems.flat());
       if (updates.length > 0) Object.assign(report, { updates });
-      areAppsUp = areAppsUp && !updateProblems.some(({ severity }) => severity === "high");
-      lines.push(...findingLines(rollbacks), ...updateLines(updates), ...findingLines(updateProblems));
-      if (rollbacks.length > 0) report.releaseProblems = rollbacks;
+      lines.push(...findingLines(found.releases), ...updateLines(updates), ...findingLines(found.updates));
+      if (found.releases.length > 0) report.releaseProblems = found.releases;
       if (sources.length > 0) {
-        const findings = sourceFindings(sources);
-        lines.push(`Git sources:\t${sourceCounts(sources)}`, ...findingLines(findings));
-        report.sourceProblems = findings;
+        lines.push(`Git sources:\t${sourceCounts(sources)}`, ...findingLines(found.sources));
+        report.sourceProblems = found.sources;
       }
       if (manifestsReports.length > 0) {
-        const findings = manifestFindings(manifestsReports);
-        lines.push(`Manifests:\t${manifestsReports.map(manifestCounts).join("; ")}`, ...findingLines(findings));
-        report.manifestProblems = findings;
-        isClusterHealthy = isClusterHealthy && !findings.some(({ severity }) => severity === "high");
+        lines.push(`Manifests:\t${manifestsReports.map(manifestCounts).join("; ")}`, ...findingLines(found.manifests));
+        report.manifestProblems = found.manifests;
       }
-      const diskFindings = diskForecastFindings(forecasts);
-      const imageProblems = imageCopyFindings(nodes);
-      if (imageProblems.length > 0) Object.assign(report, { imageProblems });
-      lines.push(...findingLines(imageProblems), ...findingLines(diskFindings));
-      report.diskProblems = diskFindings;
-      isClusterHealthy = isClusterHealthy && !diskFindings.some(({ severity }) => severity === "high");
+      if (found.imageCopies.length > 0) report.imageProblems = found.imageCopies;
+      lines.push(...findingLines(found.imageCopies), ...findingLines(found.disks));
+      report.diskProblems = found.disks;
       if (backups !== undefined) {
         const isOnDataDisk = backups.onDataDisk !== undefined && (membership?.members.length ?? 1) === 1;
         report.backups = {
@@ -362,15 +385,12 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       if (reaches.length > 0) Object.assign(report, { backupReach: reaches });
       lines.push(...reachLines(reaches, (backups ?? builtIn)?.to, now).map((line) => `\t${line}`));
       const continuousBackups = (backupObjects.namespaces ?? []).flatMap(walStatusesOf);
-      const continuousBackupProblems = walFindings(backupObjects.namespaces);
-      lines.push(...recoveryLines(continuousBackups), ...findingLines(continuousBackupProblems));
-      if (continuousBackups.length > 0) Object.assign(report, { continuousBackups, continuousBackupProblems });
-      isClusterHealthy = isClusterHealthy && !continuousBackupProblems.some(({ severity }) => severity === "high");
+      lines.push(...recoveryLines(continuousBackups), ...findingLines(found.continuousBackups));
+      if (continuousBackups.length > 0)
+        Object.assign(report, { continuousBackups, continuousBackupProblems: found.continuousBackups });
       const drills = drillStatus(backupObjects.namespaces ?? [], backups?.drill, now);
-      const drillProblems = drillFindings(backupObjects.namespaces, pods);
-      lines.push(...drills.lines, ...findingLines(drillProblems));
-      if (drills.json.length > 0) Object.assign(report, { drills: drills.json, drillProblems });
-      isClusterHealthy = isClusterHealthy && !drillProblems.some(({ severity }) => severity === "high");
+      lines.push(...drills.lines, ...findingLines(found.drills));
+      if (drills.json.length > 0) Object.assign(report, { drills: drills.json, drillProblems: found.drills });
       const volumesReport = await readVolumesReport(cli, reportInput);
       // "Other data" is the backed-up data that is not in a volume, such as bind mounts.
       const otherData = otherDataReport(reportInput);
@@ -380,8 +400,8 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         ...volumeLines(shownVolumes, otherDataLines(otherData), { isSingleServer: isSingleServer(reportInput) }),
       );
       lines.push(...backupNoteLines(otherData));
-      lines.push(...failoverLines(reportInput));
-      isClusterHealthy = isClusterHealthy && !volumesReport.volumeProblems.some(({ severity }) => severity === "high");
+      lines.push(...failoverLines(found.failovers));
+      isClusterHealthy = isClusterHealthy && !hasHighSeverity(volumesReport.volumeProblems);
       if (alerts !== undefined) {
         isClusterHealthy = isClusterHealthy && alerts.isHealthy;
         report.alerts = { healthy: alerts.isHealthy, message: alerts.text };
@@ -390,6 +410,8 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       await printReport(isClusterHealthy);
     });
 }
+
+const hasHighSeverity = (findings: readonly Finding[]) => findings.some(({ severity }) => severity === "high");
 
 const pluralize = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 

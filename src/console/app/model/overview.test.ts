@@ -11,6 +11,7 @@ const healthy: OverviewInput = {
   objects: { services: [], ingresses: [] },
   closedRoutes: [],
   sources: [],
+  lazyFindings: { drills: [], continuousBackups: [], memoryWaits: [] },
   forecast: undefined,
 };
 const app = (name: string, state: string, project?: string) =>

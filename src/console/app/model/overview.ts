@@ -1,6 +1,6 @@
 /**
- * Computes the problems (findings) that the overview page shows. It runs the same checks as `wherry doctor`, except for
- * those of the local host and of the data that never expires in the trash. The functions here are pure.
+ * Computes the problems (findings) that the overview page shows. `finding_places.ts` says which checks it runs. The
+ * functions here are pure.
  */
 
 import type { Source } from "../../../apps/sources/definition/source.ts";
@@ -8,8 +8,9 @@ import type { ClusterObjects } from "../../../health/diagnosis/apps.ts";
 import { onceForEachApp } from "../../../health/diagnosis/by_app.ts";
 import { closedRouteFindings } from "../../../health/diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../health/diagnosis/finding.ts";
-import { type ClusterSnapshot, clusterFindings } from "../../../health/diagnosis/findings/cluster_findings.ts";
-import { appFindings, healthFindings, isPodFinding } from "../../../health/diagnosis/findings/health_findings.ts";
+import { type ClusterSnapshot, clusterChecks } from "../../../health/diagnosis/findings/cluster_findings.ts";
+import type { FindingsFor } from "../../../health/diagnosis/findings/finding_places.ts";
+import { appFindings, healthFindings } from "../../../health/diagnosis/findings/health_findings.ts";
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import type { ClosedRoute } from "../../../health/diagnosis/observation.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
@@ -34,7 +35,7 @@ export interface OverviewInput {
   readonly sources: readonly Source[];
   readonly forecast: Pick<Forecast, "nodes"> | undefined;
   /** The findings whose code is loaded on demand. */
-  readonly lazyFindings?: readonly Finding[] | undefined;
+  readonly lazyFindings: Pick<FindingsFor<"console">, "drills" | "continuousBackups" | "memoryWaits">;
 }
 
 export interface OverviewFinding extends Finding {
@@ -63,20 +64,23 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
   const health = apps ? healthFindings(apps, objects, snapshot.nowMs, input.domainChecks) : [];
   const hasNothingToLose = apps?.length === 0 && snapshot.claims.length === 0 && !snapshot.volumes?.length;
   const hasLocalBackups = snapshot.backups !== "none" || snapshot.builtInBackups?.last !== undefined;
-  const findings: OverviewFinding[] = [
-    ...outsideForks(
-      [
-        ...listedApps(apps ?? []).flatMap(findingOfApp),
-        ...health.filter((finding) => !isAppFinding(finding)),
-        ...closedRouteFindings(closedRoutes),
-      ],
-      snapshot.backupObjects?.namespaces,
+  const namespaces = snapshot.backupObjects?.namespaces;
+  const cluster = clusterChecks(snapshot);
+  const found: FindingsFor<"console"> = {
+    apps: outsideForks(
+      [...listedApps(apps ?? []).flatMap(findingOfApp), ...health.filter((finding) => !isAppFinding(finding))],
+      namespaces,
     ),
-    ...(forecast ? forecastFindings(forecast) : []),
-    ...sourceFindings(sources),
-    ...(input.lazyFindings ?? []),
-    ...clusterFindings(snapshot).filter((finding) => apps === undefined || !isPodFinding(finding)),
-  ];
+    closedRoutes: outsideForks(closedRouteFindings(closedRoutes), namespaces),
+    // The forecast also tells of wrong clocks, which the console's snapshot cannot.
+    disks: forecast ? forecastFindings(forecast) : [],
+    sources: sourceFindings(sources),
+    ...input.lazyFindings,
+    ...cluster,
+    // The findings about the apps cover their pods.
+    pods: apps ? [] : cluster.pods,
+  };
+  const findings: OverviewFinding[] = Object.values(found).flat();
   return onceForEachApp(findings, snapshot)
     .filter(({ id }) => !(id === "NoBackup" && hasNothingToLose))
     .map((one) => (one.id === "NoBackup" && hasLocalBackups ? one : { ...one, ...ownTexts[one.id] }))

@@ -106,7 +106,10 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     closedRoutes: cluster.reachability.closedRoutes ?? [],
     sources: sources.value?.items ?? [],
     forecast,
-    lazyFindings: [...(drillProblems ?? []), ...(forecastView?.memoryWaitFindings(forecast?.nodes ?? []) ?? [])],
+    lazyFindings: {
+      ...(drillProblems ?? noDrillFindings),
+      memoryWaits: forecastView?.memoryWaitFindings(forecast?.nodes ?? []) ?? [],
+    },
   });
   const areChecksComplete =
     [
@@ -190,6 +193,8 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   );
 }
 
+const noDrillFindings = { drills: [], continuousBackups: [] };
+
 /** Loads the code only if an app was ever drilled, or has continuous backups. Returns undefined until it has loaded. */
 function useDrillFindings(namespaces: readonly Observed<Namespace>[], pods: ClusterSnapshot["pods"]) {
   const [code, setCode] = useState<Pick<typeof import("./pages.ts"), "drillFindings" | "walFindings">>();
@@ -198,7 +203,8 @@ function useDrillFindings(namespaces: readonly Observed<Namespace>[], pods: Clus
       annotations?.["wherry.io/drills"] ?? annotations?.["wherry.io/recoverable-periods"],
   );
   useEffect(() => void (isNeeded && import("./pages.ts").then(setCode)), [isNeeded]);
-  return isNeeded ? code?.drillFindings(namespaces, pods).concat(code.walFindings(namespaces)) : [];
+  if (!isNeeded) return noDrillFindings;
+  return code && { drills: code.drillFindings(namespaces, pods), continuousBackups: code.walFindings(namespaces) };
 }
 
 function Forbidden() {

@@ -2,7 +2,6 @@
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { waitingToStart } from "../../../wherry_api/node/memory_short.ts";
 import type { ClusterApp } from "../apps.ts";
 import { isSite } from "../causes/domain_causes.ts";
 import type { Finding } from "../finding.ts";
@@ -14,7 +13,7 @@ import { appFindings } from "./health_findings.ts";
  * therefore differ from those of `wherry status` in three cases: AppUnreachable, PodDown and a crash loop.
  */
 export function appAlertFindings(app: ClusterApp, nowMs: number): Finding[] {
-  if (app.status.reason === waitingToStart.message) return waitAfterReboot(app, nowMs);
+  if (app.status.waitsForMemory) return waitAfterReboot(app, nowMs);
   return appFindings(app).flatMap((finding) =>
     // The number of failures has already shown that this is no passing fault.
     finding.cause === "RequestsFail"

@@ -25,6 +25,7 @@ import { volumeFindings } from "../storage/volume_problems.ts";
 import type { BackupScheduleStatus } from "../storage/volume_protection.ts";
 import { stuckPodFindings } from "../stuck_pods.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
+import type { Check } from "./finding_places.ts";
 import { imageCopyFindings } from "./image_copy_findings.ts";
 import { publicPairFindings } from "./public_pair_findings.ts";
 
@@ -70,26 +71,38 @@ export type { CertificateView };
 /** The field selector for listing `ClusterSnapshot.events`. */
 export const mountFailureSelector = "reason=FailedMount";
 
-export function clusterFindings(all: ClusterSnapshot): Finding[] {
+/** Stands in for a cluster that cannot be read. It has no findings. */
+export const emptySnapshot: ClusterSnapshot = {
+  nowMs: 0,
+  servers: undefined,
+  nodes: [],
+  leases: [],
+  pods: [],
+  claims: [],
+  services: [],
+  backups: undefined,
+  certificates: [],
+};
+
+/** Runs the checks that need only a snapshot. The keys are rows of `finding_places.ts`. */
+export function clusterChecks(all: ClusterSnapshot) {
   const namespaces = all.backupObjects?.namespaces;
   const snapshot = { ...all, pods: outsideForks(all.pods, namespaces), claims: outsideForks(all.claims, namespaces) };
-  return [
-    ...memberFindings(snapshot),
-    ...memberDiskFullFindings(snapshot),
-    ...snapshot.nodes.flatMap(nodeFindings),
-    ...imageCopyFindings(snapshot.nodes),
-    ...publicPairFindings(snapshot.nodes),
-    ...outsideForks(volumeFindings(snapshot), namespaces),
-    ...heldVolumeFindings(snapshot),
-    ...keptDataFindings(snapshot.keptData ?? []),
-    ...stuckPodFindings(snapshot),
-    ...clockFindings(snapshot),
-    ...backupFindings(snapshot),
-    ...protectionFindings(snapshot),
-    ...snapshot.certificates.flatMap((one) => certificateFindings(one, snapshot.nowMs)),
-    ...podFindings(snapshot),
-    ...claimFindings(snapshot),
-  ];
+  return {
+    members: [...memberFindings(snapshot), ...memberDiskFullFindings(snapshot)],
+    nodes: snapshot.nodes.flatMap(nodeFindings),
+    imageCopies: imageCopyFindings(snapshot.nodes),
+    publicPairs: publicPairFindings(snapshot.nodes),
+    volumes: [...outsideForks(volumeFindings(snapshot), namespaces), ...heldVolumeFindings(snapshot)],
+    trash: keptDataFindings(snapshot.keptData ?? []),
+    stuckPods: stuckPodFindings(snapshot),
+    clocks: clockFindings(snapshot),
+    backups: backupFindings(snapshot),
+    protection: protectionFindings(snapshot),
+    certificates: snapshot.certificates.flatMap((one) => certificateFindings(one, snapshot.nowMs)),
+    pods: podFindings(snapshot),
+    claims: claimFindings(snapshot),
+  } satisfies Partial<Record<Check, readonly Finding[]>>;
 }
 
 /** The host ports that pods and Services request. */
