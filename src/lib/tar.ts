@@ -116,6 +116,10 @@ export class TruncatedArchive extends Error {
   override readonly name = "TruncatedArchive";
 }
 
+export class MalformedArchive extends Error {
+  override readonly name = "MalformedArchive";
+}
+
 /**
  * Yields files, directories and symlinks as they arrive, and also hard links if `hardLinks` is true. Other entries are
  * skipped. Throws TruncatedArchive if the archive is incomplete.
@@ -175,7 +179,7 @@ export async function* readTar(
       return Number.parseInt(readTextField(offset, length).trim() || "0", 8);
     };
     const size = readNumberField(124, 12);
-    if (!Number.isSafeInteger(size)) throw new Error("not a tar archive: an entry's size is not a number");
+    if (!Number.isSafeInteger(size)) throw new MalformedArchive("not a tar archive: an entry's size is not a number");
     const flag = readTextField(156, 1);
     const padding = tarPadding(size).length;
     // These entries describe the next entry: a GNU long path (L), a GNU long link target (K), or a pax header (x).

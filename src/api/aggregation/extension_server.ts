@@ -17,7 +17,12 @@ import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { ApiCore, Identity } from "../core.ts";
 import { recordAt, stringAt } from "../http/codec/json_value.ts";
 import { reverseProxy } from "../http/proxy/reverse_proxy.ts";
-import { noEndpointsError, ObjectReader, serviceEndpoints } from "../http/proxy/service_endpoints.ts";
+import {
+  NoServicePortError,
+  noEndpointsError,
+  ObjectReader,
+  serviceEndpoints,
+} from "../http/proxy/service_endpoints.ts";
 
 export interface ExtensionOptions {
   readonly core: ApiCore;
@@ -97,7 +102,7 @@ export async function checkExtensionServer(
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     if (error.code === 404) return unavailableCondition("ServiceNotFound", `${serviceDescription} is not present`);
-    if (error.message.startsWith("no service port"))
+    if (error instanceof NoServicePortError)
       return unavailableCondition(
         "ServicePortError",
         `${serviceDescription} is not listening on port ${service.port ?? 443}`,

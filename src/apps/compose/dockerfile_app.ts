@@ -22,7 +22,7 @@ import {
   recipesOf,
   startCommandComment,
 } from "./source_code/generated_dockerfile.ts";
-import { withApache } from "./source_code/php_server.ts";
+import { hasApacheProgram, withApache } from "./source_code/php_server.ts";
 import { parseProcfile, processArguments } from "./source_code/procfile.ts";
 import { runtimeVariables } from "./source_code/runtime_limits.ts";
 import { parseCommand } from "./syntax/command_line.ts";
@@ -202,8 +202,7 @@ function processesOf(app: DockerfileApp): Map<string, string> {
 function webCommandOf({ dockerfile, startCommand }: DockerfileApp, processes: ReadonlyMap<string, string>) {
   if (!isGeneratedPath(dockerfile.path)) {
     const given = startCommand ?? processes.get("web");
-    const isKeptPhp = hasGeneratedHeading(dockerfile.text) && dockerfile.text.includes("start-apache");
-    if (given === undefined || !isKeptPhp) return given;
+    if (given === undefined || !hasApacheProgram(dockerfile.text)) return given;
     return given === "apache2-foreground" ? undefined : withApache(given).command;
   }
   const builtIn = dockerfile.text.split("\n").find((line) => line.startsWith(startCommandComment));

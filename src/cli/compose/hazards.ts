@@ -21,6 +21,8 @@ export const allowOption = new Option(
   "Accept the loss that an error has named with this ID; repeatable",
 ).argParser(collect);
 
+const refusalHeading = "nothing was changed:";
+
 type HazardRef = Pick<Hazard, "id">;
 
 export const unconfirmedHazards = <T extends HazardRef>(hazards: readonly T[], allow: readonly string[] = []) =>
@@ -41,7 +43,7 @@ export function allowHint(hazards: readonly HazardRef[]): string {
 /** Throws if the preview has problems, with the same error that the apply would throw. */
 export function checkPreview({ problems, problemKinds, hazards }: Preview, allow: readonly string[] | undefined): void {
   if (problems.length === 0) return;
-  const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
+  const message = `${refusalHeading}\n  ${problems.join("\n  ")}`;
   const remaining = unconfirmedHazards(hazards, allow);
   if (remaining.length > 0) throw new HazardError(message, remaining);
   throw new DeployError(message, problemKinds?.includes("forbidden") ? "Forbidden" : "Invalid");
@@ -78,7 +80,7 @@ export async function withPlanHazards(refusal: unknown, checkPlan: () => Promise
   const second = await checkPlan().catch((error: unknown) => error);
   const { code, flags = [] } = failureFactsOf(second);
   if (code !== "Hazard" || !(second instanceof Error)) return refusal;
-  const cause = `${first.cause}\n${second.message.replace("nothing was changed:", "This needs an answer too:")}`;
+  const cause = `${first.cause}\n${second.message.replace(refusalHeading, "This needs an answer too:")}`;
   return withFailure(new Error(cause), { code, cause, flags: [...(first.flags ?? []), ...flags] });
 }
 

@@ -10,7 +10,15 @@ import { createHash } from "node:crypto";
 import { posix } from "node:path";
 import { z } from "zod";
 import { tryParseJsonAs } from "../json/try_parse.ts";
-import { readTar, type StreamedTarEntry, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../tar.ts";
+import {
+  MalformedArchive,
+  readTar,
+  type StreamedTarEntry,
+  TruncatedArchive,
+  tarEnd,
+  tarHeader,
+  tarPadding,
+} from "../tar.ts";
 import { blobPathOf, describeDocument, type LayerBlob, ociFiles } from "./layers.ts";
 import { canRunImage, goArchitecture, type Platform, platformProblem } from "./platform.ts";
 
@@ -107,7 +115,7 @@ async function* readAndRecordEntries(archive: AsyncIterable<Uint8Array>, content
 function asArchiveError(error: unknown): unknown {
   if (error instanceof TruncatedArchive)
     return new ArchiveError("incomplete", "the archive is truncated, or is not a tar archive");
-  if (error instanceof Error && error.message.startsWith("not a tar archive"))
+  if (error instanceof MalformedArchive)
     return new ArchiveError("invalid", "this is not a tar archive. Create one with docker save");
   return error;
 }

@@ -40,6 +40,12 @@ export class ObjectReader {
   }
 }
 
+export class NoServicePortError extends StatusError {
+  constructor(service: string, port: string) {
+    super(503, "ServiceUnavailable", `no service port ${port} found for service ${JSON.stringify(service)}`);
+  }
+}
+
 export interface ServiceEndpoint {
   readonly address: string;
   readonly port: string;
@@ -49,8 +55,8 @@ export interface ServiceEndpoint {
 
 /**
  * Returns the ready endpoints of a Service port. To spread the load, the list starts at a random endpoint, chosen by
- * `randomFraction` (0 to 1). `port` is a port number, a port name, or "" for the unnamed port. Throws StatusError 503
- * if `port` is a number that the Service does not expose.
+ * `randomFraction` (0 to 1). `port` is a port number, a port name, or "" for the unnamed port. Throws
+ * NoServicePortError if `port` is a number that the Service does not expose.
  */
 export async function serviceEndpoints(
   reader: ObjectReader,
@@ -62,7 +68,7 @@ export async function serviceEndpoints(
   let portName = port;
   if (/^\d+$/.test(port)) {
     const servicePort = arrayAt(recordAt(service, "spec"), "ports").find((each) => portNumberOf(each) === port);
-    if (!servicePort) throw unavailableError(`no service port ${port} found for service ${JSON.stringify(name)}`);
+    if (!servicePort) throw new NoServicePortError(name, port);
     portName = stringAt(servicePort, "name");
   }
   const slices = await reader.list("discovery.k8s.io", "endpointslices", `kubernetes.io/service-name=${name}`);

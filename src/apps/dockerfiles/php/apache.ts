@@ -3,7 +3,7 @@
 
 import { posix } from "node:path";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
-import { withApache } from "../../compose/source_code/php_server.ts";
+import { apacheProgram, apacheProgramPath, withApache } from "../../compose/source_code/php_server.ts";
 import { defaultApacheWorkers } from "../../compose/source_code/runtime_limits.ts";
 import { DeployError } from "../../model/api/context.ts";
 import {
@@ -21,14 +21,14 @@ const roots = ["public", "web", "public_html", "htdocs", "www", "webroot", "html
 export function startOf(project: Project, isFramework: boolean) {
   const found = (isFramework ? roots : [".", ...roots]).filter((one) => project.has(posix.join(one, "index.php")));
   if (project.has("index.html") && project.paths.some((path) => path.endsWith(".php"))) found.push(".");
-  const guesses = found.map((basis) => ({ basis, command: `start-apache ${basis}` }));
+  const guesses = found.map((basis) => ({ basis, command: `${apacheProgram} ${basis}` }));
   const chosen = chooseStart(project, guesses);
   if (chosen === undefined)
     throw new NothingToStartError(
       "the PHP project has no index.php, at its top or in a directory such as public. Name the directory to serve with --start-command 'start-apache DIRECTORY'",
     );
   const { command, replaced } = withApache(
-    chosen.command.replace(/^apache2-foreground$/, `start-apache ${found[0] ?? "."}`),
+    chosen.command.replace(/^apache2-foreground$/, `${apacheProgram} ${found[0] ?? "."}`),
   );
   const [starts, given = "."] = /\bstart-apache\b(?: +["']?([^\s"';&|]+))?/.exec(command) ?? [];
   const root = starts && posix.join(".", given, "./");
@@ -128,13 +128,13 @@ export function apacheLines(hasFrontController: boolean, isFramework: boolean): 
       '  apache_setenv("SERVER_PORT", $_SERVER["SERVER_PORT"] = $_SERVER["HTTP_X_FORWARDED_PORT"]);',
       "}",
     ]),
-    `${writeFile("/usr/local/bin/start-apache", [
+    `${writeFile(apacheProgramPath, [
       "#!/bin/sh",
       "# Apache finishes its requests only after SIGWINCH, which workers ignore.",
       `trap "kill -WINCH \\$!; wait \\$!; exit \\$?" TERM INT`,
       "DOCUMENT_ROOT=${1:-.} setsid apache2-foreground &",
       "wait $!",
-    ])} && chmod +x /usr/local/bin/start-apache`,
+    ])} && chmod +x ${apacheProgramPath}`,
     "STOPSIGNAL SIGTERM",
     `ENV WEB_CONCURRENCY=${defaultApacheWorkers} LANG=C.UTF-8`,
   ];
