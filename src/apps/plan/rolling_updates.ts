@@ -13,6 +13,7 @@ import { equalJson } from "../../lib/json/fields.ts";
 import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
 import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
+import { isDatabaseService } from "../../wherry_api/deploy/service_description.ts";
 import { builtImagePrefix } from "../builds/image_name.ts";
 import { objectName } from "../compose/project/names.ts";
 import { type Mount, type ServiceInfo, startFirstOnVolumes } from "../compose/service/mounts.ts";
@@ -171,10 +172,7 @@ export const updateOrderProblems = (observed: ClusterSnapshot, bundle: Bundle, o
 
 const databaseNamedToStartFirst = (observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest) =>
   isKind(manifest, "Deployment") && orderOf(bundle, manifest.name) === startFirstOnVolumes
-    ? serviceChanges(observed, bundle).find(
-        ({ next }) =>
-          next.workload === manifest.name && (next.description?.isServer || lookUpImage(next.image).isDatabase),
-      )
+    ? serviceChanges(observed, bundle).find(({ next }) => next.workload === manifest.name && isDatabaseService(next))
     : undefined;
 
 const orderOf = ({ services }: Bundle, name: string) => services.find((one) => one.name === name)?.updateOrder;

@@ -1,9 +1,10 @@
 /** Lets the pods that a reboot has stopped start a few at a time. See DESIGN.md. */
+
 import type { Clock, Timer } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { scheduledForLabel } from "../../wherry_api/deploy/compose_label.ts";
-import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
+import { describeLive, isDatabaseService } from "../../wherry_api/deploy/service_description.ts";
 import { maxWaitToStartMs } from "../../wherry_api/node/memory_short.ts";
 
 export interface RestartQueueOptions {
@@ -60,7 +61,8 @@ export class RestartQueue {
   }
 
   /** Called when a pod needs a sandbox. It may create one unless its turn is "waiting". */
-  request({ metadata, spec }: Observed<Pod>, hasRun: boolean, starter: Starter): Turn {
+  request(pod: Observed<Pod>, hasRun: boolean, starter: Starter): Turn {
+    const { metadata, spec } = pod;
     const { clock, isMemoryShort, isRuntimeDown } = this.#options;
     const { uid, namespace = "", labels } = metadata;
     const neighbours = this.#entries.filter((entry) => entry.namespace === namespace);
@@ -73,7 +75,7 @@ export class RestartQueue {
       namespace,
       starter,
       priority: spec.priority ?? 0,
-      isDatabase: hasRun && spec.containers.some(({ image }) => lookUpImage(image).isDatabase),
+      isDatabase: hasRun && runsDatabase(pod),
       state: "waiting",
       sinceMs: clock.monotonicMs(),
     };
@@ -128,3 +130,9 @@ export class RestartQueue {
 /** The services of a namespace stay together, because they need each other. */
 const inStartOrder = (a: Entry, b: Entry) =>
   b.priority - a.priority || Number(b.isDatabase) - Number(a.isDatabase) || a.namespace.localeCompare(b.namespace);
+
+function runsDatabase(pod: Observed<Pod>): boolean {
+  return pod.spec.containers.some((container) =>
+    isDatabaseService({ image: container.image, description: describeLive(pod, container) }),
+  );
+}

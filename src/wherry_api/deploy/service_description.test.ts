@@ -1,7 +1,15 @@
 import { expect, test } from "bun:test";
 import { lookUpImage } from "./database_table.ts";
 import { postgresImagesCondition, postgresOfConfig } from "./postgres_image.ts";
-import { type ContainerView, describeLive, describeService } from "./service_description.ts";
+import {
+  type ContainerView,
+  describeLive,
+  describeService,
+  hasVersionedData,
+  isDatabaseService,
+  isSqlService,
+  mayBeStore,
+} from "./service_description.ts";
 
 const Env = ["PG_MAJOR=17", "PG_VERSION=17.6-1.pgdg13+1"];
 const official = { Env, Entrypoint: ["docker-entrypoint.sh"], Cmd: ["postgres"] };
@@ -70,4 +78,19 @@ test.each([
   const images = JSON.stringify([{ image, content: "0".repeat(64), postgres: { major: 17, distribution: "trixie" } }]);
   const workload = { metadata: { annotations: { "wherry.io/images": images } } };
   expect(describeLive(workload, { image, volumeMounts: [{ mountPath }] }).engine).toBe(engine);
+});
+
+test.each([
+  ["nginx", undefined, ""],
+  ["shop-db", undefined, ""],
+  ["shop-db", official, "isDatabaseService isSqlService mayBeStore hasVersionedData"],
+  ["mysql:8", undefined, "isDatabaseService isSqlService mayBeStore hasVersionedData"],
+  ["mongo:8", undefined, "isDatabaseService mayBeStore hasVersionedData"],
+  ["redis:8", undefined, "isDatabaseService mayBeStore"],
+  ["rabbitmq:4", undefined, "mayBeStore"],
+])("the questions about %s use its description, and its name (case %#)", (image, config, expected) => {
+  const description = describeService({}, { image }, { postgresImage: postgresOfConfig(config) });
+  const questions = Object.entries({ isDatabaseService, isSqlService, mayBeStore, hasVersionedData });
+  const holding = questions.filter(([, holds]) => holds({ image, description }));
+  expect(holding.map(([name]) => name).join(" ")).toBe(expected);
 });

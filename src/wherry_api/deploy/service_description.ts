@@ -63,6 +63,30 @@ export function describeService(
   };
 }
 
+/**
+ * A service's image, and its description if there is one. The questions below take both, because the description
+ * knows an image of the owner's, and the table knows the databases whose programs Wherry cannot run.
+ */
+export interface DescribedImage {
+  readonly image?: string | undefined;
+  readonly description?: ServiceDescription | undefined;
+}
+
+/** Whether the service is a database of any kind, so that two of it must never share their data. */
+export const isDatabaseService = ({ image, description }: DescribedImage): boolean =>
+  description?.isServer === true || lookUpImage(image).isDatabase;
+
+export const isSqlService = ({ image, description }: DescribedImage): boolean =>
+  (description?.engine === "postgres" && description.isServer === true) || lookUpImage(image).isSql;
+
+/** Whether the service may be a database, a cache or a message broker. One of their clients can match too. */
+export const mayBeStore = ({ image, description }: DescribedImage): boolean =>
+  description?.engine !== undefined || lookUpImage(image).likelyPorts.length > 0;
+
+/** Whether another major version of the service's image may not open its data. */
+export const hasVersionedData = ({ image, description }: DescribedImage): boolean =>
+  description?.engine === "postgres" || lookUpImage(image).series !== undefined;
+
 /** The planner reads manifests before the API server has validated them. */
 const wordsOf = ({ command = [], args = [] }: ContainerView) => [command, args].flat().map(String);
 

@@ -1,7 +1,7 @@
 /** Checks the settings `memory` and `cpus`, and applies them to a project's containers. See DESIGN.md. Pure. */
+
 import { compareQuantities, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
-import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import {
   cpusOf,
   isCpuLimit,
@@ -12,7 +12,7 @@ import {
 } from "../../../wherry_api/deploy/limit_values.ts";
 import { memorySettingAnnotation } from "../../../wherry_api/deploy/memory_setting.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
-import { looksLikePostgres } from "../../../wherry_api/deploy/service_description.ts";
+import { isDatabaseService, looksLikePostgres } from "../../../wherry_api/deploy/service_description.ts";
 import type { ConvertedProject } from "../../compose/objects.ts";
 import { objectName } from "../../compose/project/names.ts";
 import type { ComposedObject, EarlierChoices } from "../../compose/service/context.ts";
@@ -123,8 +123,8 @@ function chooseLimits(converted: ConvertedProject, kind: LimitKind, entries: Val
 function isDatabase({ name, description }: ServiceInfo, container: Fields, earlier?: EarlierChoices): boolean {
   const image = String(container.image);
   if (description?.isOneShot) return false;
-  if (description?.isServer || earlier?.serverImages?.[name] === image) return true;
-  return lookUpImage(image).isDatabase || looksLikePostgres({ ...container, image });
+  if (earlier?.serverImages?.[name] === image) return true;
+  return isDatabaseService({ image, description }) || looksLikePostgres({ ...container, image });
 }
 
 type Fields = Record<string, unknown>;

@@ -6,7 +6,7 @@
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
-import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
+import { type DescribedImage, isSqlService, mayBeStore } from "../../../wherry_api/deploy/service_description.ts";
 import type { ServiceInfo } from "../../compose/service/mounts.ts";
 import { dependenciesOf } from "../../model/objects/usage.ts";
 import { containersOf, projectOf } from "../../model/objects/workloads.ts";
@@ -41,7 +41,7 @@ export function keepsDatabaseElsewhere(app: AppContents, name: string): boolean 
   const workload = deployments.find((one) => nameOf(one) === name);
   if (workload === undefined || isSetToStopFirst(app.services, name)) return false;
   // A store that waits for the database, such as its replica, has data of its own.
-  if (isSqlDatabase(app, workload) || lookUpImage(imageOf(workload)).likelyPorts.length > 0) return false;
+  if (isSqlDatabase(app, workload) || describedImagesOf(app, workload).some(mayBeStore)) return false;
   const commands = app.objects.filter(
     (one) => isReleaseCommand(one) && nameOf(one) in dependenciesOf(workload) && imageOf(one) === imageOf(workload),
   );
@@ -57,11 +57,16 @@ export function keepsDatabaseElsewhere(app: AppContents, name: string): boolean 
 const nameOf = ({ metadata }: AnyObject) => metadata?.name ?? "";
 const imageOf = (workload: AnyObject) => containersOf(workload)[0]?.image ?? "";
 
-const isSqlDatabase = ({ services }: AppContents, workload: AnyObject) =>
-  [nameOf(workload), imageOf(workload)].some((name) => lookUpImage(name).isSql) ||
-  services.some(
-    (one) => one.workload === nameOf(workload) && one.description?.engine === "postgres" && one.description.isServer,
-  );
+/** The image of the workload's first container, with the description of each service that the workload runs. */
+function describedImagesOf({ services }: AppContents, workload: AnyObject): DescribedImage[] {
+  const image = imageOf(workload);
+  const own = services.filter((one) => one.workload === nameOf(workload));
+  return own.length === 0 ? [{ image }] : own.map(({ description }) => ({ image, description }));
+}
+
+/** A service that is named after a database, such as `postgres`, is taken to be one. */
+const isSqlDatabase = (app: AppContents, workload: AnyObject) =>
+  isSqlService({ image: nameOf(workload) }) || describedImagesOf(app, workload).some(isSqlService);
 
 /** Leaves out the variables of an `env_file`, because projects often give one file to all of their services. */
 function ownVariables({ objects, services }: AppContents, workload: AnyObject): [name: string, value: string][] {

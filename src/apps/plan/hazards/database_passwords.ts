@@ -1,7 +1,6 @@
-import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
+import { hasVersionedData } from "../../../wherry_api/deploy/service_description.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
 import { containersOf } from "../../model/objects/workloads.ts";
-import { isPostgres } from "../../model/record/database_container.ts";
 import { variablesOf } from "../../model/record/variables.ts";
 import { type Comparison, hazard } from "../facts/comparison.ts";
 
@@ -15,7 +14,7 @@ export function databasePasswordHazards({ bundle, changes, liveOf, manifestsToAp
   if (bundle.copyOf === "release") return [];
   return changes.flatMap(({ manifest, before, next }) => {
     const isGenerated = before?.interpolated?.some((name) => name.startsWith("SERVICE_PASSWORD_"));
-    if (!isGenerated || !before?.mounts.length || !(isPostgres(before) || lookUpImage(before.image).series)) return [];
+    if (!isGenerated || !before?.mounts.length || !hasVersionedData(before)) return [];
     const [old, current] = [liveOf(manifest)?.object ?? {}, manifest.object].map((object) =>
       containersOf(object).find(({ name }) => name === next.name),
     );

@@ -7,6 +7,7 @@ import { shortList } from "../../../wherry_api/cluster/survival.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../../model/objects/workloads.ts";
+import { descriptionOf } from "../../model/record/record.ts";
 import { withAnnotation } from "../../model/settings/failover_mark.ts";
 import { isSyncWritesOn } from "../../model/settings/sync_writes_mark.ts";
 import type { Comparison, ServiceChange } from "../facts/comparison.ts";
@@ -53,7 +54,7 @@ function obstaclesOf({ observed, bundle }: Comparison, { next }: ServiceChange):
 
 function redisNotes(changes: readonly ServiceChange[]): Note[] {
   const names = changes
-    .filter(({ next }) => /(^|\/)(redis|valkey)([:@]|$)/.test(next.image))
+    .filter(({ next }) => descriptionOf(next).engine === "redis")
     .filter(
       ({ manifest }) =>
         !containersOf(manifest.object).some((one) => /appendfsync.always/.test(`${listAt(one, "args")}`)),
