@@ -1,9 +1,10 @@
 import type { AnyObject } from "../../client/rest/object.ts";
-import { fieldOf, listAt } from "../../lib/record.ts";
+import { listAt } from "../../lib/record.ts";
 import { urlOfHost } from "../../wherry_api/networking/apps_domain.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Bundle } from "./bundle.ts";
 import { isClosedByLabels } from "./objects/exposure.ts";
+import { ingressRulesOf } from "./objects/fields.ts";
 import { isKind } from "./objects/workloads.ts";
 
 const maxUrls = 20;
@@ -21,7 +22,7 @@ export function urlsOfIngresses(ingresses: readonly AnyObject[], withWildcards =
     .flatMap((object) => {
       const mode = object.metadata?.annotations?.[tlsAnnotation];
       const hasTls = listAt(object, "spec", "tls").length > 0 || mode;
-      const hosts = listAt(object, "spec", "rules").map((rule) => String(fieldOf(rule, "host") || "*"));
+      const hosts = ingressRulesOf(object).map((rule) => String(rule.host || "*"));
       const listed = hosts.filter((host) => (withWildcards ? host !== "*" : !host.includes("*")));
       return listed.map((host) => (mode === "auto" ? urlOfHost(host) : `${hasTls ? "https" : "http"}://${host}`));
     });

@@ -9,7 +9,6 @@ import type { AnyObject } from "../../client/rest/object.ts";
 import { isPublishedService } from "../../kinds/core/service/annotations.ts";
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { canonicalJson } from "../../lib/json/fields.ts";
-import { fieldOf } from "../../lib/record.ts";
 import { composeEnvironmentLabel, oneOffLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { environmentOwnerLabel, labelValueOf } from "../../wherry_api/deploy/values_label.ts";
@@ -18,6 +17,7 @@ import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../wherry_api/storage/local_path.ts";
 import { objectName } from "../compose/project/names.ts";
 import type { Mount } from "../compose/service/mounts.ts";
+import { phaseOf } from "../model/objects/fields.ts";
 import type { Hazard } from "../model/objects/hazard.ts";
 import type { LiveObject } from "../model/objects/manifest.ts";
 import { keyOf, type ObjectRef, refOf } from "../model/objects/manifest.ts";
@@ -317,7 +317,7 @@ export function goesToTrash(claim: AnyObject): boolean {
     provisioner === localPathProvisioner ||
     provisioner === replicatedDriver ||
     imageVolumeOf(claim) !== undefined ||
-    fieldOf(claim, "status", "phase") === "Pending"
+    phaseOf(claim) === "Pending"
   );
 }
 

@@ -1,7 +1,9 @@
 /** Decides which candidate objects may be deleted, and in which order. Every deletion of a deploy goes through here. */
+
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { composeEnvironmentLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { phaseOf } from "../model/objects/fields.ts";
 import type { LiveObject } from "../model/objects/manifest.ts";
 import { type Manifest, refOf, type Target } from "../model/objects/manifest.ts";
 import { dependenciesOf, isOwnedBy, podTemplateOf, referencesObject, selects } from "../model/objects/usage.ts";
@@ -132,7 +134,7 @@ function whyNeeded(
  */
 function isObsoleteConsumer({ object }: LiveObject, candidate: AnyObject): boolean {
   if (candidate.metadata?.labels?.[composeEnvironmentLabel] !== undefined) return false;
-  if (object.kind === "Pod") return ["Succeeded", "Failed"].includes(String(fieldOf(object, "status", "phase")));
+  if (object.kind === "Pod") return ["Succeeded", "Failed"].includes(String(phaseOf(object)));
   return object.kind === "ReplicaSet" && fieldOf(object, "spec", "replicas") === 0;
 }
 

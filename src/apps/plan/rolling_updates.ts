@@ -10,7 +10,7 @@
 
 import type { AnyObject } from "../../client/rest/object.ts";
 import { equalJson } from "../../lib/json/fields.ts";
-import { fieldOf, isRecord, listAt } from "../../lib/record.ts";
+import { fieldOf, isRecord } from "../../lib/record.ts";
 import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
 import { isDatabaseService } from "../../wherry_api/deploy/service_description.ts";
@@ -18,6 +18,15 @@ import { builtImagePrefix } from "../builds/image_name.ts";
 import { objectName } from "../compose/project/names.ts";
 import { type Mount, type ServiceInfo, startFirstOnVolumes } from "../compose/service/mounts.ts";
 import type { Bundle } from "../model/bundle.ts";
+import {
+  ingressRulesOf,
+  mainStatusesOf,
+  phaseOf,
+  rulePathsOf,
+  servicePortsOf,
+  strategyTypeOf,
+  templateOf,
+} from "../model/objects/fields.ts";
 import type { Manifest } from "../model/objects/manifest.ts";
 import { isOwnedBy, podTemplateOf, selects, writableVolumeKeys } from "../model/objects/usage.ts";
 import { containersOf, findByKindAndName, isKind, projectOf, replicasOf } from "../model/objects/workloads.ts";
@@ -52,7 +61,7 @@ const liveOf = ({ objects }: ClusterSnapshot, { namespace, name }: Manifest) =>
   findByKindAndName(objects, "Deployment", namespace, name)?.object;
 
 const hasAppliedTemplate = ({ object }: Manifest, live: AnyObject | undefined) =>
-  equalJson(fieldOf(object, "spec", "template"), fieldOf(live && lastApplied(live), "spec", "template"));
+  equalJson(templateOf(object), templateOf(live && lastApplied(live)));
 
 function withStrategies(observed: ClusterSnapshot, bundle: Bundle): Bundle {
   const manifests = bundle.manifests.map((manifest) => {
@@ -72,7 +81,7 @@ function withStrategies(observed: ClusterSnapshot, bundle: Bundle): Bundle {
       if (unchanged === undefined)
         return rolling(withProbeAndPortName, isProbed && servesNothing(observed, manifest, live));
       const wasRolling = fieldOf(applied, "spec", "minReadySeconds") !== undefined;
-      if (wasRolling) return rolling(unchanged, fieldOf(applied, "spec", "strategy", "type") === "Recreate");
+      if (wasRolling) return rolling(unchanged, strategyTypeOf(applied) === "Recreate");
       // Without its probe, a restarted pod would count as ready before it listens.
       return unchanged === manifest && isProbed ? manifest : rolling(unchanged, false);
     }
@@ -185,7 +194,7 @@ const runsBuiltImage = ({ object }: Manifest) =>
   containersOf(object).some(({ image }) => image?.startsWith(builtImagePrefix));
 
 const hasPortProbe = (workload: AnyObject) =>
-  containersOf(workload).some(({ startupProbe }) => fieldOf(startupProbe, "tcpSocket"));
+  containersOf(workload).some(({ startupProbe }) => startupProbe?.tcpSocket);
 
 /**
  * In an app of an earlier release, the rule applies to a service that already follows it, to a new service beside such
@@ -215,16 +224,15 @@ function followsOverlapRule(
 function servesNothing({ objects }: ClusterSnapshot, manifest: Manifest, live: AnyObject | undefined): boolean {
   if (live === undefined) return false;
   const hasPort = objects.some(
-    (one) => isKind(one, "Service") && selects(one.object, live) && listAt(one.object, "spec", "ports").length > 0,
+    (one) => isKind(one, "Service") && selects(one.object, live) && servicePortsOf(one.object).length > 0,
   );
-  const isStopFirst = fieldOf(live, "spec", "strategy", "type") === "Recreate";
+  const isStopFirst = strategyTypeOf(live) === "Recreate";
   // Earlier releases did not list a built image's EXPOSE.
   if (!hasPort && !runsBuiltImage(manifest) && isStopFirst) return true;
   const pods = objects
     .flatMap((one) => (isKind(one, "Pod") && isOwnedBy(one.object, live) ? [one.object] : []))
-    .filter((pod) => fieldOf(pod, "status", "phase") === "Running");
-  const hasStarted = (pod: AnyObject) =>
-    listAt(pod, "status", "containerStatuses").every((one) => fieldOf(one, "started"));
+    .filter((pod) => phaseOf(pod) === "Running");
+  const hasStarted = (pod: AnyObject) => mainStatusesOf(pod).every((one) => one.started);
   return pods.length > 0 && pods.every((pod) => hasPortProbe(pod) && !hasStarted(pod));
 }
 
@@ -304,19 +312,19 @@ const servicePorts = ({ manifests }: Bundle, workload: AnyObject) =>
   manifests
     .filter((one) => isKind(one, "Service") && selects(one.object, workload))
     .flatMap(({ name, object }) =>
-      listAt(object, "spec", "ports")
-        .filter((port) => (fieldOf(port, "protocol") ?? "TCP") === "TCP")
-        .map((port) => ({ name, port: fieldOf(port, "port"), target: fieldOf(port, "targetPort") })),
+      servicePortsOf(object)
+        .filter((port) => (port.protocol ?? "TCP") === "TCP")
+        .map((port) => ({ name, port: port.port, target: port.targetPort })),
     );
 
 function routedPorts(bundle: Bundle, workload: AnyObject) {
   const backends = bundle.manifests
     .filter((one) => isKind(one, "Ingress"))
-    .flatMap(({ object }) => listAt(object, "spec", "rules"))
-    .flatMap((rule) => listAt(rule, "http", "paths"))
-    .map((path) => fieldOf(path, "backend", "service"));
+    .flatMap(({ object }) => ingressRulesOf(object))
+    .flatMap(rulePathsOf)
+    .map((path) => path.backend?.service);
   return servicePorts(bundle, workload).filter(({ name, port }) =>
-    backends.some((one) => fieldOf(one, "name") === name && fieldOf(one, "port", "number") === port),
+    backends.some((one) => one?.name === name && one?.port?.number === port),
   );
 }
 
@@ -366,4 +374,4 @@ export const usesRollingUpdate = ({ object }: Pick<Manifest, "object">): boolean
 
 /** Whether the workload's new pods start while its old ones run. */
 export const overlapsVersions = (workload: Pick<Manifest, "object">): boolean =>
-  usesRollingUpdate(workload) && fieldOf(workload.object, "spec", "strategy", "type") !== "Recreate";
+  usesRollingUpdate(workload) && strategyTypeOf(workload.object) !== "Recreate";

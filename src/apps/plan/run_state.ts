@@ -4,9 +4,9 @@
  */
 
 import { storagePathsOverlap } from "../../kinds/core/pod/writable_data.ts";
-import { fieldOf, listAt } from "../../lib/record.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { objectName } from "../compose/project/names.ts";
+import { initStatusesOf, mainStatusesOf, nodeNameOf } from "../model/objects/fields.ts";
 import type { LiveObject } from "../model/objects/manifest.ts";
 import { keyOf } from "../model/objects/manifest.ts";
 import { isFinished, isStopped, startPatch, stepsThatStopped, stopPatch } from "../model/objects/stopped.ts";
@@ -175,11 +175,11 @@ function inStartOrder(workloads: readonly LiveObject[]): LiveObject[][] {
 
 function imagesOf({ object: pod }: LiveObject): RunningImage[] {
   if (pod.metadata?.deletionTimestamp !== undefined) return [];
-  return [...listAt(pod, "status", "initContainerStatuses"), ...listAt(pod, "status", "containerStatuses")]
+  return [...initStatusesOf(pod), ...mainStatusesOf(pod)]
     .map((status) => ({
-      name: String(fieldOf(status, "name")),
-      node: fieldOf(pod, "spec", "nodeName"),
-      id: String(fieldOf(status, "imageID") ?? "").replace("docker://", ""),
+      name: status.name,
+      node: nodeNameOf(pod),
+      id: String(status.imageID ?? "").replace("docker://", ""),
     }))
     .filter(({ id }) => id !== "");
 }

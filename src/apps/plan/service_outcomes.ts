@@ -1,8 +1,10 @@
 /** Says what a checked plan does to each service, in the words of an app's owner. This module does no I/O. */
+
 import type { AnyObject } from "../../client/rest/object.ts";
-import { fieldOf, listAt } from "../../lib/record.ts";
+import { fieldOf } from "../../lib/record.ts";
 import type { Bundle } from "../model/bundle.ts";
 import { domainsOf, isClosedByLabels } from "../model/objects/exposure.ts";
+import { ingressRulesOf } from "../model/objects/fields.ts";
 import type { LiveObject } from "../model/objects/manifest.ts";
 import { keyOf } from "../model/objects/manifest.ts";
 import { isStopped } from "../model/objects/stopped.ts";
@@ -108,7 +110,7 @@ function domainsRoutedTo(workload: LiveObject, routes: readonly LiveObject[], al
   const backends = all.filter((one) => isKind(one, "Service") && selects(one.object, workload.object));
   const hosts = routes
     .filter((one) => isKind(one, "Ingress") && one.namespace === workload.namespace && !isClosedByLabels(one.object))
-    .flatMap(({ object }) => listAt(object, "spec", "rules").map((rule) => ({ ...object, spec: { rules: [rule] } })))
+    .flatMap(({ object }) => ingressRulesOf(object).map((rule) => ({ ...object, spec: { rules: [rule] } })))
     .flatMap((one) => (backends.some(({ name }) => backendNames(one).includes(name)) ? domainsOf(one) : []));
   return [...new Set(hosts)];
 }

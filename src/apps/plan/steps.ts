@@ -2,8 +2,9 @@
  * Puts the steps of a deploy in order. An "orphan" is an object that was removed from the files. See "The plan" in
  * ../DESIGN.md.
  */
-import { fieldOf } from "../../lib/record.ts";
+
 import { builtImagePrefix } from "../builds/image_name.ts";
+import { strategyTypeOf } from "../model/objects/fields.ts";
 import type { LiveObject } from "../model/objects/manifest.ts";
 import { type Manifest, refOf } from "../model/objects/manifest.ts";
 import { backendNames, selects } from "../model/objects/usage.ts";
@@ -149,8 +150,7 @@ function needsPull(
   const live = liveOf(manifest);
   const replaced = earlyDeletions.filter((one) => isTopLevelWorkload(one) && (live === undefined || one === live));
   const isRolling =
-    isKind(manifest, "Deployment") &&
-    [manifest, live].every((one) => fieldOf(one?.object, "spec", "strategy", "type") !== "Recreate");
+    isKind(manifest, "Deployment") && [manifest, live].every((one) => strategyTypeOf(one?.object) !== "Recreate");
   const running = [...replaced, ...(live === undefined || isRolling ? [] : [live])].filter(isActive);
   const images = (running.length > 0 ? running : [live]).flatMap((one) =>
     containersOf(one?.object ?? {}).map(({ image }) => image),

@@ -11,7 +11,6 @@ import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
-import { listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { databaseRequest, Settled } from "../../../wherry_api/deploy/database_api.ts";
 import { type Pause, pauseAnnotation, pauseOf } from "../../../wherry_api/deploy/databases.ts";
@@ -22,6 +21,7 @@ import { objectName } from "../../compose/project/names.ts";
 import { type DeployContext, DeployError } from "../../model/api/context.ts";
 import { deleteObject } from "../../model/api/objects.ts";
 import { withRetries } from "../../model/api/retries.ts";
+import { servicePortsOf } from "../../model/objects/fields.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { refOf, type Target } from "../../model/objects/manifest.ts";
 import { startPatch } from "../../model/objects/stopped.ts";
@@ -234,8 +234,7 @@ async function endPause(context: DeployContext, id: AppId, workload: string, set
 
 export const hasServicePort = (objects: readonly LiveObject[], workload: LiveObject): boolean =>
   objects.some(
-    (one) =>
-      isKind(one, "Service") && listAt(one.object, "spec", "ports").length > 0 && selects(one.object, workload.object),
+    (one) => isKind(one, "Service") && servicePortsOf(one.object).length > 0 && selects(one.object, workload.object),
   );
 
 /** Gives up silently, because a pause must end even if the app is broken. */

@@ -5,7 +5,6 @@ import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { stoppedKey } from "../../../wherry_api/deploy/compose_label.ts";
 import { databasesPath } from "../../../wherry_api/deploy/database_api.ts";
 import { hasContinuousBackupMark, pauseAnnotation } from "../../../wherry_api/deploy/databases.ts";
@@ -129,8 +128,7 @@ export async function upgradeDatabase(
   return live.metadata?.uid;
 }
 
-const hasEnded = (pod: AnyObject) =>
-  isFinished(pod) || containerStatuses(pod).some((one) => fieldOf(one, "state", "terminated"));
+const hasEnded = (pod: AnyObject) => isFinished(pod) || containerStatuses(pod).some((one) => one.state?.terminated);
 
 /** Resolves when the new version serves the copy. */
 async function waitForCopy(context: DeployContext, job: LiveObject, startTimeoutMs: number) {

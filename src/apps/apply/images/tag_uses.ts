@@ -1,4 +1,5 @@
 /** Decides which image each use of a tag gets. This module does no I/O. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { canRunImage, goArchitecture } from "../../../lib/images/platform.ts";
 import { fieldOf } from "../../../lib/record.ts";
@@ -10,6 +11,7 @@ import {
   isSameExactImage,
 } from "../../../wherry_api/deploy/exact_images.ts";
 import type { PulledImage } from "../../../wherry_api/deploy/pulled_image.ts";
+import { nodeNameOf } from "../../model/objects/fields.ts";
 import type { LiveObject, Manifest } from "../../model/objects/manifest.ts";
 import { type Container, containersOf, findByKindAndName, projectOf } from "../../model/objects/workloads.ts";
 import { imageIdOf, podsOf } from "../../model/releases/pods.ts";
@@ -43,7 +45,7 @@ export function tagUsesOf(
   const siblings = objects.filter(
     (one) => projectOf(one) === projectOf(manifest) && !fieldOf(one.object, "metadata", "ownerReferences"),
   );
-  const nodeOf = (pod: AnyObject) => String(fieldOf(pod, "spec", "nodeName") ?? "");
+  const nodeOf = (pod: AnyObject) => nodeNameOf(pod) ?? "";
   return containersOf(manifest.object).flatMap((container) => {
     const { name, image } = container;
     if (typeof image !== "string" || image.startsWith(builtImagePrefix)) return [];

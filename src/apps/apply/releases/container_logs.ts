@@ -1,7 +1,6 @@
 /** Collects the logs of the containers that a release replaces or that fail, before their pods are deleted. */
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { abortAfter } from "../../../env/clock.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../../model/api/context.ts";
 import type { ObjectRef } from "../../model/objects/manifest.ts";
 import { findByKindAndName } from "../../model/objects/workloads.ts";
@@ -20,11 +19,11 @@ export async function readContainerLogs({ api, clock }: Context, pods: readonly 
   const timeout = abortAfter(clock, timeoutMs);
   const containers = pods.flatMap((pod) => containerStatuses(pod).map((status) => ({ pod, status })));
   const logs = containers.slice(0, maxContainerLogs).map(async ({ pod, status }): Promise<ContainerLog[]> => {
-    const container = String(fieldOf(status, "name"));
+    const container = status.name;
     const read = (previous?: "true") =>
       Array.fromAsync(maskedLog(api, pod, { container, tailLines: maxLogLines, previous }, timeout.signal));
     // The cause of a crash is in the run before the current one.
-    const isRestarted = fieldOf(status, "state", "running") && fieldOf(status, "restartCount");
+    const isRestarted = status.state?.running && status.restartCount;
     const earlier = isRestarted ? await read("true").catch(() => []) : [];
     const lines = await read().catch(() => undefined);
     return lines ? [{ pod: pod.metadata?.name ?? "", container, hasFailed, lines: [...earlier, ...lines] }] : [];

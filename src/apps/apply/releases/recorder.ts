@@ -3,7 +3,6 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { CheckedPlan } from "../../check/dry_run.ts";
 import { liveObject } from "../../check/dry_run.ts";
@@ -140,9 +139,7 @@ export class ReleaseRecorder {
       if (!isSaved) throw new Error("its objects are larger than 1 MB after compression");
     });
     const hasCrashed = (pod: AnyObject) =>
-      containerStatuses(pod).some(
-        (one) => fieldOf(one, "restartCount") || fieldOf(one, "state", "terminated", "exitCode"),
-      );
+      containerStatuses(pod).some((one) => one.restartCount || one.state?.terminated?.exitCode);
     if (outcome === "failed") await keepFailedLogs(this.#context, id, number, this.trial?.workloads ?? [], hasCrashed);
     await this.#runAndReportFailure(async () => {
       const { objects } = await listWorkloads(api, id.namespace);

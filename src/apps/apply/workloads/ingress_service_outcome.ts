@@ -14,6 +14,7 @@ import { portsAvailableCondition, portsHeldCondition } from "../../../wherry_api
 import { hostTakenReason, recordedHostRoles, rulesAcceptedReason } from "../../../wherry_api/networking/host_record.ts";
 import { isClosedByLabels } from "../../model/objects/exposure.ts";
 import type { FailureCode } from "../../model/objects/failure_code.ts";
+import { ingressRulesOf } from "../../model/objects/fields.ts";
 import type { ObjectRef } from "../../model/objects/manifest.ts";
 import { ignoreForbiddenOrNotFound } from "../../model/record/store.ts";
 
@@ -112,7 +113,7 @@ async function hostsOutcome(
     readObject(api, namespaceKind, undefined, namespace).catch(ignoreForbiddenOrNotFound),
   ]);
   const hostRoles = namespaceObject && recordedHostRoles(namespaceObject);
-  const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
+  const hosts = ingressRulesOf(ingress).map((rule) => String(rule.host ?? "").toLowerCase());
   // The "fallback" role is not a full grant: it covers only wildcards, hostless rules and default backends.
   const ungrantedHosts = hosts.filter((host) => host !== "" && (hostRoles?.get(host) ?? "fallback") === "fallback");
   // An Ingress gets an address only if at least one of its rules is served.

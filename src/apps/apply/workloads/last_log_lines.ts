@@ -1,7 +1,7 @@
 import { abortAfter, sleep } from "../../../env/clock.ts";
 import { withShortStacks } from "../../../health/diagnosis/stack_frames.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import type { DeployContext } from "../../model/api/context.ts";
+import { type ContainerStatus, phaseOf } from "../../model/objects/fields.ts";
 import type { ObjectRef } from "../../model/objects/manifest.ts";
 import { findByKindAndName } from "../../model/objects/workloads.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "../../model/releases/pods.ts";
@@ -33,11 +33,11 @@ export async function lastLogLines(
     const [worstContainer] = containers.toSorted((a, b) => failureRank(b.status) - failureRank(a.status));
     if (worstContainer === undefined) return { lines: [] };
     const { pod, status } = worstContainer;
-    const hasEnded = fieldOf(status, "state", "terminated") !== undefined;
-    const previous = !hasEnded && fieldOf(status, "lastState", "terminated") !== undefined ? "true" : undefined;
-    const options = { container: String(fieldOf(status, "name")), tailLines: linesRead, variables, previous } as const;
+    const hasEnded = status.state?.terminated !== undefined;
+    const previous = !hasEnded && status.lastState?.terminated !== undefined ? "true" : undefined;
+    const options = { container: status.name, tailLines: linesRead, variables, previous } as const;
     const lines = await Array.fromAsync(maskedLog(api, pod, options, timeout.signal));
-    return { lines, previous, mayRestart: hasEnded && fieldOf(pod, "status", "phase") === "Running" };
+    return { lines, previous, mayRestart: hasEnded && phaseOf(pod) === "Running" };
   };
   try {
     const first = await read();
@@ -53,10 +53,10 @@ export async function lastLogLines(
   }
 }
 
-const restartsOf = (status: unknown) => Number(fieldOf(status, "restartCount") ?? 0);
+const restartsOf = (status: ContainerStatus | undefined) => status?.restartCount ?? 0;
 
 /** Returns 2 for a container that has restarted or failed, 1 if it is running but not ready, and otherwise 0. */
-function failureRank(status: unknown): number {
-  if (restartsOf(status) > 0 || fieldOf(status, "state", "terminated", "exitCode")) return 2;
-  return fieldOf(status, "state", "running") && !fieldOf(status, "ready") ? 1 : 0;
+function failureRank(status: ContainerStatus): number {
+  if (restartsOf(status) > 0 || status.state?.terminated?.exitCode) return 2;
+  return status.state?.running && !status.ready ? 1 : 0;
 }

@@ -3,6 +3,7 @@
  * pod". This way, the deploy needs no access to the node, and the pull uses the workload's own credentials. The pull
  * pod mounts nothing, and runs nothing from the image.
  */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -11,7 +12,7 @@ import { storagePathsOverlap, writableStoragePaths } from "../../../kinds/core/p
 import { podKind } from "../../../kinds/core/pod.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../../lib/json/fields.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { helperLabel, imagePulledReason, imagePullLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import {
   type PulledImage,
@@ -27,6 +28,7 @@ import { describeRbacDenial } from "../../model/api/failure_text.ts";
 import { deleteObject } from "../../model/api/objects.ts";
 import { waitForObject } from "../../model/api/wait.ts";
 import { withExactImages } from "../../model/objects/exact_images.ts";
+import { type ContainerStatus, mainStatusesOf, nodeNameOf, phaseOf } from "../../model/objects/fields.ts";
 import type { LiveObject, Manifest, Target } from "../../model/objects/manifest.ts";
 import { isOwnedBy, type PodTemplate, podTemplateOf, writableVolumeKeys } from "../../model/objects/usage.ts";
 import { isPodReady } from "../../model/objects/workload_status.ts";
@@ -133,7 +135,7 @@ export async function runInImage(
   let code: unknown;
   await withPod(context, manifest, spec, node, { command }, (_, pod) =>
     waitForObject(context, pod, 2 * startTimeoutMs, (one) => {
-      code = fieldOf(listAt(one, "status", "containerStatuses")[0], "state", "terminated", "exitCode");
+      code = mainStatusesOf(one)[0]?.state?.terminated?.exitCode;
       return one === undefined || code !== undefined;
     }),
   );
@@ -158,7 +160,7 @@ function nodesWithReadyOldPods(
   const names = objects
     .filter((one) => one.kind.kind === "Pod" && one.namespace === namespace && isOld(one.object))
     .filter(({ object }) => isPodReady(object))
-    .map(({ object }) => String(fieldOf(object, "spec", "nodeName")));
+    .map(({ object }) => String(nodeNameOf(object)));
   return [...new Set(names)].slice(0, maxNodes);
 }
 
@@ -242,27 +244,25 @@ async function awaitPull({ api, clock, signal }: DeployContext, path: string): P
   for (;;) {
     const pod = await findObject(api, path);
     if (pod === undefined) return "its pull was cancelled";
-    const statuses = listAt(pod, "status", "containerStatuses");
-    const waitingField = (status: unknown, key: string) => String(fieldOf(status, "state", "waiting", key) ?? "");
+    const statuses = mainStatusesOf(pod);
+    const waitingField = (status: ContainerStatus, key: "reason" | "message") => status.state?.waiting?.[key] ?? "";
     const failed = statuses.find((status) => pullFailureReasons.test(waitingField(status, "reason")));
     if (failed !== undefined) {
-      const image = String(fieldOf(failed, "image"));
+      const image = failed.image;
       const reason = waitingField(failed, "reason") === registryUnavailableReason ? "unavailable" : "rejected";
       throw new RegistryError(`${image} cannot be pulled: ${waitingField(failed, "message")}`, { image, reason });
     }
     const elapsedMs = clock.monotonicMs() - startMs;
     if (elapsedMs >= pullTimeoutMs)
       throw new Error(`its image was not pulled within ${pullTimeoutMs / 60_000} minutes`);
-    const isPulled = (status: unknown) =>
-      fieldOf(status, "imageID") || pullFinishedReasons.test(waitingField(status, "reason"));
+    const isPulled = (status: ContainerStatus) =>
+      status.imageID || pullFinishedReasons.test(waitingField(status, "reason"));
     const result: NodePull = {
-      node: fieldOf(pod, "spec", "nodeName"),
-      images: new Map(
-        statuses.map((one) => [String(fieldOf(one, "name")), parsePulledImage(waitingField(one, "message"))]),
-      ),
+      node: nodeNameOf(pod),
+      images: new Map(statuses.map((one) => [one.name, parsePulledImage(waitingField(one, "message"))])),
     };
     if (statuses.length > 0 && statuses.every(isPulled)) return result;
-    if (/^(Succeeded|Failed)$/.test(String(fieldOf(pod, "status", "phase")))) {
+    if (/^(Succeeded|Failed)$/.test(String(phaseOf(pod)))) {
       const message = fieldOf(pod, "status", "message");
       return typeof message === "string" ? message : result;
     }

@@ -1,13 +1,14 @@
 /** Stops and starts individual Compose workloads. The steps are planned in plan/run_state.ts. */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { lastImagesAnnotation, stoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
 import { exactImagesOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { type DeployContext, detailsHint } from "../../model/api/context.ts";
 import { withExactImages } from "../../model/objects/exact_images.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import type { LiveObject, Target } from "../../model/objects/manifest.ts";
 import { isFinished, startPatch, stopPatch } from "../../model/objects/stopped.ts";
 import { isOwnedBy, podTemplateOf } from "../../model/objects/usage.ts";
@@ -34,7 +35,7 @@ export const restartTemplatePatch = (clock: Clock) => ({
 
 /** Gives the workload back the pod template that `workload.object` has from before its restart. */
 export function undoRestart(context: DeployContext, workload: LiveObject): Promise<void> {
-  const before = fieldOf(workload.object, "spec", "template", "metadata", "annotations", restartedAtAnnotation);
+  const before = templateOf(workload.object)?.metadata?.annotations?.[restartedAtAnnotation];
   const metadata = { annotations: { [restartedAtAnnotation]: before ?? null } };
   const template = { metadata, spec: containerImagesPatch(workload.object, new Map()) };
   return patchWorkload(context, workload, { spec: { template } });

@@ -2,6 +2,7 @@
  * Delays the start of a workload while an "old writer" exists: a terminating pod that can still write to the workload's
  * volumes.
  */
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -13,8 +14,8 @@ import { jobKind } from "../../../kinds/batch/job.ts";
 import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { type DeployContext, detailsHint } from "../../model/api/context.ts";
+import { ownersOf, phaseOf } from "../../model/objects/fields.ts";
 import { isFinished, isStopped } from "../../model/objects/stopped.ts";
 import { isOwnedBy, podTemplateOf, writableVolumeKeys } from "../../model/objects/usage.ts";
 import type { Workload } from "./outcome.ts";
@@ -24,7 +25,6 @@ const marginMs = 120_000;
 const controllerKinds = [replicaSetKind, deploymentKind, daemonSetKind, statefulSetKind, jobKind];
 
 const isTerminating = ({ metadata }: AnyObject) => metadata?.deletionTimestamp !== undefined;
-const phaseOf = (pod: AnyObject) => String(fieldOf(pod, "status", "phase"));
 
 /** How long to wait for one of the object's pods to exit: its grace period, plus a margin for a slow node. */
 export const stopTimeoutMs = (object: AnyObject): number =>
@@ -86,15 +86,15 @@ async function isAboutToStop({ api }: DeployContext, pod: AnyObject, volumeKeys:
   let object = pod;
   // Follow the controller references up at most two levels, as from a pod to its ReplicaSet and then its Deployment.
   for (const _ of ["ReplicaSet", "Deployment"]) {
-    const reference = [object.metadata?.ownerReferences].flat().find((one) => fieldOf(one, "controller") === true);
-    const kind = controllerKinds.find((one) => one.kind === fieldOf(reference, "kind"));
+    const reference = ownersOf(object).find((one) => one.controller === true);
+    const kind = controllerKinds.find((one) => one.kind === reference?.kind);
     if (kind === undefined) break;
-    const path = resourcePath(kind, pod.metadata?.namespace, String(fieldOf(reference, "name")));
+    const path = resourcePath(kind, pod.metadata?.namespace, String(reference?.name));
     const owner = await findObject(api, path).catch((error: unknown) =>
       isForbidden(error) ? ("forbidden" as const) : Promise.reject(error),
     );
     if (owner === "forbidden") return false;
-    if (owner === undefined || owner.metadata?.uid !== fieldOf(reference, "uid") || isTerminating(owner)) return true;
+    if (owner === undefined || owner.metadata?.uid !== reference?.uid || isTerminating(owner)) return true;
     object = owner;
   }
   return (

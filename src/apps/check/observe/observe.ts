@@ -28,7 +28,7 @@ import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { KindRegistry } from "../../../kinds/registry.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { sourceSecretRef } from "../../../wherry_api/deploy/source_secret.ts";
 import { environmentOwnerLabel } from "../../../wherry_api/deploy/values_label.ts";
@@ -36,6 +36,7 @@ import { addressesOf, originalOf } from "../../../wherry_api/storage/namespace_c
 import { DeployError } from "../../model/api/context.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import { deploymentIdOf } from "../../model/bundle.ts";
+import { envOf, envSourcesOf, podVolumesOf } from "../../model/objects/fields.ts";
 import type { LiveObject, ObjectRef, Target } from "../../model/objects/manifest.ts";
 import { podTemplateOf } from "../../model/objects/usage.ts";
 import { containersOf, isActive, isTopLevelWorkload, targetKey } from "../../model/objects/workloads.ts";
@@ -273,11 +274,8 @@ async function targetsOf(api: RestClient, objects: readonly ObjectRef[]): Promis
 /** Returns the Secrets and ConfigMaps that the workload uses for variables or files. */
 function referencedConfigObjects({ namespace, object }: LiveObject): Target[] {
   const containers = containersOf(object);
-  const references = containers.flatMap((one) => listAt(one, "env")).flatMap((one) => keyReferenceOf(one) ?? []);
-  const sources = [
-    ...containers.flatMap((one) => listAt(one, "envFrom")),
-    ...listAt(podTemplateOf(object), "spec", "volumes"),
-  ];
+  const references = containers.flatMap(envOf).flatMap((one) => keyReferenceOf(one) ?? []);
+  const sources = [...containers.flatMap(envSourcesOf), ...podVolumesOf(podTemplateOf(object)?.spec)];
   const paths = { Secret: ["secretRef.name", "secret.secretName"], ConfigMap: ["configMapRef.name", "configMap.name"] };
   return [secretKind, configMapKind].flatMap((kind) =>
     [

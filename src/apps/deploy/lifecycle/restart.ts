@@ -1,4 +1,5 @@
 /** Follows a restart until the old containers have gone. */
+
 import { type AnyObject, readAnyList } from "../../../client/rest/object.ts";
 import { serviceCommand } from "../../../health/diagnosis/command_text.ts";
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
@@ -7,7 +8,6 @@ import { serviceKind } from "../../../kinds/core/service.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { humanDuration } from "../../../lib/duration.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
 import { filesNodeAnnotation } from "../../../wherry_api/storage/kept_files.ts";
 import { holdRequests } from "../../apply/workloads/hold.ts";
 import type { Outcome } from "../../apply/workloads/ingress_service_outcome.ts";
@@ -19,6 +19,7 @@ import { failureDetails } from "../../judge/trial/conclusion.ts";
 import { hasMetLock, lockAdvice } from "../../judge/trial/lock_evidence.ts";
 import { type DeployContext, DeployError } from "../../model/api/context.ts";
 import { deleteObject } from "../../model/api/objects.ts";
+import { nodeNameOf, ownersOf } from "../../model/objects/fields.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { refOf } from "../../model/objects/manifest.ts";
 import { isFinished } from "../../model/objects/stopped.ts";
@@ -37,9 +38,9 @@ const startTimeoutMs = 300_000;
 /** Has the scheduler send the workload's next pod to the node of its current one. */
 export async function markFilesNode(context: DeployContext, observed: ClusterSnapshot, workload: LiveObject) {
   for (const { namespace, object } of podsOwnedBy(observed, workload.object)) {
-    const owner = listAt(object, "metadata", "ownerReferences").find((one) => fieldOf(one, "kind") === "ReplicaSet");
-    const name = fieldOf(owner, "name");
-    const node = fieldOf(object, "spec", "nodeName");
+    const owner = ownersOf(object).find((one) => one.kind === "ReplicaSet");
+    const name = owner?.name;
+    const node = nodeNameOf(object);
     if (typeof name !== "string" || node === undefined || object.metadata?.deletionTimestamp !== undefined) continue;
     const patch = { metadata: { annotations: { [filesNodeAnnotation]: node } } };
     await patchWorkload(context, { kind: replicaSetKind, namespace, name }, patch).catch(ignoreNotFound);

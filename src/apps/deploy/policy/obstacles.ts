@@ -10,6 +10,7 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Bundle } from "../../model/bundle.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import { containersOf } from "../../model/objects/workloads.ts";
 import { findFork } from "../../model/record/find_fork.ts";
 import type { DeploymentId } from "../../model/record/record.ts";
@@ -51,7 +52,7 @@ async function findUnsavedData(
   followers: readonly AnyObject[],
 ) {
   const pods = workloads.map((object) => {
-    const template = fieldOf(object, "spec", "template") ?? fieldOf(object, "spec", "jobTemplate", "spec", "template");
+    const template = templateOf(object) ?? fieldOf(object, "spec", "jobTemplate", "spec", "template");
     const metadata = Object.assign({ name: object.metadata?.name, namespace }, fieldOf(template, "metadata"));
     // Safe cast: the inventory reads only what a template has too.
     return { kind: "Pod", metadata, spec: fieldOf(template, "spec"), status: {} } as unknown as Observed<Pod>;

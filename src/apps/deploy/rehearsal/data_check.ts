@@ -1,4 +1,5 @@
 /** Has a server run the app's check commands in a rehearsal's fork, as it does in a drill. */
+
 import { readLines } from "../../../client/rest/watch.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
@@ -10,6 +11,7 @@ import {
 } from "../../../wherry_api/storage/drills.ts";
 import { logMaskOf } from "../../apply/workloads/pod_logs.ts";
 import type { DeployContext } from "../../model/api/context.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import type { Manifest } from "../../model/objects/manifest.ts";
 import { findByKindAndName, isKind } from "../../model/objects/workloads.ts";
 import { containerStatuses, currentPodsOf, listWorkloads } from "../../model/releases/pods.ts";
@@ -26,7 +28,7 @@ const hasCommand = (pod: unknown) => fieldOf(pod, "metadata", "annotations", che
 
 /** A release command's Job may have inherited its service's label. */
 export const hasCheckCommand = (workload: Manifest): boolean =>
-  !isKind(workload, "Job") && hasCommand(fieldOf(workload.object, "spec", "template"));
+  !isKind(workload, "Job") && hasCommand(templateOf(workload.object));
 
 /** Returns the first failure. Throws if a check could not be run. */
 export async function checkData(context: DeployContext, { fork, workloads, timeoutMs, variables }: DataCheck) {
@@ -34,7 +36,7 @@ export async function checkData(context: DeployContext, { fork, workloads, timeo
     const { objects } = await listWorkloads(context.api, fork);
     const workload = findByKindAndName(objects, kind.kind, fork, name);
     const pods = workload === undefined ? [] : currentPodsOf(objects, workload);
-    const pod = pods.find((one) => containerStatuses(one).some((status) => fieldOf(status, "state", "running")));
+    const pod = pods.find((one) => containerStatuses(one).some((status) => status.state?.running));
     // The service is stopped or has completed, or this version has no command.
     if (pod === undefined || !hasCommand(pod)) continue;
     await context.report({ type: "progress", text: `running the check command of ${name}` });

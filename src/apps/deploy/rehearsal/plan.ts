@@ -1,9 +1,11 @@
 /** What a rehearsal deploys into its fork, and what keeps it from running. This module does no I/O. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
-import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { Bundle } from "../../model/bundle.ts";
+import { ingressRulesOf } from "../../model/objects/fields.ts";
 import type { Manifest } from "../../model/objects/manifest.ts";
 import { backendNames, dependenciesOf } from "../../model/objects/usage.ts";
 import { isKind, isTopLevelWorkload, targetKey } from "../../model/objects/workloads.ts";
@@ -78,9 +80,7 @@ export function standInsFor({ record, objects }: ClusterSnapshot, bundle: Bundle
     .filter((one) => isKind(one, "Ingress") && one.namespace === bundle.namespace)
     .filter(({ object }) => backendNames(object).every((name) => services.includes(name)))
     .filter(({ object }) => object.metadata?.annotations?.[`${nginx}/permanent-redirect`] === undefined)
-    .flatMap(({ object }) =>
-      listAt(object, "spec", "rules").flatMap((rule) => (isRecord(rule) ? { object, rule } : [])),
-    );
+    .flatMap(({ object }) => ingressRulesOf(object).map((rule) => ({ object, rule })));
   return rules.map(({ object, rule }, index) => {
     const name = `wherry-rehearsal-${index}`;
     const given = object.metadata?.annotations ?? {};

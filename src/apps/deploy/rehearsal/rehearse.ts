@@ -25,6 +25,7 @@ import { failureText, includesRef } from "../../judge/trial/rules.ts";
 import { ForkInterrupted } from "../../load/fork/client.ts";
 import { type DeployContext, DeployError, HazardError } from "../../model/api/context.ts";
 import { type Bundle, deployCommandOf, deploymentIdOf } from "../../model/bundle.ts";
+import { serviceTypeOf } from "../../model/objects/fields.ts";
 import { type Manifest, type ObjectRef, refOf } from "../../model/objects/manifest.ts";
 import { isTopLevelWorkload } from "../../model/objects/workloads.ts";
 import { noBaseline } from "../../model/readiness/baseline.ts";
@@ -282,7 +283,7 @@ async function deployAndJudge(context: DeployContext, subject: Subject, fork: st
     // If only a tag or a ConfigMap has changed, any service may be affected.
     changed: changed.length > 0 ? changed : applied,
     published: bundle.manifests.flatMap(({ name, object }) =>
-      /^(LoadBalancer|NodePort)$/.test(String(fieldOf(object, "spec", "type"))) ? name : [],
+      /^(LoadBalancer|NodePort)$/.test(String(serviceTypeOf(object))) ? name : [],
     ),
     ...(isComplete ? { timeoutMs } : { timeoutMs: 0, servesForMs: 0 }),
   });

@@ -2,7 +2,9 @@
  * Finds the workloads that must restart because a rollback changes their ConfigMaps or Secrets. Kubernetes does not
  * restart pods for such a change. This module does no I/O.
  */
-import { fieldOf, listAt } from "../../../lib/record.ts";
+
+import { fieldOf } from "../../../lib/record.ts";
+import { envOf, envSourcesOf } from "../../model/objects/fields.ts";
 import type { LiveObject, Manifest } from "../../model/objects/manifest.ts";
 import { podTemplateOf, referencesObject } from "../../model/objects/usage.ts";
 import { containersOf, findByKindAndName, isKind } from "../../model/objects/workloads.ts";
@@ -38,8 +40,8 @@ function changedKeys({ object }: Manifest, { object: live = {} }: Partial<LiveOb
 
 function readsAnyKey({ object }: Manifest, config: Manifest, keys: readonly string[]): boolean {
   const containers = containersOf(object).map((container) => ({
-    envFrom: listAt(container, "envFrom"),
-    env: listAt(container, "env").filter((variable) => keys.includes(keyReferenceOf(variable)?.key ?? "")),
+    envFrom: envSourcesOf(container),
+    env: envOf(container).filter((variable) => keys.includes(keyReferenceOf(variable)?.key ?? "")),
   }));
   const spec = { containers, volumes: podTemplateOf(object)?.spec.volumes };
   return referencesObject({ ...object, apiVersion: "v1", kind: "Pod", spec }, config.object);

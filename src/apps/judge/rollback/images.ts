@@ -1,12 +1,12 @@
 /** Pins the workloads of a stored release to the exact images that they ran, because the tags may have moved since. */
 
 import { equalJson } from "../../../lib/json/fields.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { type ExactImage, exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { findLastRunImage, type InspectImage } from "../../apply/workloads/pinned_images.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { DeployError } from "../../model/api/context.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { type Manifest, refOf } from "../../model/objects/manifest.ts";
 import { podTemplateOf } from "../../model/objects/usage.ts";
@@ -122,7 +122,7 @@ function withLiveImagesIfUnchanged(
     id !== undefined && pods.length > 0 && pods.every((pod) => imageIdOf(pod, container) === id);
   if (entries.length === 0 || !entries.every(runsImage)) return undefined;
   const candidate = withImages(manifest, new Map(containersOf(live.object).map((one) => [one.name, one.image])));
-  const templates = [candidate.object, applied].map((object) => fieldOf(object, "spec", "template"));
+  const templates = [candidate.object, applied].map(templateOf);
   return templates[0] !== undefined && equalJson(templates[0], templates[1]) ? candidate : undefined;
 }
 

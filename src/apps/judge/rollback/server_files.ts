@@ -1,12 +1,13 @@
 /** Names the files on a server that a rollback cannot restore, because they are mounted in place. */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { type Note, noteOf, uniqueNotes } from "../../../wherry_api/deploy/note.ts";
 import type { LocalDirectories } from "../../compose/service/context.ts";
 import { filesAnnotation } from "../../compose/service/context.ts";
 import type { Mount } from "../../compose/service/mounts.ts";
 import { serverFilesDigest } from "../../compose/volumes/binds.ts";
+import { podVolumesOf, templateOf } from "../../model/objects/fields.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import type { DeploymentRecord } from "../../model/record/record.ts";
 import type { ReleaseContent } from "../../model/releases/content.ts";
@@ -32,12 +33,9 @@ function hasOtherReadOnlyFiles(
   live: AnyObject | undefined,
   { backing }: Mount,
 ): boolean {
-  const [before, now] = [stored, live].map((one) =>
-    fieldOf(one, "spec", "template", "metadata", "annotations", filesAnnotation),
-  );
-  const isFile = listAt(stored, "spec", "template", "spec", "volumes").some(
-    (one) =>
-      fieldOf(one, "hostPath", "type") === "File" && fieldOf(one, "hostPath", "path") === fieldOf(backing, "path"),
+  const [before, now] = [stored, live].map((one) => templateOf(one)?.metadata?.annotations?.[filesAnnotation]);
+  const isFile = podVolumesOf(templateOf(stored)?.spec).some(
+    (one) => one.hostPath?.type === "File" && one.hostPath?.path === fieldOf(backing, "path"),
   );
   return isFile && before !== undefined && now !== undefined && before !== now;
 }
@@ -53,7 +51,7 @@ export async function changedServerFileNotes(
       const { backing, digest, identity, path } = mount;
       if (backing.type !== "hostPath") continue;
       const recorded = record?.services.find((one) => one.name === name)?.mounts.find((one) => one.path === path);
-      const stored = objects.find((one) => one.metadata.name === workload && fieldOf(one, "spec", "template"));
+      const stored = objects.find((one) => one.metadata.name === workload && templateOf(one));
       const live = workloads.find((one) => one.name === workload && one.kind.kind === stored?.kind)?.object;
       const current = digest && ((await digestOnDisk(mount, directories).catch(() => undefined)) ?? recorded?.digest);
       const hasChanged = digest

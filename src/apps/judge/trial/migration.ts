@@ -10,6 +10,13 @@ import { isCandidate } from "../../../wherry_api/deploy/gate.ts";
 import { merged } from "../../../wherry_api/deploy/postgres_image.ts";
 import { describeLive, describeService } from "../../../wherry_api/deploy/service_description.ts";
 import { filesAnnotation } from "../../compose/service/context.ts";
+import {
+  type ContainerStatus,
+  initContainersOf,
+  phaseOf,
+  podVolumesOf,
+  volumeMountsOf,
+} from "../../model/objects/fields.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { type ObjectRef, refOf } from "../../model/objects/manifest.ts";
 import { isFinished } from "../../model/objects/stopped.ts";
@@ -90,7 +97,7 @@ export function describeMigrationRisk(
     // whose `restart` policy is unset or `on-failure`, because Wherry does not restart it after it exits with 0.
     const isOneShot = (pod: AnyObject) =>
       isOneShotWorkload(workload, fallback) ||
-      (!wasServing && fieldOf(pod, "status", "phase") === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
+      (!wasServing && phaseOf(pod) === "Succeeded" && pod.metadata?.deletionTimestamp === undefined);
     if (startedContainers.some(({ pod }) => isOneShot(pod))) return `the one-shot step ${name} has run`;
     for (const { pod, container } of startedContainers.filter((one) => isInitContainer(one.pod, one.container))) {
       const step = `the init container ${container} of ${name} has run`;
@@ -280,23 +287,21 @@ function hasNewInput(
 /** Builds a minimal Pod object that holds only the inputs of one init container, for comparison. */
 function inputsAsPod(workload: AnyObject, name: string): AnyObject {
   const spec = podTemplateOf(workload)?.spec;
-  const container = listAt(spec, "initContainers").find((one) => fieldOf(one, "name") === name);
-  const mounted = listAt(container, "volumeMounts").map((one) => fieldOf(one, "name"));
-  const volumes = listAt(spec, "volumes").filter((one) => mounted.includes(fieldOf(one, "name")));
+  const container = initContainersOf(spec).find((one) => one.name === name);
+  const mounted = volumeMountsOf(container).map((one) => one.name);
+  const volumes = podVolumesOf(spec).filter((one) => mounted.includes(one.name));
   const inputs = ["command", "args", "env", "envFrom"].map((key) => [key, listAt(container, key)]);
   return { apiVersion: "v1", kind: "Pod", spec: { containers: [Object.fromEntries(inputs)], volumes } };
 }
 
 function startedContainerNames(pod: AnyObject): string[] {
-  const hasStarted = (status: unknown) =>
-    fieldOf(status, "state", "running") ??
-    fieldOf(status, "state", "terminated") ??
-    fieldOf(status, "lastState", "terminated");
+  const hasStarted = (status: ContainerStatus) =>
+    status.state?.running ?? status.state?.terminated ?? status.lastState?.terminated;
   return containerStatuses(pod)
     .filter(hasStarted)
-    .map((status) => String(fieldOf(status, "name")));
+    .map((status) => status.name);
 }
 
 /** Whether the container is an init container that runs to completion. Sidecars are excluded. */
 const isInitContainer = (pod: AnyObject, name: string): boolean =>
-  listAt(pod, "spec", "initContainers").some((one) => fieldOf(one, "name") === name && !fieldOf(one, "restartPolicy"));
+  initContainersOf(pod.spec).some((one) => one.name === name && !one.restartPolicy);

@@ -1,4 +1,5 @@
 /** Reads what an app's own Dockerfiles, commands and mounted files give away to visitors. See DESIGN.md. */
+
 import { posix } from "node:path";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { decodeFile } from "../../../lib/user_files/decode.ts";
@@ -6,6 +7,7 @@ import { IgnoreRules } from "../../builds/context/dockerignore.ts";
 import type { ServiceBuild } from "../../compose/pods/service_builds.ts";
 import { objectName } from "../../compose/project/names.ts";
 import type { Bundle } from "../../model/bundle.ts";
+import { podVolumesOf, templateOf, type VolumeFields, volumeMountsOf } from "../../model/objects/fields.ts";
 import { type Container, containersOf, findByKindAndName, isTopLevelWorkload } from "../../model/objects/workloads.ts";
 import type { DebugRules } from "../../model/record/debug_rules.ts";
 import { decodedDataOf, variablesOf } from "../../model/record/variables.ts";
@@ -39,9 +41,9 @@ export async function examineDebugging(
       const built = build ? await builtImageOf(build, code) : { image: unknownImage, read: async () => undefined };
       if (built === undefined) continue;
       const { image } = built;
-      const volumes = listAt(object, "spec", "template", "spec", "volumes");
+      const volumes = podVolumesOf(templateOf(object)?.spec);
       const mounts = mountsOf(bundle, container, volumes, code.files);
-      const workingDirectory = String(fieldOf(container, "workingDir") ?? image.workingDirectory);
+      const workingDirectory = String(container.workingDir ?? image.workingDirectory);
       const destinations = [
         ...mounts.map(({ path }) => path),
         ...image.steps.flatMap((one) => (one.type === "copy" ? one.to : [])),
@@ -109,22 +111,22 @@ async function builtImageOf(build: ServiceBuild["build"], { files, isLeftOut, is
 }
 
 /** Returns the mounts of the project's files: those of a server's paths, and the copies in Secrets. */
-function mountsOf(bundle: Bundle, container: Container, volumes: readonly unknown[], files: BuildFiles) {
-  return listAt(container, "volumeMounts").flatMap((mount): MountedFiles | [] => {
-    const path = String(fieldOf(mount, "mountPath"));
-    const volume = volumes.find((one) => fieldOf(one, "name") === fieldOf(mount, "name"));
-    const hostPath = fieldOf(volume, "hostPath", "path");
+function mountsOf(bundle: Bundle, container: Container, volumes: readonly VolumeFields[], files: BuildFiles) {
+  return volumeMountsOf(container).flatMap((mount): MountedFiles | [] => {
+    const path = String(mount.mountPath);
+    const volume = volumes.find((one) => one.name === mount.name);
+    const hostPath = volume?.hostPath?.path;
     if (typeof hostPath === "string") {
       // A mounted file exists on the server, even if it cannot be read from here.
       const read: ReadText = async (name) =>
         (await readText(files, posix.join(hostPath, name))) ?? (name === "" ? editedText : undefined);
       return { path, read };
     }
-    const secretName = String(fieldOf(volume, "secret", "secretName"));
+    const secretName = String(volume?.secret?.secretName);
     const secret = findByKindAndName(bundle.manifests, "Secret", bundle.namespace, secretName);
     if (secret === undefined) return [];
     const read: ReadText = async (name) => {
-      const wanted = posix.join(String(fieldOf(mount, "subPath") ?? ""), name);
+      const wanted = posix.join(String(mount.subPath ?? ""), name);
       const item = listAt(volume, "secret", "items").find((one) => fieldOf(one, "path") === wanted);
       const text = decodedDataOf(secret.object).get(String(fieldOf(item, "key") ?? wanted));
       return text && decodeFile(Buffer.from(text)).replaceAll("\r", "");

@@ -1,8 +1,10 @@
 /** Gives the fork's hostnames to an app that learns its address from SERVICE_URL_ or SERVICE_FQDN_. Pure. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { composeEnvironmentLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import { parseRecord } from "../../model/record/store.ts";
 import { allContainersOf } from "./storage.ts";
 
@@ -19,7 +21,7 @@ export function moveAddresses(object: AnyObject, { domains }: ForkRecord): void 
   // Every value that has a variable in it is in the service's Secret.
   if (object.kind === "Secret" && object.metadata?.labels?.[composeEnvironmentLabel] && isRecord(object.data))
     for (const [key, value] of Object.entries(object.data)) object.data[key] = btoa(moved(atob(`${value}`)));
-  const pod = fieldOf(object, "spec", "template", "spec");
+  const pod = templateOf(object)?.spec;
   for (const container of isRecord(pod) ? allContainersOf(pod) : [])
     for (const key of ["command", "args"]) {
       const words = container[key];

@@ -17,6 +17,7 @@ import { forbiddenInFork, isHostCapability } from "../../../wherry_api/storage/f
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import type { ServiceInfo } from "../../compose/service/mounts.ts";
 import { routesOf } from "../../model/objects/exposure.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import { withFailoverMark } from "../../model/settings/failover_mark.ts";
 import { withSyncWritesMark } from "../../model/settings/sync_writes_mark.ts";
 import { moveAddresses } from "./addresses.ts";
@@ -81,7 +82,7 @@ export function rewriteForFork(original: AnyObject, input: RewriteInput): Rewrit
   if (object.kind === "Service" && isRecord(object.spec)) unpublish(object.spec);
   if (object.kind === "PersistentVolumeClaim" && imageVolumeOf(object) === undefined) makeLocal(object);
   for (const claim of recordsAt(object, "spec", "volumeClaimTemplates")) makeLocal(claim);
-  const template = object.kind === "Pod" ? object : fieldOf(object, "spec", "template");
+  const template = object.kind === "Pod" ? object : templateOf(object);
   if (isRecord(template) && isRecord(template.spec)) {
     const project = object.metadata?.labels?.[composeProjectLabel];
     const mountAt = (container: string, path: string) =>

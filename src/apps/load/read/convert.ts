@@ -15,6 +15,7 @@ import type { DomainOptions } from "../../compose/routing/domain.ts";
 import type { ComposedObject } from "../../compose/service/context.ts";
 import { entryText, parseDomainText, withService } from "../../compose/syntax/domain_text.ts";
 import type { ReadResult } from "../../model/deploy_input.ts";
+import { ingressRulesOf } from "../../model/objects/fields.ts";
 import { hostsOf } from "../../model/settings/domains.ts";
 import { withFailoverMark } from "../../model/settings/failover_mark.ts";
 import { withLimits } from "../../model/settings/resource_limits.ts";
@@ -176,8 +177,8 @@ function addressDomainNotes(host: string, { tls }: ConversionSettings, hasLogin:
 function keptHttpNotes(converted: readonly ComposedObject[], applied: readonly ComposedObject[]): Note[] {
   const keptHosts = new Set(applied.flatMap(undecidedHttpsHosts));
   return converted.flatMap((object) =>
-    listAt(object, "spec", "rules")
-      .map((rule) => String(fieldOf(rule, "host")))
+    ingressRulesOf(object)
+      .map((rule) => String(rule.host))
       .filter((host) => keptHosts.has(host) && httpsRedirectOf(object.metadata.annotations, host))
       .map(
         (host) =>

@@ -1,6 +1,7 @@
 /** Applies an app's redirects, passwords and allow-lists to the Ingresses of its conversion. See settings/DESIGN.md. */
+
 import { createHash } from "node:crypto";
-import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
 import {
   httpsRedirectAnnotation,
   httpsRedirectOf,
@@ -10,6 +11,7 @@ import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts"
 import type { ComposedObject } from "../../compose/service/context.ts";
 import { ComposeError } from "../../compose/syntax/compose_error.ts";
 import { everyDomain } from "../../compose/syntax/domain_text.ts";
+import { ingressRulesOf, rulePathsOf } from "../../model/objects/fields.ts";
 import type { ConversionSettings } from "../../model/settings/schema.ts";
 
 interface Rule {
@@ -37,7 +39,7 @@ export function withDomainSettings(
   const served = objects
     .filter(({ kind }) => kind === "Ingress")
     .flatMap((ingress) =>
-      listAt(ingress, "spec", "rules")
+      ingressRulesOf(ingress)
         .filter(isRecord)
         .map((fields): Rule => ({ host: String(fieldOf(fields, "host")), ingress, fields })),
     );
@@ -54,7 +56,7 @@ export function withDomainSettings(
       throw new ComposeError(
         `${from} redirects to ${to}, which is not a domain of the app. ${choices}, or remove the redirect with --redirect ${from}-`,
       );
-    const path = { ...listAt(target.fields, "http", "paths").find(isRecord), path: "/" };
+    const path = { ...rulePathsOf(target.fields).find(isRecord), path: "/" };
     return [{ host: from, ingress: target.ingress, fields: { host: from, http: { paths: [path] } } }];
   });
   for (const [flag, map, value] of [

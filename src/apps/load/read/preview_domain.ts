@@ -1,10 +1,11 @@
 /** Converts a preview whose main domain is routed by the labels of its Compose file. */
-import { fieldOf, listAt } from "../../../lib/record.ts";
+
 import type { ForkRecord } from "../../../wherry_api/storage/fork.ts";
 import type { ConvertedProject } from "../../compose/objects.ts";
 import type { DomainOptions } from "../../compose/routing/domain.ts";
 import type { ComposedObject } from "../../compose/service/context.ts";
 import { backendText, entryText, parseDomainText } from "../../compose/syntax/domain_text.ts";
+import { ingressRulesOf, type RuleFields, rulePathsOf } from "../../model/objects/fields.ts";
 import { type ConversionSettings, isSet } from "../../model/settings/schema.ts";
 import { ingressInFork } from "../fork/routes.ts";
 
@@ -15,10 +16,10 @@ export interface PreviewOf {
 
 /** Lists the likeliest main domain first: one that is served at "/", and example.com before admin.example.com. */
 function labelHostsOf(objects: readonly ComposedObject[]): string[] {
-  const rules = objects.flatMap((one) => (one.kind === "Ingress" ? listAt(one, "spec", "rules") : []));
-  const hostOf = (rule: unknown) => String(fieldOf(rule, "host"));
-  const lacksRoot = (rule: unknown) => !listAt(rule, "http", "paths").some((one) => fieldOf(one, "path") === "/");
-  const rankOf = (rule: unknown) => Number(lacksRoot(rule)) * 1000 + hostOf(rule).split(".").length;
+  const rules = objects.flatMap((one) => (one.kind === "Ingress" ? ingressRulesOf(one) : []));
+  const hostOf = (rule: RuleFields) => String(rule.host);
+  const lacksRoot = (rule: RuleFields) => !rulePathsOf(rule).some((one) => one.path === "/");
+  const rankOf = (rule: RuleFields) => Number(lacksRoot(rule)) * 1000 + hostOf(rule).split(".").length;
   return rules.toSorted((a, b) => rankOf(a) - rankOf(b)).map(hostOf);
 }
 

@@ -5,6 +5,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { parseRouters, routersAnnotation } from "../../../wherry_api/networking/routers.ts";
+import { containerPortsOf, ingressRulesOf, rulePathsOf, servicePortsOf, serviceTypeOf } from "./fields.ts";
 import { containersOf } from "./workloads.ts";
 
 const portText = (address: unknown, port: unknown, protocol: unknown) =>
@@ -12,12 +13,12 @@ const portText = (address: unknown, port: unknown, protocol: unknown) =>
 
 /** The ports of a LoadBalancer Service, or the host ports of a workload. */
 export function externalPortsOf(object: AnyObject): string[] {
-  if (object.kind === "Service" && fieldOf(object, "spec", "type") === "LoadBalancer")
-    return listAt(object, "spec", "ports").map((one) => portText("", fieldOf(one, "port"), fieldOf(one, "protocol")));
+  if (object.kind === "Service" && serviceTypeOf(object) === "LoadBalancer")
+    return servicePortsOf(object).map((one) => portText("", one.port, one.protocol));
   return containersOf(object)
-    .flatMap((container) => listAt(container, "ports"))
-    .filter((one) => fieldOf(one, "hostPort"))
-    .map((one) => portText(fieldOf(one, "hostIP"), fieldOf(one, "hostPort"), fieldOf(one, "protocol")));
+    .flatMap(containerPortsOf)
+    .filter((one) => one.hostPort)
+    .map((one) => portText(one.hostIP, one.hostPort, one.protocol));
 }
 
 /**
@@ -34,8 +35,8 @@ export function portsConflict(a: string, b: string): boolean {
 
 export function routesOf(object: AnyObject): string[] {
   if (object.kind !== "Ingress") return [];
-  const routes = listAt(object, "spec", "rules").flatMap((rule) =>
-    listAt(rule, "http", "paths").map((one) => `${fieldOf(rule, "host") ?? "*"}${fieldOf(one, "path") ?? "/"}`),
+  const routes = ingressRulesOf(object).flatMap((rule) =>
+    rulePathsOf(rule).map((one) => `${rule.host ?? "*"}${one.path ?? "/"}`),
   );
   return fieldOf(object, "spec", "defaultBackend") ? [...routes, "*/"] : routes;
 }
@@ -51,12 +52,12 @@ export const openRoutesOf = (object: AnyObject): string[] => (isClosedByLabels(o
 
 /** Returns the routes of an Ingress's rules, each with its backend as "SERVICE:PORT". */
 export const backendRoutesOf = (object: AnyObject): { route: string; backend: string }[] =>
-  listAt(object, "spec", "rules").flatMap((rule) =>
-    listAt(rule, "http", "paths").map((path) => {
-      const service = fieldOf(path, "backend", "service");
-      const port = fieldOf(service, "port", "number") ?? fieldOf(service, "port", "name");
-      const route = `${fieldOf(rule, "host") ?? "*"}${fieldOf(path, "path") ?? "/"}`;
-      return { route, backend: `${fieldOf(service, "name")}:${port}` };
+  ingressRulesOf(object).flatMap((rule) =>
+    rulePathsOf(rule).map((path) => {
+      const service = path.backend?.service;
+      const port = service?.port?.number ?? service?.port?.name;
+      const route = `${rule.host ?? "*"}${path.path ?? "/"}`;
+      return { route, backend: `${service?.name}:${port}` };
     }),
   );
 

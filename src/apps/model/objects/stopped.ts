@@ -2,6 +2,7 @@
  * Detects stopped workloads, and builds the patches that stop and resume them. Resuming needs a patch, because
  * re-applying the manifest does not remove the fields that a stop added.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import {
@@ -12,6 +13,7 @@ import {
 } from "../../../wherry_api/deploy/compose_label.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import type { FieldChange } from "./field_diff.ts";
+import { phaseOf } from "./fields.ts";
 import { hasJobFailed, isConditionTrue } from "./workload_status.ts";
 
 /** Returns the field that prevents the workload from having pods, if any. Accepts manifests and live objects. */
@@ -29,7 +31,7 @@ export const isStopped = (workload: AnyObject): boolean => fieldThatStopsWorkloa
 
 /** Whether a Job or a pod has completed or failed. */
 export function isFinished(object: AnyObject): boolean {
-  const phase = String(fieldOf(object, "status", "phase"));
+  const phase = String(phaseOf(object));
   return /^(Succeeded|Failed)$/.test(phase) || isConditionTrue(object, "Complete") || hasJobFailed(object);
 }
 

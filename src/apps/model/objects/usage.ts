@@ -2,6 +2,7 @@
  * Finds relationships between a workload and other objects: the objects it uses, the objects that select it, and the
  * objects it owns. Accepts manifests and live objects.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { podReferences } from "../../../kinds/core/pod/references.ts";
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
@@ -12,6 +13,7 @@ import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { scheduledForLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { composeProjectLabel, imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { dependsOnAnnotation } from "../../compose/service/context.ts";
+import { ingressRulesOf, ownersOf, rulePathsOf } from "./fields.ts";
 
 export interface PodTemplate {
   readonly labels: Readonly<Record<string, string>>;
@@ -163,8 +165,8 @@ export function backendNames(ingress: AnyObject): string[] {
       .filter((one) => (fieldOf(one, "kind") ?? "Service") === "Service")
       .filter((one) => [undefined, ingress.metadata?.namespace].some((name) => name === fieldOf(one, "namespace")))
       .map((one) => String(fieldOf(one, "name")));
-  const paths = listAt(ingress, "spec", "rules").flatMap((rule) => listAt(rule, "http", "paths"));
-  return [fieldOf(ingress, "spec", "defaultBackend"), ...paths.map((path) => fieldOf(path, "backend"))]
+  const paths = ingressRulesOf(ingress).flatMap(rulePathsOf);
+  return [fieldOf(ingress, "spec", "defaultBackend"), ...paths.map((path) => path.backend)]
     .map((backend) => fieldOf(backend, "service", "name"))
     .filter((name) => typeof name === "string");
 }
@@ -192,10 +194,10 @@ export const belongsToAny = (object: AnyObject, workloads: readonly AnyObject[])
 /** Whether `owner` owns `object`, either directly or through a Deployment's ReplicaSet. */
 export function isOwnedBy(object: AnyObject, owner: AnyObject): boolean {
   const replicaSetName = `${nameOf(owner)}-${object.metadata?.labels?.["pod-template-hash"]}`;
-  return listAt(object, "metadata", "ownerReferences").some((reference) =>
-    fieldOf(reference, "kind") === "ReplicaSet" && owner.kind === "Deployment"
-      ? fieldOf(reference, "name") === replicaSetName && isInSameNamespace(object, owner)
-      : fieldOf(reference, "uid") === owner.metadata?.uid,
+  return ownersOf(object).some((reference) =>
+    reference.kind === "ReplicaSet" && owner.kind === "Deployment"
+      ? reference.name === replicaSetName && isInSameNamespace(object, owner)
+      : reference.uid === owner.metadata?.uid,
   );
 }
 

@@ -1,6 +1,8 @@
 /** Reads the status of workloads and pods, whatever their kind. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { conditionsOf } from "./fields.ts";
 
 export interface ReplicaCounts {
   readonly desired: number;
@@ -28,9 +30,7 @@ export const isStatusCurrent = (workload: AnyObject): boolean =>
   fieldOf(workload, "status", "observedGeneration") === workload.metadata?.generation;
 
 export const isConditionTrue = (object: AnyObject | undefined, type: string): boolean =>
-  listAt(object, "status", "conditions").some(
-    (one) => fieldOf(one, "type") === type && fieldOf(one, "status") === "True",
-  );
+  conditionsOf(object).some((one) => one.type === type && one.status === "True");
 
 export const hasJobFailed = (job: AnyObject | undefined): boolean => isConditionTrue(job, "Failed");
 export const isPodReady = (pod: AnyObject): boolean => isConditionTrue(pod, "Ready");

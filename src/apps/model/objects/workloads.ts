@@ -1,7 +1,9 @@
 /** Helpers for reading workload fields during deploy planning. They accept manifests and live objects. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { ownersOf } from "./fields.ts";
 import type { LiveObject } from "./manifest.ts";
 import { keyOf, refOf, type Target } from "./manifest.ts";
 import { isFinished, isStopped } from "./stopped.ts";
@@ -29,7 +31,7 @@ export function findByKindAndName<T extends Target>(
  */
 export function isTopLevelWorkload(one: LiveObject): boolean {
   if (podTemplateOf(one.object) === undefined || scheduledFor(one.object) !== undefined) return false;
-  return !isKind(one, "Pod", "ReplicaSet", "Job") || listAt(one.object, "metadata", "ownerReferences").length === 0;
+  return !isKind(one, "Pod", "ReplicaSet", "Job") || ownersOf(one.object).length === 0;
 }
 
 /**

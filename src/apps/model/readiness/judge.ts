@@ -21,12 +21,13 @@ import { stateText, termsFor } from "../../../health/diagnosis/terms.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { mustKeepRunning } from "../../../wherry_api/deploy/built_images.ts";
 import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
 import { gateRefusalOf, gateRefusalText } from "../../../wherry_api/deploy/gate.ts";
 import { describeLive } from "../../../wherry_api/deploy/service_description.ts";
 import type { FailureCode } from "../objects/failure_code.ts";
+import { conditionsOf, phaseOf } from "../objects/fields.ts";
 import { isStopped } from "../objects/stopped.ts";
 import { hasJobFailed, isConditionTrue, isStatusCurrent, replicaCountsOf } from "../objects/workload_status.ts";
 import { containersOf } from "../objects/workloads.ts";
@@ -161,7 +162,7 @@ function stageOf(
   const { desired, available } = replicaCountsOf(object, ref.kind);
   const wantsNoPods = hasReplicas ? desired === 0 && !hasOldPods : fieldOf(object, "spec", "completions") === 0;
   const isPaused = rollout?.state === "held" || fieldOf(object, "spec", "paused") === true;
-  if (isConditionTrue(object, "Complete") || fieldOf(object, "status", "phase") === "Succeeded") return "completed";
+  if (isConditionTrue(object, "Complete") || phaseOf(object) === "Succeeded") return "completed";
   if (ref.kind === "CronJob" || isStopped(object) || wantsNoPods || isPaused) return "idle";
   if (currentPods === undefined) return !hasReplicas || (!hasOldPods && available >= desired) ? "ready" : "pending";
   const pods = currentPods.filter((pod) => !isRejected(pod) && !isOnLostNode(pod));
@@ -177,13 +178,11 @@ function stageOf(
 
 function obstacleOf({ object, health, currentPods = [] }: LiveWorkload): Readiness["obstacle"] {
   const terms = termsFor(object.metadata?.labels);
-  const creationFailure = listAt(object, "status", "conditions").find(
-    (one) => fieldOf(one, "type") === "ReplicaFailure" && fieldOf(one, "status") === "True",
-  );
+  const creationFailure = conditionsOf(object).find((one) => one.type === "ReplicaFailure" && one.status === "True");
   if (creationFailure !== undefined && isStatusCurrent(object))
     return {
       code: "NotAdmitted",
-      problem: String(fieldOf(creationFailure, "message") ?? "it cannot be created"),
+      problem: String(creationFailure.message ?? "it cannot be created"),
       mayBeTransient: true,
     };
   const admitted = currentPods.filter((pod) => !isRejected(pod));
@@ -264,7 +263,7 @@ function mayBeSlow(pod: Observed<Pod>): boolean {
 
 /** The status of a Job that has used up its attempts does not say how they ended. */
 function lastFailedRun(job: LiveWorkload["object"], pods: readonly Observed<Pod>[]) {
-  if (!listAt(job, "status", "conditions").some((one) => fieldOf(one, "reason") === "BackoffLimitExceeded")) return {};
+  if (!conditionsOf(job).some((one) => one.reason === "BackoffLimitExceeded")) return {};
   const exits = pods.flatMap((pod) =>
     containerStatusesOf(pod).flatMap((status) => {
       const exit = lastTermination(status);

@@ -9,11 +9,11 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { imagePortsOf } from "../../../wherry_api/deploy/image_ports.ts";
 import { type DomainCheck, type PortCheck, routeApiVersion } from "../../../wherry_api/networking/checks.ts";
 import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
+import { templateOf } from "../objects/fields.ts";
 import { keyOf, type ObjectRef } from "../objects/manifest.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import type { LiveWorkload } from "./workloads.ts";
@@ -119,7 +119,7 @@ async function askBackend(api: RestClient, { ref, currentPods }: LiveWorkload): 
 
 // Safe cast: the server has validated the labels.
 const labelsOf = (workload: AnyObject) =>
-  (fieldOf(workload, "spec", "template", "metadata", "labels") ?? workload.metadata?.labels) as Record<string, string>;
+  (templateOf(workload)?.metadata?.labels ?? workload.metadata?.labels) as Record<string, string>;
 
 function domainOfApp(
   check: DomainCheck,

@@ -1,9 +1,10 @@
 /** Finds the container port of each route of a Compose project. Does no I/O. */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { imagePortName, imagePortsCondition, mayServeHttp } from "../../../wherry_api/deploy/image_ports.ts";
 import type { RoutePort } from "../../compose/service/deployed_route.ts";
+import { conditionsOf, ingressRulesOf, rulePathsOf, servicePortsOf } from "../objects/fields.ts";
 import { containersOf } from "../objects/workloads.ts";
 
 const nameLabel = "app.kubernetes.io/name";
@@ -14,16 +15,16 @@ export function routePortsOf(objects: readonly AnyObject[]): RoutePort[] {
     objects.find(({ kind, metadata }) => kind === "Service" && metadata?.name === name);
   const paths = objects
     .filter(({ kind, metadata }) => kind === "Ingress" && /-routes(-\w+){0,2}$/.test(metadata?.name ?? ""))
-    .flatMap((ingress) => listAt(ingress, "spec", "rules"))
-    .flatMap((rule) => listAt(rule, "http", "paths").map((path) => ({ host: fieldOf(rule, "host"), path })));
+    .flatMap(ingressRulesOf)
+    .flatMap((rule) => rulePathsOf(rule).map((path) => ({ host: rule.host, path })));
   return paths.flatMap(({ host, path }): RoutePort[] => {
-    const backend = fieldOf(path, "backend", "service");
-    const workload = fieldOf(findService(fieldOf(backend, "name")), "spec", "selector", nameLabel);
+    const backend = path.backend?.service;
+    const workload = fieldOf(findService(backend?.name), "spec", "selector", nameLabel);
     if (typeof workload !== "string") return [];
-    const knownPorts = listAt(findService(workload), "spec", "ports").map((one) => Number(fieldOf(one, "port")));
-    const entry = { route: `${host}${fieldOf(path, "path")}`, workload, knownPorts };
-    if (fieldOf(backend, "name") === workload) {
-      const port = fieldOf(backend, "port", "number");
+    const knownPorts = servicePortsOf(findService(workload)).map((one) => Number(one.port));
+    const entry = { route: `${host}${path.path}`, workload, knownPorts };
+    if (backend?.name === workload) {
+      const port = backend?.port?.number;
       return typeof port === "number" ? [{ ...entry, port }] : [];
     }
     const own = objects.filter(({ metadata }) => metadata?.labels?.[nameLabel] === workload);
@@ -33,9 +34,9 @@ export function routePortsOf(objects: readonly AnyObject[]): RoutePort[] {
       .find(({ name }) => name === imagePortName)?.containerPort;
     if (port !== undefined) return [{ ...entry, port, isDomain: true }];
     const reportedPorts = own
-      .flatMap((one) => listAt(one, "status", "conditions"))
-      .filter((one) => fieldOf(one, "type") === imagePortsCondition)
-      .flatMap((one) => String(fieldOf(one, "message")).split(",").map(Number));
+      .flatMap(conditionsOf)
+      .filter((one) => one.type === imagePortsCondition)
+      .flatMap((one) => String(one.message).split(",").map(Number));
     return reportedPorts.some(mayServeHttp) ? [entry] : [];
   });
 }

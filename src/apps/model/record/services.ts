@@ -4,7 +4,7 @@
  * variables. A mount's `backing` is the storage behind it, such as a PVC or a host directory.
  */
 
-import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
 import { merged, reportedImageOf } from "../../../wherry_api/deploy/postgres_image.ts";
 import { describeService, type KnownFacts } from "../../../wherry_api/deploy/service_description.ts";
@@ -12,6 +12,7 @@ import { accessRestrictionTypes } from "../../../wherry_api/networking/access_re
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { type Backing, isSystemPath, writesToVolume } from "../../compose/service/mounts.ts";
 import { externalPortsOf, routesOf } from "../objects/exposure.ts";
+import { templateOf, volumeMountsOf } from "../objects/fields.ts";
 import type { LiveObject } from "../objects/manifest.ts";
 import { backendNames, podTemplateOf, selects } from "../objects/usage.ts";
 import { type Container, containersOf, hostnameLabel, isKind, projectOf, replicasOf } from "../objects/workloads.ts";
@@ -61,8 +62,8 @@ export const serviceKey = ({ namespace, workload, name }: RecordedService): stri
   `${namespace}/${workload}/${name}`;
 
 function composeContainers({ object }: LiveObject) {
-  const template = fieldOf(object, "spec", "template");
-  return isRecord(template) ? composeSettingsOf(template)?.containers : undefined;
+  const template = templateOf(object);
+  return template ? composeSettingsOf(template)?.containers : undefined;
 }
 
 function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing: Backing; isFile?: true } | undefined {
@@ -87,17 +88,17 @@ function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing
 export function mountsOf(workload: LiveObject, container: Container): RecordedMount[] {
   // `fill` lists the mounts that are filled with the image's files when they are empty, as in Docker.
   const filledPaths = composeContainers(workload)?.[container.name ?? ""]?.fill?.map(withoutTrailingSlash) ?? [];
-  return listAt(container, "volumeMounts").flatMap((mount): RecordedMount[] => {
-    const source = backingOf(workload, fieldOf(mount, "name"));
+  return volumeMountsOf(container).flatMap((mount): RecordedMount[] => {
+    const source = backingOf(workload, mount.name);
     if (source === undefined) return [];
-    const path = withoutTrailingSlash(fieldOf(mount, "mountPath"));
+    const path = withoutTrailingSlash(mount.mountPath);
     const isCopy = source.backing.type === "copy";
-    const subPath = isCopy ? undefined : fieldOf(mount, "subPath");
+    const subPath = isCopy ? undefined : mount.subPath;
     return [
       {
         ...source,
         path,
-        isWritable: !isCopy && fieldOf(mount, "readOnly") !== true,
+        isWritable: !isCopy && mount.readOnly !== true,
         ...(subPath ? { subPath: String(subPath) } : {}),
         ...(filledPaths.includes(path) ? { isFilled: true } : {}),
       },

@@ -2,8 +2,10 @@
  * Resolves the values of a container's environment variables. The values are only compared in memory, and are never
  * stored or shown.
  */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { envOf, envSourcesOf } from "../objects/fields.ts";
 import type { LiveObject } from "../objects/manifest.ts";
 import { type Container, findByKindAndName } from "../objects/workloads.ts";
 
@@ -49,16 +51,16 @@ export function variablesOf(
   const valuesOf = (kind: string, name: unknown) =>
     decodedDataOf(findByKindAndName(objects, kind, namespace, String(name))?.object ?? {});
   const found = new Map<string, string | undefined>();
-  for (const source of listAt(container, "envFrom")) {
-    const [kind, field] = fieldOf(source, "secretRef") ? ["Secret", "secretRef"] : ["ConfigMap", "configMapRef"];
+  for (const source of envSourcesOf(container)) {
+    const [kind, field] = source.secretRef ? ["Secret", "secretRef"] : ["ConfigMap", "configMapRef"];
     for (const [key, value] of valuesOf(kind, fieldOf(source, field, "name")))
-      found.set(`${fieldOf(source, "prefix") ?? ""}${key}`, value);
+      found.set(`${source.prefix ?? ""}${key}`, value);
   }
-  for (const variable of listAt(container, "env")) {
+  for (const variable of envOf(container)) {
     const reference = keyReferenceOf(variable);
-    const literal = fieldOf(variable, "valueFrom") ? undefined : String(fieldOf(variable, "value") ?? "");
+    const literal = variable.valueFrom ? undefined : String(variable.value ?? "");
     const value = reference ? valuesOf(reference.kind, reference.name).get(reference.key) : literal;
-    found.set(String(fieldOf(variable, "name")), value);
+    found.set(String(variable.name), value);
   }
   return found;
 }

@@ -10,9 +10,10 @@ import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { hasCompleted } from "../../../wherry_api/deploy/compose_settings.ts";
 import { exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
+import { type ContainerStatus, initStatusesOf, mainStatusesOf, nodeNameOf, templateOf } from "../objects/fields.ts";
 import type { LiveObject } from "../objects/manifest.ts";
 import { refOf } from "../objects/manifest.ts";
 import { isOwnedBy, podTemplateOf } from "../objects/usage.ts";
@@ -34,9 +35,9 @@ export async function listWorkloads(api: RestClient, namespace: string): Promise
 export const findWorkload = (objects: readonly LiveObject[], workloadKey: string): LiveObject | undefined =>
   objects.find((one) => kindAndName(refOf(one)) === workloadKey);
 
-export const containerStatuses = (pod: AnyObject): unknown[] => [
-  ...listAt(pod, "status", "initContainerStatuses"),
-  ...listAt(pod, "status", "containerStatuses"),
+export const containerStatuses = (pod: AnyObject): ContainerStatus[] => [
+  ...initStatusesOf(pod),
+  ...mainStatusesOf(pod),
 ];
 
 /** The pods of all versions of the workload. */
@@ -59,8 +60,8 @@ export function currentPodsOf(objects: readonly LiveObject[], workload: LiveObje
   // Compare the templates too, because the revision changes only when the old pods of the Recreate strategy are gone.
   const versionOf = (one: AnyObject) => [
     one.metadata?.annotations?.["deployment.kubernetes.io/revision"],
-    fieldOf(one, "spec", "template", "spec"),
-    fieldOf(one, "spec", "template", "metadata", "annotations") ?? {},
+    templateOf(one)?.spec,
+    templateOf(one)?.metadata?.annotations ?? {},
   ];
   const replicaSet = objects.find(
     (one) =>
@@ -74,8 +75,8 @@ export function currentPodsOf(objects: readonly LiveObject[], workload: LiveObje
  * created.
  */
 export function imageIdOf(pod: AnyObject, container: string): string | undefined {
-  const status = containerStatuses(pod).find((one) => fieldOf(one, "name") === container);
-  return String(fieldOf(status, "imageID") ?? "").replace("docker://", "") || undefined;
+  const status = containerStatuses(pod).find((one) => one.name === container);
+  return String(status?.imageID ?? "").replace("docker://", "") || undefined;
 }
 
 /** Fills in the exact images, and the IDs from current pods that run the same image name and tag. */
@@ -91,7 +92,7 @@ export function withImageIds(images: readonly ReleaseImage[], objects: readonly 
     const entryWithId = pod && {
       ...entry,
       id: imageIdOf(pod, entry.container),
-      node: fieldOf(pod, "spec", "nodeName"),
+      node: nodeNameOf(pod),
     };
     return ReleaseImage.safeParse(entryWithId).data ?? entry;
   });

@@ -1,12 +1,14 @@
 /** Applies the settings `scale` and `releaseTimeout` to a project's services. They override the files. */
+
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
-import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import type { ConvertedProject } from "../../compose/objects.ts";
 import { objectName } from "../../compose/project/names.ts";
 import type { Project } from "../../compose/project/project.ts";
 import { isAddedDatabase } from "../../compose/source_code/databases.ts";
 import { ComposeError } from "../../compose/syntax/compose_error.ts";
+import { containerPortsOf, mainContainersOf, templateOf } from "../objects/fields.ts";
 
 const maxReplicas = 1000;
 
@@ -42,9 +44,9 @@ export function checkScalable({ objects, services }: ConvertedProject, scale: Re
     const info = services.find(({ name }) => name === objectName(service));
     if (info === undefined || Number(count) === 1) continue;
     const deployment = objects.find(({ kind, metadata }) => kind === "Deployment" && metadata.name === info.name);
-    const pod = fieldOf(deployment, "spec", "template", "spec");
-    const ports = listAt(pod, "containers").flatMap((container) => listAt(container, "ports"));
-    const usesHostPorts = fieldOf(pod, "hostNetwork") === true || ports.some((port) => fieldOf(port, "hostPort"));
+    const pod = templateOf(deployment)?.spec;
+    const ports = mainContainersOf(pod).flatMap(containerPortsOf);
+    const usesHostPorts = pod?.hostNetwork === true || ports.some((port) => port.hostPort);
     const reason = [
       info.workload !== info.name && `it uses the network of ${info.workload}, and scales with that service`,
       deployment === undefined && "it is a one-shot service",

@@ -1,8 +1,10 @@
 /** The setting `syncWrites` marks an app's objects. The proxy and the holders do the rest (volumes/output_gate/). */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { syncWritesAnnotation } from "../../../kinds/storage/replicated.ts";
 import { listAt } from "../../../lib/record.ts";
 import { redisCommandWith } from "../../compose/source_code/databases.ts";
+import { mainContainersOf, templateOf } from "../objects/fields.ts";
 import { isKind } from "../objects/workloads.ts";
 import { withAnnotation } from "./failover_mark.ts";
 
@@ -19,7 +21,7 @@ export const isSyncWritesOn = (objects: readonly Live[]): boolean =>
 export function withSyncWritesMark<T extends Pick<AnyObject, "kind" | "metadata">>(object: T, isOn: boolean): T {
   if (isMarked(object) === isOn || !/^(Deployment|Service)$/.test(object.kind ?? "")) return object;
   const marked = structuredClone(withAnnotation(object, syncWritesAnnotation, isOn ? "true" : undefined));
-  for (const container of listAt(marked, "spec", "template", "spec", "containers")) {
+  for (const container of mainContainersOf(templateOf(marked)?.spec)) {
     const args = redisCommandWith(listAt(container, "args"), { syncsEachWrite: isOn });
     if (args !== undefined) Object.assign(Object(container), { args });
   }

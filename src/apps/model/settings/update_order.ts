@@ -2,7 +2,7 @@
  * Checks the setting `updateOrder`, and applies it to a project's services. ../../plan/rolling_updates.ts acts on it.
  */
 
-import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { isRecord } from "../../../lib/record.ts";
 import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { ConvertedProject } from "../../compose/objects.ts";
@@ -10,6 +10,7 @@ import { objectName } from "../../compose/project/names.ts";
 import type { Project } from "../../compose/project/project.ts";
 import { type ServiceInfo, startFirstOnVolumes } from "../../compose/service/mounts.ts";
 import { ComposeError } from "../../compose/syntax/compose_error.ts";
+import { containerPortsOf, mainContainersOf, templateOf } from "../objects/fields.ts";
 import { everyService, serviceEntryText } from "./service_entry_text.ts";
 
 type Orders = Readonly<Record<string, string>>;
@@ -77,10 +78,9 @@ export function withUpdateOrder(converted: ConvertedProject, project: Project, g
 const deploymentOf = ({ objects }: ConvertedProject, { name }: ServiceInfo) =>
   objects.find(({ kind, metadata }) => kind === "Deployment" && metadata.name === name);
 
-const podOf = (converted: ConvertedProject, info: ServiceInfo) =>
-  fieldOf(deploymentOf(converted, info), "spec", "template", "spec");
+const podOf = (converted: ConvertedProject, info: ServiceInfo) => templateOf(deploymentOf(converted, info))?.spec;
 
-const imagesOf = (pod: unknown) => listAt(pod, "containers").map((one) => String(fieldOf(one, "image")));
+const imagesOf = (pod: unknown) => mainContainersOf(pod).map((one) => String(one.image));
 
 function obstacleOf(converted: ConvertedProject, info: ServiceInfo, order: string): string | false {
   const { name, workload } = info;
@@ -88,8 +88,8 @@ function obstacleOf(converted: ConvertedProject, info: ServiceInfo, order: strin
   if (workload !== name) return `${name} uses the network of ${workload}, and is updated with that service`;
   if (pod === undefined) return `${name} is a one-shot or global service`;
   if (order === "stop-first") return false;
-  const ports = listAt(pod, "containers").flatMap((container) => listAt(container, "ports"));
-  const usesHost = fieldOf(pod, "hostNetwork") === true || ports.some((port) => fieldOf(port, "hostPort"));
+  const ports = mainContainersOf(pod).flatMap(containerPortsOf);
+  const usesHost = pod.hostNetwork === true || ports.some((port) => port.hostPort);
   return usesHost && `two versions of ${name} would need the same port of the host`;
 }
 

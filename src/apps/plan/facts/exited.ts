@@ -1,6 +1,8 @@
 /** Finds the Compose services that have exited or lack their image, which a deploy runs again. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
+import { mainStatusesOf, phaseOf } from "../../model/objects/fields.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { isFinished } from "../../model/objects/stopped.ts";
 import { isOwnedBy } from "../../model/objects/usage.ts";
@@ -16,17 +18,15 @@ export const podsOwnedBy = ({ objects }: ClusterSnapshot, workload: AnyObject): 
 const exitedPodsOf = (observed: ClusterSnapshot, workload: AnyObject): LiveObject[] =>
   podsOwnedBy(observed, workload).filter(
     ({ object }) =>
-      fieldOf(object, "status", "phase") === "Succeeded" &&
+      phaseOf(object) === "Succeeded" &&
       !fieldOf(object, "status", "reason") &&
       object.metadata?.deletionTimestamp === undefined,
   );
 
 /** A new pod pulls at once, while the old one would wait for minutes, and report the error of its last attempt. */
 const isInPullBackOff = ({ object }: LiveObject): boolean =>
-  fieldOf(object, "status", "phase") === "Pending" &&
-  listAt(object, "status", "containerStatuses").some(
-    (status) => fieldOf(status, "state", "waiting", "reason") === "ImagePullBackOff",
-  );
+  phaseOf(object) === "Pending" &&
+  mainStatusesOf(object).some((status) => status.state?.waiting?.reason === "ImagePullBackOff");
 
 /** The pods that a deploy deletes, so that their controller replaces them. */
 export const podsToRerun = (observed: ClusterSnapshot, workload: AnyObject): LiveObject[] => [

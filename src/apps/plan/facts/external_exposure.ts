@@ -1,9 +1,11 @@
 /** Determines which ports and routes would be opened or closed by applying a Service or an Ingress. Does no I/O. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
-import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { isRecord, listAt } from "../../../lib/record.ts";
 import { localPortsAnnotation, localPortsOf, portIn } from "../../../wherry_api/networking/local_ports.ts";
 import { closedTargetPort, externalPortsOf, openRoutesOf } from "../../model/objects/exposure.ts";
+import { ingressRulesOf, servicePortsOf, serviceTypeOf } from "../../model/objects/fields.ts";
 import type { LiveObject, Manifest } from "../../model/objects/manifest.ts";
 import { isKind } from "../../model/objects/workloads.ts";
 
@@ -16,7 +18,7 @@ const declaredPortsAndRoutes = (object: AnyObject) => [...externalPortsOf(object
 
 function exposedPortsAndRoutes(object: AnyObject | undefined): string[] {
   if (object === undefined) return [];
-  const ports = listAt(object, "spec", "ports").filter((one) => fieldOf(one, "targetPort") !== closedTargetPort);
+  const ports = servicePortsOf(object).filter((one) => one.targetPort !== closedTargetPort);
   return declaredPortsAndRoutes(withSpec(object, { ports }));
 }
 
@@ -27,7 +29,7 @@ export const opensPortOrRoute = (next: AnyObject, live: AnyObject | undefined): 
 export function reopensLocalPort({ object, addedAnnotations }: Manifest, live: AnyObject | undefined): boolean {
   if (addedAnnotations?.[localPortsAnnotation] === undefined) return false;
   const local = localPortsOf({ metadata: { annotations: addedAnnotations } });
-  const ports = listAt(object, "spec", "ports").map((port) => portIn(port, "port"));
+  const ports = servicePortsOf(object).map((port) => portIn(port, "port"));
   return localPortsOf(live).some((port) => ports.includes(port) && !local.includes(port));
 }
 
@@ -37,10 +39,8 @@ export const closesPortOrRoute = (next: AnyObject, live: AnyObject): boolean =>
 /** Whether the only change to the Ingress's rules is that one rule's hostname becomes `domain`. */
 export function onlyRenamesHost(next: AnyObject, live: AnyObject, domain: string | undefined): boolean {
   const rulesOnlyIn = (ingress: AnyObject, other: AnyObject) =>
-    listAt(ingress, "spec", "rules").filter(
-      (rule) => !listAt(other, "spec", "rules").some((one) => equalJson(one, rule)),
-    );
-  const renamed = rulesOnlyIn(live, next).map((rule) => ({ host: domain, http: fieldOf(rule, "http") }));
+    ingressRulesOf(ingress).filter((rule) => !ingressRulesOf(other).some((one) => equalJson(one, rule)));
+  const renamed = rulesOnlyIn(live, next).map((rule) => ({ host: domain, http: rule.http }));
   return domain !== undefined && renamed.length === 1 && equalJson(renamed, rulesOnlyIn(next, live));
 }
 
@@ -68,4 +68,4 @@ export function withoutNewPortsAndRoutes(next: AnyObject, live: AnyObject): AnyO
 /** Whether the object makes pods reachable from outside the cluster. */
 export const isExternallyExposed = (one: LiveObject): boolean =>
   isKind(one, "Ingress") ||
-  (isKind(one, "Service") && ["LoadBalancer", "NodePort"].includes(String(fieldOf(one.object, "spec", "type"))));
+  (isKind(one, "Service") && ["LoadBalancer", "NodePort"].includes(String(serviceTypeOf(one.object))));

@@ -1,13 +1,12 @@
 /** Decides whose requests wait while the pods of a Compose service are swapped. */
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { servicePortsOf, strategyTypeOf } from "../../model/objects/fields.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { backendNames, dependenciesOf, selects, writableVolumeKeys } from "../../model/objects/usage.ts";
 import { isKind, projectOf } from "../../model/objects/workloads.ts";
 import { imageVolumeClaims } from "../../model/record/services.ts";
 import type { ClusterSnapshot } from "./plan.ts";
 
-export const stopsFirst = ({ object }: LiveObject): boolean =>
-  fieldOf(object, "spec", "strategy", "type") === "Recreate";
+export const stopsFirst = ({ object }: LiveObject): boolean => strategyTypeOf(object) === "Recreate";
 
 /**
  * Returns the workload's own Services and, if it has a volume or is a backend, those in front of it. A backend has a
@@ -33,7 +32,7 @@ export function heldServices({ objects }: ClusterSnapshot, swapped: LiveObject):
     writableVolumeKeys(object).length > 0 ||
     imageVolumeClaims(objects, namespace, project).some(({ workload }) => workload === name);
   const isBackend =
-    own.some((one) => listAt(one.object, "spec", "ports").length > 0) && !own.some((one) => routed.includes(one.name));
+    own.some((one) => servicePortsOf(one.object).length > 0) && !own.some((one) => routed.includes(one.name));
   const inFront = workloads.filter((one) =>
     dependsOn(one, swapped) ? hasVolume || isBackend : hasVolume && isBackend && !dependsOn(swapped, one),
   );

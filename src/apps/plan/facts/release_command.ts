@@ -1,16 +1,16 @@
 /** The rules for a release command: a Compose project's Job that has the label wherry.io/release-command. Pure. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import { podTemplateOf } from "../../model/objects/usage.ts";
 
 /** How long a one-shot step gets. It stays below the deploy route's limit of 30 minutes. */
 export const defaultStepTimeoutMs = 25 * 60_000;
 const schedulingMarginSeconds = 60;
 
-export const podAnnotationOf = (workload: AnyObject, key: string) =>
-  fieldOf(workload, "spec", "template", "metadata", "annotations", key);
+export const podAnnotationOf = (workload: AnyObject, key: string) => templateOf(workload)?.metadata?.annotations?.[key];
 
 export const isReleaseCommand = (workload: AnyObject): boolean =>
   workload.kind === "Job" && podAnnotationOf(workload, releaseCommandAnnotation) === "true";

@@ -5,9 +5,10 @@
  */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { type DescribedImage, isSqlService, mayBeStore } from "../../../wherry_api/deploy/service_description.ts";
 import type { ServiceInfo } from "../../compose/service/mounts.ts";
+import { envOf } from "../../model/objects/fields.ts";
 import { dependenciesOf } from "../../model/objects/usage.ts";
 import { containersOf, projectOf } from "../../model/objects/workloads.ts";
 import type { ClusterSnapshot } from "./plan.ts";
@@ -71,12 +72,12 @@ const isSqlDatabase = (app: AppContents, workload: AnyObject) =>
 /** Leaves out the variables of an `env_file`, because projects often give one file to all of their services. */
 function ownVariables({ objects, services }: AppContents, workload: AnyObject): [name: string, value: string][] {
   const shared = services.flatMap((one) => (one.workload === nameOf(workload) && one.fromEnvFiles) || []);
-  return listAt(containersOf(workload)[0], "env").flatMap((variable): [string, string][] => {
-    const name = String(fieldOf(variable, "name"));
-    const reference = fieldOf(variable, "valueFrom", "secretKeyRef");
-    const secret = objects.find((one) => one.kind === "Secret" && nameOf(one) === fieldOf(reference, "name"));
-    const stored = Buffer.from(String(fieldOf(secret, "data", String(fieldOf(reference, "key"))) ?? ""), "base64");
-    return shared.includes(name) ? [] : [[name, String(fieldOf(variable, "value") ?? stored)]];
+  return envOf(containersOf(workload)[0]).flatMap((variable): [string, string][] => {
+    const name = String(variable.name);
+    const reference = variable.valueFrom?.secretKeyRef;
+    const secret = objects.find((one) => one.kind === "Secret" && nameOf(one) === reference?.name);
+    const stored = Buffer.from(String(fieldOf(secret, "data", String(reference?.key)) ?? ""), "base64");
+    return shared.includes(name) ? [] : [[name, String(variable.value ?? stored)]];
   });
 }
 

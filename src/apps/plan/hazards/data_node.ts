@@ -2,11 +2,12 @@
  * Detects a workload that would be pinned to one node while its volume is on another node, so that it could never
  * start. This is reported as a hazard: a risky change that the user must confirm.
  */
+
 import { holderAnnotation, replicatedDriver } from "../../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../../wherry_api/storage/local_path.ts";
+import { nodeNameOf } from "../../model/objects/fields.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { podTemplateOf, referencesObject } from "../../model/objects/usage.ts";
@@ -26,7 +27,7 @@ function nodeOfClaim({ object: claim }: LiveObject, objects: readonly LiveObject
   if (provisioner !== localPathProvisioner && provisioner !== replicatedDriver) return imageVolumeOf(claim)?.node;
   const podNode = objects
     .filter((one) => isKind(one, "Pod") && isActive(one) && referencesObject(one.object, claim))
-    .map(({ object }) => fieldOf(object, "spec", "nodeName"))
+    .map(({ object }) => nodeNameOf(object))
     .find(Boolean);
   // The selected node is only a replicated volume's first holder.
   return provisioner === replicatedDriver

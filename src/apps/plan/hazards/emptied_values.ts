@@ -5,9 +5,9 @@
 
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import { fieldOf, listAt } from "../../../lib/record.ts";
 import { canonicalVariableName, coolifyGeneratorOf } from "../../compose/project/coolify.ts";
 import { frameworkKeys } from "../../compose/source_code/frameworks.ts";
+import { envOf } from "../../model/objects/fields.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
 import { containersOf, isKind, isTopLevelWorkload } from "../../model/objects/workloads.ts";
 import { decodedDataOf, keyReferenceOf, variablesOf } from "../../model/record/variables.ts";
@@ -98,8 +98,7 @@ function emptiedSecretKeyHazards({ manifestsToApply, liveOf }: Comparison): Haza
     });
 }
 
-const envEntryOf = (container: unknown, name: string) =>
-  listAt(container, "env").find((one) => fieldOf(one, "name") === name);
+const envEntryOf = (container: unknown, name: string) => envOf(container).find((one) => one.name === name);
 
 /** Whether `text` equals `whole` with one substring removed. */
 function isShortenedVersionOf(text: string, whole: string): boolean {

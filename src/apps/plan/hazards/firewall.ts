@@ -1,8 +1,10 @@
 /** Detects newly published ports that the owner's rules in DOCKER-USER would close for Docker, but not for pods. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { cidrsOverlap } from "../../../lib/ipv4.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { localPortsOf } from "../../../wherry_api/networking/local_ports.ts";
+import { servicePortsOf, serviceTypeOf } from "../../model/objects/fields.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
 import { podSpecOf } from "../../model/objects/manifest.ts";
 import { type Comparison, hazard } from "../facts/comparison.ts";
@@ -48,11 +50,9 @@ export function publishedPorts(object: AnyObject): PublishedPort[] {
     target: Number(target),
     protocol: String(fieldOf(port, "protocol") ?? "TCP").toLowerCase(),
   });
-  const type = fieldOf(object, "spec", "type");
+  const type = serviceTypeOf(object);
   if (type === "LoadBalancer" || type === "NodePort")
-    return listAt(object, "spec", "ports").map((port) =>
-      portOf(port, fieldOf(port, "port"), fieldOf(port, "targetPort") ?? fieldOf(port, "port")),
-    );
+    return servicePortsOf(object).map((port) => portOf(port, port.port, port.targetPort ?? port.port));
   return (podSpecOf(object)?.containers ?? [])
     .flatMap(({ ports }) => ports ?? [])
     .filter(({ hostPort, hostIP }) => hostPort && !hostIP?.startsWith("127."))

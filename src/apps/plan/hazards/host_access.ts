@@ -1,11 +1,11 @@
 /** Finds what a template's services would get beyond their own containers and volumes. The owner has not written it. */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { fieldOf } from "../../../lib/record.ts";
 import { deviceAccess, hostStorageOf, privilegesOf } from "../../../wherry_api/access/host_access.ts";
 import { templateFileOf } from "../../compose/project/header.ts";
 import { hostAccessMarkerVolume } from "../../compose/service/host_access.ts";
 import { sharedNetworkPrefix } from "../../compose/service/networks.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
 import { podSpecOf } from "../../model/objects/manifest.ts";
 import { podTemplateOf } from "../../model/objects/usage.ts";
@@ -54,6 +54,6 @@ function accessOf(object: AnyObject, isOwn: (kind: string, name: unknown) => boo
     existing("ConfigMap", volume.configMap?.name),
     existing("PersistentVolumeClaim", volume.persistentVolumeClaim?.claimName, "volume"),
   ]);
-  const privileges = privilegesOf({ spec, metadata: fieldOf(object, "spec", "template", "metadata") });
+  const privileges = privilegesOf({ spec, metadata: templateOf(object)?.metadata });
   return [...privileges, ...volumes, ...ports].filter((access) => typeof access === "string");
 }

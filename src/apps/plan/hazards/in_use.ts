@@ -7,7 +7,9 @@
  * Deleting an entire Secret or ConfigMap needs no check here, because ../removal_steps.ts never deletes an object that
  * is in use.
  */
+
 import { fieldOf, listAt } from "../../../lib/record.ts";
+import { envOf, ingressRulesOf, podVolumesOf } from "../../model/objects/fields.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { backendNames, podTemplateOf, selects } from "../../model/objects/usage.ts";
@@ -25,14 +27,14 @@ import { type Comparison, hazard } from "../facts/comparison.ts";
 /** Returns the Secrets and ConfigMaps that the workload's pods need in order to start, each with its required keys. */
 function requiredConfigObjectsOf({ object }: LiveObject): { kind: string; name: string; keys: unknown[] }[] {
   const variables = containersOf(object)
-    .flatMap((container) => listAt(container, "env"))
+    .flatMap(envOf)
     .flatMap((variable) => keyReferenceOf(variable) ?? [])
     .filter(({ isOptional }) => !isOptional)
     .map(({ kind, name, key }) => ({ kind, name, keys: [key] }));
-  const files = listAt(podTemplateOf(object), "spec", "volumes").flatMap((volume) => {
-    const secret = fieldOf(volume, "secret");
-    const source = secret ?? fieldOf(volume, "configMap");
-    if (source === undefined || fieldOf(source, "optional") === true) return [];
+  const files = podVolumesOf(podTemplateOf(object)?.spec).flatMap((volume) => {
+    const secret = volume.secret;
+    const source = secret ?? volume.configMap;
+    if (!source || source.optional === true) return [];
     const keys = listAt(source, "items").map((item) => fieldOf(item, "key"));
     return [
       { kind: secret ? "Secret" : "ConfigMap", name: String(fieldOf(source, secret ? "secretName" : "name")), keys },
@@ -60,7 +62,7 @@ export function routedServiceHazards(comparison: Comparison, deleted: readonly L
   return [...Map.groupBy(broken, ({ workload }) => workload.name)].map(([name, entries]) => {
     const routes = [...new Set(entries.map(({ route }) => route))];
     const hosts = routes.flatMap(({ object }) => [
-      ...listAt(object, "spec", "rules").flatMap((rule) => fieldOf(rule, "host") ?? []),
+      ...ingressRulesOf(object).flatMap((rule) => rule.host ?? []),
       ...listAt(object, "spec", "hostnames"),
     ]);
     const targets = routes.map(({ kind, name }) => `${kind.singular}/${name}`).join(" ");

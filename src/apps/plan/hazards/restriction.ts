@@ -20,6 +20,7 @@ import {
   openRoutesOf,
   routesOf,
 } from "../../model/objects/exposure.ts";
+import { ingressRulesOf, rulePathsOf } from "../../model/objects/fields.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { keyOf, type Manifest } from "../../model/objects/manifest.ts";
@@ -240,11 +241,11 @@ function bypassHazards({ observed, bundle, manifestsToApply, liveOf }: Compariso
   return nearby.flatMap((one) => {
     if (!isKind(one, "Ingress") || projectOf(one) === project) return [];
     const missing = [...new Set(newTypes)].filter((type) => !typesOf(one.object).includes(type));
-    const rule = listAt(one.object, "spec", "rules").find((each) =>
-      listAt(each, "http", "paths").some((path) => services.includes(fieldOf(path, "backend", "service", "name"))),
+    const rule = ingressRulesOf(one.object).find((each) =>
+      rulePathsOf(each).some((path) => services.includes(path.backend?.service?.name)),
     );
     if (missing.length === 0 || rule === undefined) return [];
-    const host = fieldOf(rule, "host") ?? "*";
+    const host = rule.host ?? "*";
     const message = `${host} was added outside the app's settings, and would stay reachable without their restriction (${missing.join(", ")})`;
     const remedy = `To protect it, run "${wherryCommand(["delete", "ingress", one.name], namespace)}", and add it with --host +${host}`;
     return [hazard("restriction", ["bypass", one.name], message, remedy)];

@@ -14,6 +14,7 @@ import {
 } from "../../../wherry_api/storage/replicated_classes.ts";
 import { defaultClaimSize } from "../../compose/volumes/docker_volumes.ts";
 import type { Bundle } from "../../model/bundle.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import type { LiveObject, Manifest } from "../../model/objects/manifest.ts";
 import { referencesObject } from "../../model/objects/usage.ts";
 import { findByKindAndName, isKind } from "../../model/objects/workloads.ts";
@@ -67,7 +68,7 @@ export function withExistingClaimSettings(
   );
   const manifests = fitted.map((manifest) => {
     const claims = turnedOn.filter(({ object }) => referencesObject(manifest.object, object)).map(({ name }) => name);
-    if (claims.length === 0 || fieldOf(manifest.object, "spec", "template") === undefined) return manifest;
+    if (claims.length === 0 || templateOf(manifest.object) === undefined) return manifest;
     const path = ["spec", "template", "metadata", "annotations", failoverAfterAnnotation];
     return withField(manifest, path, claims.map((name) => `${name}=${builtInFailoverAfter}`).join());
   });

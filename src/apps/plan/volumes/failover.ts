@@ -1,11 +1,12 @@
 /** What a deploy needs for failover and for a changed class: the volumes to convert, and the obstacles in the files. */
 
 import { failoverAfterAnnotation } from "../../../kinds/storage/replicated.ts";
-import { fieldOf, listAt } from "../../../lib/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { builtInFailoverAfter, failoverClassName } from "../../../wherry_api/storage/replicated_classes.ts";
+import { containerPortsOf, volumeMountsOf } from "../../model/objects/fields.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { podTemplateOf, referencesObject } from "../../model/objects/usage.ts";
 import { containersOf, findByKindAndName, hostnameLabel, isKind, projectOf } from "../../model/objects/workloads.ts";
@@ -118,12 +119,12 @@ function obstaclesOf({ observed, bundle }: Comparison, { manifest, next }: Servi
   });
   const node = podTemplateOf(manifest.object)?.spec.nodeSelector?.[hostnameLabel];
   const containers = containersOf(manifest.object);
-  const [hostPort] = containers.flatMap(({ ports = [] }) => ports.filter((port) => fieldOf(port, "hostIP")));
+  const [hostPort] = containers.flatMap(containerPortsOf).filter((port) => port.hostIP);
   const pin =
     hostPort === undefined
       ? cannot(`its placement or its devices tie it to ${node}`, "Remove that setting")
       : cannot(
-          `its port ${fieldOf(hostPort, "hostIP")}:${hostPort.hostPort} ties it to ${node}`,
+          `its port ${hostPort.hostIP}:${hostPort.hostPort} ties it to ${node}`,
           "Publish the port without a host IP, or not at all",
         );
   const isTiedByMount = bundle.services.some(
@@ -132,11 +133,8 @@ function obstaclesOf({ observed, bundle }: Comparison, { manifest, next }: Servi
   const ties = [...bindMounts, ...(node === undefined || isTiedByMount ? [] : [pin])];
   if (!isKind(manifest, "Deployment")) return ties;
 
-  const mounts = listAt(
-    containers.find(({ name }) => name === next.name),
-    "volumeMounts",
-  );
-  const isMounted = (path: string) => mounts.some((one) => `${fieldOf(one, "mountPath")}`.replace(/\/$/, "") === path);
+  const mounts = volumeMountsOf(containers.find(({ name }) => name === next.name));
+  const isMounted = (path: string) => mounts.some((one) => `${one.mountPath}`.replace(/\/$/, "") === path);
   const claims = imageVolumeClaims(observed.objects, bundle.namespace, bundle.project).filter(
     ({ workload, service }) => workload === next.workload && service === next.name,
   );

@@ -2,6 +2,7 @@
 
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import type { Backing } from "../../compose/service/mounts.ts";
+import { templateOf } from "../../model/objects/fields.ts";
 import type { Manifest } from "../../model/objects/manifest.ts";
 import { hostnameLabel } from "../../model/objects/workloads.ts";
 import { withoutTrailingSlash } from "../../model/record/services.ts";
@@ -12,7 +13,7 @@ const objectsAt = (value: unknown, key: string): Fields[] => listAt(value, key).
 
 function withEditedPodSpec(manifest: Manifest, edit: (podSpec: Fields) => void): Manifest {
   const object = structuredClone(manifest.object);
-  const podSpec = fieldOf(object, "spec", "template", "spec");
+  const podSpec = templateOf(object)?.spec;
   if (isRecord(podSpec)) edit(podSpec);
   return { ...manifest, object };
 }
