@@ -53,6 +53,8 @@ interface HostOptions {
   /** True to run as the client's executable, which has no access to a server's files. */
   readonly isClient?: boolean;
   readonly commandRunner?: CliEnv["commandRunner"] | undefined;
+  /** The rules of the host's iptables chain DOCKER-USER. */
+  readonly dockerUserRules?: readonly string[] | undefined;
 }
 
 const throwUnavailable = (): never => {
@@ -95,6 +97,7 @@ export async function runWherry(
     stalledUntilMs,
     httpRelay,
     commandRunner,
+    dockerUserRules = [],
     isCodingAgent = false,
     isClient = false,
     ...options
@@ -121,6 +124,7 @@ export async function runWherry(
     isCodingAgent,
     isClient,
     hostRoutes: async () => node.routes,
+    dockerUserRules: async () => dockerUserRules,
     restic: node.restic,
     restoreFiles: node.restoreFiles,
     environment: {

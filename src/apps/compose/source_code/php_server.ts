@@ -5,7 +5,7 @@ import { hasGeneratedHeading } from "./generated_dockerfile.ts";
 const replacedServer =
   /(?:\$\(composer [^)]*\))?\S*heroku-php-(?:apache2|nginx)\b([^;&|]*)|\bphp (?:\.\/)?artisan serve\b[^;&|]*/;
 
-/** The script in a generated PHP image that serves a directory. It is a public name, because --start-command takes it. */
+/** The script in a generated PHP image that serves a directory. Users name it in --start-command. */
 export const apacheProgram = "start-apache";
 
 /** Where the generated Dockerfile installs that script. */

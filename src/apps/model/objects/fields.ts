@@ -13,8 +13,8 @@ import type { Ingress } from "../../../kinds/networking/ingress.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 
 /**
- * `T` as a manifest may have it. Its lists are `unknown`, because only the functions below read them safely. A map, such
- * as the labels, keeps its type.
+ * `T` as a manifest may have it. Its lists are `unknown`, because only the functions below read them safely. A map,
+ * such as the labels, keeps its type.
  */
 type Unchecked<T> = string extends keyof T ? T : { readonly [K in keyof T]?: UncheckedField<T[K]> };
 type UncheckedField<T> = T extends readonly unknown[] ? unknown : Unchecked<T>;

@@ -72,7 +72,7 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
       namespaces,
     ),
     closedRoutes: outsideForks(closedRouteFindings(closedRoutes), namespaces),
-    // The forecast also tells of wrong clocks, which the console's snapshot cannot.
+    // The forecast also reports wrong clocks, which the console's snapshot cannot.
     disks: forecast ? forecastFindings(forecast) : [],
     sources: sourceFindings(sources),
     ...input.lazyFindings,

@@ -47,6 +47,8 @@ export class SimCluster implements DeployCluster {
   isCodingAgent = false;
   /** If set, commands run as the client's executable. */
   isClient = false;
+  /** The rules of the iptables chain DOCKER-USER that commands find. */
+  dockerUserRules: readonly string[] = [];
   #clientsStalledUntilMs = 0;
   readonly #sim: Simulation;
   readonly #laptopFiles = new SimPodFiles();
@@ -132,6 +134,7 @@ export class SimCluster implements DeployCluster {
       clockOffsetMs: this.clientClockOffsetMs,
       httpRelay: this.clientRelay,
       commandRunner: this.clientPrograms,
+      dockerUserRules: this.dockerUserRules,
       stalledUntilMs: () => this.#clientsStalledUntilMs,
     });
   }
