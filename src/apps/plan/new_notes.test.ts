@@ -59,7 +59,7 @@ test("a rollback neither repeats nor forgets a note", async () => {
 });
 
 test.each(["wordpress", "gitea", "node-red", "wagtail"])("%s deploys a second time without a note", async (name) => {
-  const path = new URL(`../../../../test/fixtures/real_apps/${name}/compose.yaml`, import.meta.url);
+  const path = new URL(`../../../test/fixtures/real_apps/${name}/compose.yaml`, import.meta.url);
   const file = parse(await readFile(path, "utf8"));
   const [services = "", volumes = "", networks = ""] = ["services", "volumes", "networks"].map((key) =>
     JSON.stringify(file[key] ?? {}).slice(1, -1),
