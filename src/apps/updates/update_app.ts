@@ -10,7 +10,6 @@ import { preview } from "../check/preview.ts";
 import { deployApp } from "../deploy/deploy_app.ts";
 import { readUpdates, writeUpdates } from "../deploy/policy/store.ts";
 import { RehearsalError } from "../deploy/rehearsal/rehearse.ts";
-import { undoCommandOf } from "../deploy/rehearsal/undo.ts";
 import type { App } from "../deploy/steps/app.ts";
 import { runTrial } from "../judge/rollback/follow_trial.ts";
 import { applyRollback, prepareRollback, type Rollback } from "../judge/rollback/rollback.ts";
@@ -27,6 +26,7 @@ import { readRecord, recordPath } from "../model/record/store.ts";
 import { readAppliedReleases } from "../model/releases/ledger.ts";
 import { listWorkloads } from "../model/releases/pods.ts";
 import type { Release } from "../model/releases/release.ts";
+import { undoCommandOf } from "../model/releases/undo_command.ts";
 import { pinnedImage } from "../plan/databases/distribution.ts";
 import { entryAfter, type Outcome } from "./outcome.ts";
 
@@ -216,8 +216,8 @@ class Update {
     const message = [current, ...earlier].find(({ failure }) => failure)?.failure ?? "it was interrupted";
     const failure = conclusion?.outcome === "failed" ? conclusion : { message, logLines: [] };
     // An earlier leader knew more, but it would have skipped the update if the backup had been inconsistent.
-    const isUndoable = this.#entry.running && current.backup && !this.#entry.allowsNoUndo;
-    const undo = isUndoable ? { undoCommand: undoCommandOf(this.#id) } : {};
+    const isUndoable = this.#entry.running && !this.#entry.allowsNoUndo;
+    const undo = isUndoable && current.backup ? { undoCommand: undoCommandOf(this.#id, current.backup) } : {};
     return this.#failed(works ? "rolledBack" : "failed", current, { ...failure, ...undo });
   }
 

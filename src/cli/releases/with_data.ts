@@ -1,7 +1,11 @@
 /** Connects `wherry rollback --with-data` to the restore, and to the person who loses writes. */
 
-import { planDataRollback, runDataRollback } from "../../apps/judge/rollback/data_rollback.ts";
-import type { ManualRollbackRequest, RunOptions } from "../../apps/judge/rollback/manual_rollback.ts";
+import {
+  type DataRollbackRequest,
+  planDataRollback,
+  runDataRollback,
+} from "../../apps/judge/rollback/data_rollback.ts";
+import type { RunOptions } from "../../apps/judge/rollback/manual_rollback.ts";
 import type { DeployContext } from "../../apps/model/api/context.ts";
 import { planReleaseData } from "../../data/volumes/releases/release_data.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
@@ -11,7 +15,7 @@ import { needsYes, withFailure } from "../errors.ts";
 import { printableLines } from "../output/printable_lines.ts";
 import { acceptsHazards, canAskAboutHazards } from "../settings/hazard_prompt.ts";
 
-export async function planRollbackWithData(cli: Cli, context: DeployContext, request: ManualRollbackRequest) {
+export async function planRollbackWithData(cli: Cli, context: DeployContext, request: DataRollbackRequest) {
   const plan = await planDataRollback(context, request);
   const data = plan.hasData
     ? undefined

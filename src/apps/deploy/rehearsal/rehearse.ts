@@ -34,13 +34,14 @@ import { type ReleaseContent, readContent } from "../../model/releases/content.t
 import { readAppliedReleases } from "../../model/releases/ledger.ts";
 import type { Release } from "../../model/releases/release.ts";
 import { kindAndName } from "../../model/releases/scope.ts";
+import { undoCommandOf } from "../../model/releases/undo_command.ts";
 import { settingsLabel } from "../../model/settings/saved.ts";
 import { hasData, keepsPaths } from "../../plan/facts/app_data.ts";
 import { checkData, hasCheckCommand, withoutFailingChecks } from "./data_check.ts";
 import { createStandIns, forkNameFor, withFork } from "./fork.ts";
 import { baselineForFork, findFailing } from "./judge.ts";
 import { bundleForFork, independentOf, type StandIn, standInsFor, whyNotRehearsable } from "./plan.ts";
-import { isRestorable, requireConsistentBackup, undoCommandOf, untriedVolumes } from "./undo.ts";
+import { isRestorable, requireConsistentBackup, untriedVolumes } from "./undo.ts";
 
 /** The new version has failed in the fork, or no fork could be made. Nothing was deployed. */
 export class RehearsalError extends Error {
@@ -134,7 +135,7 @@ export async function rehearse(
     keepsPaths(observed, bundle) &&
     untriedVolumes(fork, bundle).length === 0 &&
     (await isRestorable(context, id, current, fork));
-  const undoCommand = canUndo ? undoCommandOf(id) : undefined;
+  const undoCommand = canUndo ? undoCommandOf(id, backup) : undefined;
   const undo = canUndo ? `. To undo that with its data, run: ${undoCommand}` : "";
   if (isUpgrade) await announceStop(context, subject);
   await say(`The rehearsal has passed. Deploying ${id.name}${undo}`);

@@ -1,5 +1,4 @@
 /** Decides whether `wherry rollback --with-data` could undo a rehearsed deploy. */
-import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
 import { codeMountsOf, hostPathsOf } from "../../judge/rollback/mounted_code.ts";
 import { prepareRollback } from "../../judge/rollback/rollback.ts";
@@ -62,5 +61,3 @@ export async function isRestorable(
     throw error;
   }
 }
-
-export const undoCommandOf = (id: DeploymentId) => appCommand("rollback", id, "--with-data");

@@ -27,8 +27,8 @@ import { containersOf, findByKindAndName, isKind, isTopLevelWorkload } from "../
 import { isInvitedUser } from "../../model/record/current_user.ts";
 import { readAppliedReleases } from "../../model/releases/ledger.ts";
 import { isInPlace } from "../../model/releases/release.ts";
+import { undoCommandOf } from "../../model/releases/undo_command.ts";
 import { hasData, keepsPaths } from "../../plan/facts/app_data.ts";
-import { undoCommandOf } from "../rehearsal/undo.ts";
 
 /** A shorter build would only have to wait for the first pass. */
 const firstPassDelayMs = 5000;
@@ -129,7 +129,7 @@ export async function backUpFirst(context: DeployContext, plan: ApprovedPlan): P
   if (backup === undefined) return { plan };
   // A deploy that changes no object is no release, so only a restore can use its backup.
   const canUndo = !plan.changesNothing && current.outcome === "deployed" && keepsPaths(observed, inputs.bundle);
-  const undoCommand = canUndo ? undoCommandOf(id) : undefined;
+  const undoCommand = canUndo ? undoCommandOf(id, backup) : undefined;
   const except = leftOut.length === 0 ? "" : `, except for the ${leftOut.join(" and the ")}`;
   const who = (await isInvitedUser(context.api)) ? "an administrator can run" : "run";
   const undo =

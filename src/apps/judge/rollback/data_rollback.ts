@@ -24,8 +24,10 @@ import type { DeploymentId } from "../../model/record/record.ts";
 import { readReleases } from "../../model/releases/ledger.ts";
 import { listWorkloads } from "../../model/releases/pods.ts";
 import { appliedReleases, type Release } from "../../model/releases/release.ts";
+import { backupTimeOf } from "../../model/releases/undo_command.ts";
 import { planDeploy } from "../../plan/deploy.ts";
 import { recordPodStates } from "../trial/before_stop.ts";
+import { chooseDataRollback, type DataChoice } from "./data_choice.ts";
 import {
   type ManualRollback,
   type ManualRollbackRequest,
@@ -50,46 +52,10 @@ export interface DataRollback extends ManualRollback {
   readonly newerRelease: number | undefined;
 }
 
-/**
- * Returns the release to restore, and its backup. By default that undoes the newest deploy, whatever rollbacks have
- * followed it, so that repeating the command never goes further back.
- */
-export function chooseDataRollback(releases: readonly Release[], id: DeploymentId, number: number | undefined) {
-  const deploys = appliedReleases(releases).filter(({ restores }) => restores === undefined);
-  const targetOf = ({ backup, backupOf }: Release) => releases.find((one) => backup && one.number === backupOf);
-  const usable = deploys.filter((one) => targetOf(one)?.outcome === "deployed");
-  const newest =
-    number === undefined
-      ? deploys.find((one) => usable.includes(one) || (one.outcome === "deployed" && targetOf(one) === undefined))
-      : deploys.find((one) => targetOf(one)?.number === number);
-  const undone = newest && firstAttemptOf(newest, deploys);
-  if (undone?.backup !== undefined && targetOf(undone)) return { number: undone.backupOf, backup: undone.backup };
-  const subject = number === undefined ? `the release before the newest deploy of ${id.name}` : `release ${number}`;
-  const hint =
-    usable.length === 0
-      ? "To leave the data as it is, omit --with-data"
-      : `These releases have one: ${usable.map(({ backupOf }) => backupOf).join(", ")}`;
-  throw new DeployError(
-    `nothing was changed, because ${subject} has no backup of its data. A deploy takes one before a release command, a one-shot step, a new image on a volume, or a rehearsal. ${hint}`,
-  );
-}
-
-/** Failed deploys within this time are attempts at one change. Later, the app's newer data matters more. */
-const retryPeriodMs = 3_600_000;
-
-/** A failed attempt may have damaged the data that the next one has saved, so the first one's backup is restored. */
-function firstAttemptOf(last: Release, deploys: readonly Release[]): Release {
-  if (last.outcome === "deployed") return last;
-  const isAttempt = ({ number, backup, backupOf, at }: Release) =>
-    number < last.number &&
-    backup !== undefined &&
-    backupOf === last.backupOf &&
-    Date.parse(last.at) - Date.parse(at) < retryPeriodMs;
-  return deploys.findLast(isAttempt) ?? last;
-}
+export type DataRollbackRequest = ManualRollbackRequest & Pick<DataChoice, "undo">;
 
 /** Nothing of the newer release may remain, so its other services are removed and its Jobs replaced. */
-export async function planDataRollback(context: DeployContext, request: ManualRollbackRequest): Promise<DataRollback> {
+export async function planDataRollback(context: DeployContext, request: DataRollbackRequest): Promise<DataRollback> {
   const { id } = request.record;
   if ((await findFork(context.api, id.namespace)) !== undefined)
     throw new DeployError(
@@ -97,15 +63,21 @@ export async function planDataRollback(context: DeployContext, request: ManualRo
     );
   const { dataRollback: unfinished } = await readMarks(context.api, id);
   const releases = await readReleases(context.api, id);
-  const { number, backup } = chooseDataRollback(releases, id, request.number ?? unfinished?.release);
+  const resumes = request.undo === undefined && (request.number ?? unfinished?.release) === unfinished?.release;
+  const choice =
+    resumes && unfinished !== undefined
+      ? { number: unfinished.release, undo: unfinished.backup && backupTimeOf(unfinished.backup) }
+      : request;
+  const { number, backup } = chooseDataRollback(releases, id, choice);
   const choices = { number, runsJobs: true, prunes: true, replacesData: true };
   const plan = await planManualRollback(context, { ...request, ...choices });
   const { bundle, options } = plan.rollback;
   if (planDeploy(await observe(context.api, bundle, options), bundle, options).keepsDatabase)
     throw new DeployError(
-      `nothing was changed, because PostgreSQL has been upgraded since release ${number}. To go back, restore the app in place with "wherry restore --at" and a time before the upgrade, and then run: ${appCommand("rollback", id, number ?? "")}`,
+      `nothing was changed, because PostgreSQL has been upgraded since release ${number}. To go back, restore the app in place with "wherry restore --at" and a time before the upgrade, and then run: ${appCommand("rollback", id, number)}`,
     );
-  const hasData = unfinished?.hasData === true && unfinished.release === number;
+  const hasData =
+    unfinished?.hasData === true && unfinished.release === number && (unfinished.backup ?? backup) === backup;
   const hazard = hasData ? undefined : await mountedCodeHazard(plan, request);
   if (hazard !== undefined && !request.allow?.includes(hazard.id) && !(await context.confirm?.([hazard])))
     throw new HazardError(`nothing was changed, because ${hazardText(hazard)}`, [hazard]);
@@ -148,7 +120,7 @@ export async function runDataRollback(
   restore: RestoreData | undefined,
   options: RunOptions,
 ): Promise<ApplyResult> {
-  const { rollback, source } = plan;
+  const { rollback, source, backup } = plan;
   const { id, bundle } = rollback;
   const release = rollback.release.number;
   const checked = await checkBundle(context, bundle, { ...plan.options, ...rollback.options });
@@ -163,11 +135,11 @@ export async function runDataRollback(
       await endPauses(locked, id);
       await restore?.(async () => {
         if (source !== undefined) await pauseSource(locked, source);
-        await updateMarks(locked.api, id, { dataRollback: { release, hasData: false } });
+        await updateMarks(locked.api, id, { dataRollback: { release, backup, hasData: false } });
         isUnfinished = true;
         await stopApp(locked, id);
       });
-      await updateMarks(locked.api, id, { dataRollback: { release, hasData: true } });
+      await updateMarks(locked.api, id, { dataRollback: { release, backup, hasData: true } });
     });
     const finishDataRollback = async () => {
       await startWorkloads(context, plan);

@@ -15,7 +15,7 @@ const Marks = z.object({
   /** Whether every deploy of the app is rehearsed. */
   rehearses: z.optional(z.boolean()),
   /** Set from the moment when a rollback with data stops the app, until the earlier release is applied. */
-  dataRollback: z.optional(z.object({ release: z.int(), hasData: z.boolean() })),
+  dataRollback: z.optional(z.object({ release: z.int(), backup: z.optional(z.string()), hasData: z.boolean() })),
 });
 export type Marks = z.infer<typeof Marks>;
 

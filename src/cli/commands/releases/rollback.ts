@@ -37,6 +37,10 @@ export function define(cli: Cli) {
       "--with-data",
       "Also restore the data, from the backup that the deploy took first; newer data goes to the trash",
     )
+    .option(
+      "--undo <deploy>",
+      "With --with-data: restore the data from just before this deploy, named by its number or the time of its backup",
+    )
     .option("--remove-orphans", "Remove the services that the release does not have, but not their volumes")
     .option("--run-jobs", "Also restore the release's Jobs, such as a migration, which runs them if they differ")
     .option("--by-tag", "Use the images that the tags name now, instead of those that the release ran")
@@ -47,11 +51,12 @@ export function define(cli: Cli) {
     .option("--timeout <duration>", "How long to wait for the services; 0 does not wait (default: 5m)", parseDurationMs)
     .addHelpText(
       "after",
-      "\nIf a Git source deploys the app, the source is paused until you resume it.\n\nExamples:\n  wherry rollback shop\n  wherry rollback shop --with-data\n  wherry rollback shop 12 --dry-run",
+      "\nIf a Git source deploys the app, the source is paused until you resume it.\n\nExamples:\n  wherry rollback shop\n  wherry rollback shop --with-data\n  wherry rollback shop --with-data --undo 13\n  wherry rollback shop 12 --dry-run",
     )
     .action(async (app, number, flags) => {
       rejectEmptyNamespace(cli.flags);
       if (flags.yes && !flags.withData) throw new UsageError("--yes requires --with-data");
+      if (flags.undo !== undefined && !flags.withData) throw new UsageError("--undo requires --with-data");
       const { record } = await findApp(cli, app);
       if (record === undefined) throw new Error(`${app} has no releases that you may see`);
       await requireRoleDeploy(cli, record.id);
@@ -60,6 +65,7 @@ export function define(cli: Cli) {
         record,
         findSource: findOwningSource,
         number,
+        undo: flags.undo,
         runsJobs: flags.runJobs,
         usesTags: flags.byTag,
         directories: localDirectories(cli),

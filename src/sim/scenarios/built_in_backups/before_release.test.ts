@@ -23,14 +23,32 @@ builtInScenario("a one-shot step is undone with its data, right after the first 
   await expectUndone(shop);
 });
 
-builtInScenario("what was written after a failed deploy survives the undoing of the next one", async (shop) => {
-  await deployWeb(shop, { depends_on }, migration(1));
-  const failing = service("migrate", { restart: "no", command: "sim exit 1", volumes: ["data:/data"] });
-  await expect(deployWeb(shop, { depends_on }, failing)).rejects.toThrow();
-  await (await web(shop)).write("/data/rows", "orders");
-  expect(await deployWeb(shop, { depends_on }, migration(2))).toContain("wherry rollback shop --with-data");
-  await expectUndone(shop);
-});
+builtInScenario(
+  "after several deploys the owner names one, and each printed command keeps its backup",
+  async (shop) => {
+    const undoCommandIn = (output: string) => /wherry (rollback shop --with-data --undo \S+)/.exec(output)?.[1];
+    const rows = async () => (await web(shop)).read("/data/rows");
+    await deployWeb(shop, { depends_on }, migration(1));
+    await (await web(shop)).write("/data/rows", "orders");
+    const failing = service("migrate", { restart: "no", command: "sim exit 1", volumes: ["data:/data"] });
+    const undoFailed = undoCommandIn(await deployWeb(shop, { depends_on }, failing).catch(String));
+    await (await web(shop)).write("/data/rows", "between");
+    const undoFixed = undoCommandIn(await deployWeb(shop, { depends_on }, migration(2)));
+    await (await web(shop)).write("/data/rows", "migrated");
+    for (const command of ["rollback shop --with-data --yes", "rollback shop 1 --with-data --yes"])
+      expect(await shop.run(command)).toMatchObject({
+        code: 1,
+        stderr: expect.stringMatching(/deploy 2 \(failed\).*--undo 2\n.*deploy 3 \(deployed\).*--undo 3/),
+      });
+    expect(await rows()).toBe("migrated");
+    await shop.mustRun(`${undoFixed} --yes`);
+    expect(await rows()).toBe("between");
+    await shop.mustRun(`${undoFailed} --yes`);
+    expect(await rows()).toBe("orders");
+    await shop.mustRun("rollback shop --with-data --undo 3 --yes");
+    expect(await rows()).toBe("between");
+  },
+);
 
 builtInScenario(
   "a new image takes a backup, which outlasts a new schedule, and other changes take none",

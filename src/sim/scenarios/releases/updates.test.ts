@@ -344,7 +344,9 @@ scenario("an update that fails in production never rolls data back, and gives th
   await install(shop);
   publish(shop, { db: 2 });
   crash(shop, "db", 2, /^shop$/);
-  expect(await nextCheck(shop)).toMatch(/Problem:.*was not rolled back.*\n +wherry rollback shop --with-data\n/);
+  expect(await nextCheck(shop)).toMatch(
+    /Problem:.*was not rolled back.*\n +wherry rollback shop --with-data --undo \S+Z\n/,
+  );
   expect(await nextCheck(shop)).not.toContain("was skipped");
   await shop.mustRun("rollback shop --with-data -n shop");
   expect(await nextCheck(shop)).not.toContain("was not rolled back");
