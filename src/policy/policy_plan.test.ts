@@ -176,5 +176,7 @@ test("no other policy widens a quarantine, and a copy's is narrower than that of
   };
   expect(egressOf(open, practice, copyQuarantine("shop"))).toEqual([`ip daddr [${web.address}] return`, "drop"]);
   expect(egressOf(open, practice)).toEqual(egressOf(practice));
+  // The namespace was added after the restore.
+  expect(egressOf(open, practiceQuarantine("kube-system", "192.0.2.7"))).toEqual(egressOf(practice));
   expect(egressOf(practice)).toContain(`ip daddr [${web.address} ${guest.address}] return`);
 });

@@ -65,6 +65,10 @@ export function buildPolicyView(inputs: PolicyInputs): PolicyView {
   const selfPairs = new Map<string, string>();
   const blockedDns = new Map<string, string>();
   const byNamespace = Map.groupBy(policies.map(parsePolicy), ({ namespace }) => namespace);
+  // The quarantine of kube-system stands for the cluster, so it also covers the namespaces that are added later.
+  const practice = (byNamespace.get("kube-system") ?? []).filter(
+    ({ policy }) => quarantineScopeOf(policy) === "practice",
+  );
   /** Chain names by direction and policy list, so that pods with the same policies share a chain. */
   const chainByPolicies = new Map<string, string>();
   /** With `next`, a packet that the policies allow must pass that chain too. */
@@ -83,7 +87,9 @@ export function buildPolicyView(inputs: PolicyInputs): PolicyView {
     return name;
   };
   for (const pod of pods) {
-    const selectingPolicies = (byNamespace.get(pod.namespace) ?? []).filter(({ matches }) => matches(pod.labels));
+    const selectingPolicies = [...(byNamespace.get(pod.namespace) ?? []), ...practice].filter(({ matches }) =>
+      matches(pod.labels),
+    );
     for (const direction of pod.isLocal ? directions : (["ingress"] as const)) {
       const applicablePolicies = selectingPolicies.filter((policy) => policy[direction]);
       if (applicablePolicies.length === 0) continue;

@@ -35,6 +35,7 @@ import { NamespaceLifecycle } from "./namespace_lifecycle.ts";
 import { defaultTolerationSecondsPlugin, taintNewNodes } from "./node_taints.ts";
 import { podResizeValidator } from "./pod_resize.ts";
 import { PodSecurity } from "./pod_security/pod_security.ts";
+import { practiceQuarantineAdmission } from "./practice_quarantine.ts";
 import { Priority } from "./priority.ts";
 import { runStarter } from "./run_starter.ts";
 import { RuntimeClassAdmission } from "./runtime_class.ts";
@@ -87,6 +88,7 @@ export function standardPlugins(
     new LimitRanger(watchObjects(limitRangeKind)),
     new AppLimits({ storage, authorizer, namespaces, policies: watchObjects(networkPolicyKind) }),
     runStarter,
+    practiceQuarantineAdmission(storage),
     new ServiceAccountAdmission(storage, options.random),
     new PodSecurity(storage, namespaces),
     taintNewNodes,

@@ -262,8 +262,12 @@ test.each([
     const quarantined = async () => (await wherry("get networkpolicies -A")).match(/^\S+(?= +wherry-quarantine)/gm);
     if (!isPractice) return expect(await quarantined()).toBeNull();
     expect(await quarantined()).toContainValues(["default", "kube-system"]);
+    const spec = { hostNetwork: true, containers: [{ name: "mail", image: "mail:1" }] };
+    const pod = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "mail" }, spec });
+    expect((await run("create -f -", { input: pod })).stderr).toContain("cannot cover the host's network");
     await wherry(command.includes("--practice") ? "backup end-quarantine" : "backup adopt");
     expect(await quarantined()).toBeNull();
+    expect(await run("create -f -", { input: pod })).toMatchObject({ code: 0 });
   }),
 );
 

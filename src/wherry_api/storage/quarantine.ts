@@ -25,6 +25,8 @@ export const isPracticeCluster = (policies: readonly unknown[]): boolean =>
 export const endQuarantineCommand = (copy?: string): string =>
   `wherry backup end-quarantine${copy === undefined ? "" : ` ${copy}`}`;
 
+export const quarantinePolicyName = (scope: QuarantineScope): string => `wherry-quarantine-${scope}`;
+
 /** Admits connections to `peers`, and DNS queries. */
 function quarantinePolicy(namespace: string, scope: QuarantineScope, peers: NetworkPolicyPeer[]): NetworkPolicy {
   const dns = {
@@ -34,7 +36,7 @@ function quarantinePolicy(namespace: string, scope: QuarantineScope, peers: Netw
   return {
     apiVersion: "networking.k8s.io/v1",
     kind: "NetworkPolicy",
-    metadata: { namespace, name: `wherry-quarantine-${scope}`, labels: { [quarantineLabel]: scope } },
+    metadata: { namespace, name: quarantinePolicyName(scope), labels: { [quarantineLabel]: scope } },
     spec: { podSelector: {}, policyTypes: ["Egress"], egress: [{ to: peers }, dns] },
   };
 }

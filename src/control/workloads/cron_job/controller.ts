@@ -71,7 +71,9 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
   };
 
   /** Asks the API, because a cache could lack the policy that a restore has just created. */
-  const isInQuarantine = async (namespace = "") =>
+  // That of kube-system stands for a practice cluster, with the namespaces that are added later.
+  const isInQuarantine = async (namespace = "") => (await hasQuarantine(namespace)) || hasQuarantine("kube-system");
+  const hasQuarantine = async (namespace: string) =>
     (await client.list(networkPolicyKind, { namespace, labelSelector: quarantineLabel })).items.length > 0;
 
   /** Fetches the active Jobs that are missing from the cache. */

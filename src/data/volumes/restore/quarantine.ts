@@ -35,6 +35,10 @@ export async function quarantineCluster(client: Client, serverIp: string): Promi
   for (const { metadata } of (await client.listAll(namespaceKind)).items)
     if (metadata.deletionTimestamp === undefined)
       await createQuarantine(client, practiceQuarantine(metadata.name, serverIp));
+  // No policy applies to these pods. The API refuses their successors until the quarantine ends.
+  for (const { metadata, spec } of (await client.listAll(podKind)).items)
+    if (spec.hostNetwork && metadata.namespace !== "kube-system")
+      await client.delete(podKind, metadata, { gracePeriodSeconds: 0 }).catch(ignoreNotFound);
 }
 
 /** Returns whether there was a quarantine. That of kube-system stands for the cluster, so it ends last. */

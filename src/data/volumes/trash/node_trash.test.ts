@@ -5,7 +5,7 @@ import { SimPodFiles } from "../../../sim/devices/host.ts";
 import { SimDiskStats } from "../../../sim/devices/kernel_files.ts";
 import { SimStorageDirectories } from "../../../sim/devices/storage_directories.ts";
 import { type Simulation, simulate } from "../../../sim/simulation.ts";
-import { NodeTrash } from "./node_trash.ts";
+import { NodeTrash, trashIndexName } from "./node_trash.ts";
 import type { TrashItem } from "./trash.ts";
 
 const hourMs = 3_600_000;
@@ -228,4 +228,20 @@ test("disk pressure purges the leftovers of a move first, and never purges data 
     await clock.advance(3 * 60_000);
     expect(await complete(trash.purgeLeastValuable(base))).toBe(false);
     expect(await names(trash)).toEqual(["restored", "legacy"]);
+  }));
+
+test("a restore finds the trash that an uninstall has left, but not that of another node on this host", () =>
+  simulate(1, async (sim) => {
+    const { complete, disk, start } = await setUp(sim);
+    const trash = start();
+    for (const dataDir of ["/original", "/uninstalled"]) {
+      for (const path of [dataDir, `${dataDir}/storage`, `${dataDir}/storage/.trash`])
+        await complete(disk.makeDirectory(path));
+      if (dataDir === "/original")
+        await complete(disk.writeFileAtomic(`${dataDir}/${trashIndexName}`, Buffer.from("{}")));
+      const volume = { metadata: { name: "a" }, spec: { local: { path: `${dataDir}/storage/a` } } };
+      await complete(trash.indexTrashOf(volume as NonNullable<TrashItem["volume"]>));
+    }
+    const index = JSON.parse(Buffer.from(await complete(disk.readFile(`/data/${trashIndexName}`))).toString());
+    expect(index.baseDirectories).toEqual(["/uninstalled/storage"]);
   }));

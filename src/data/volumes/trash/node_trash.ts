@@ -257,8 +257,12 @@ export class NodeTrash implements Trash {
    * reinstall, because an uninstall removes the index but keeps the trash directories.
    */
   async indexTrashOf(volume: TrashEntry["volume"]): Promise<void> {
-    for (const base of await this.#baseDirectoriesFor(volume))
-      if (await this.#options.disk.exists(`${base}/${trashDirectoryName}`)) await this.#addToIndex(base);
+    const { disk, dataDir } = this.#options;
+    for (const base of await this.#baseDirectoriesFor(volume)) {
+      // A cluster that is restored beside its original must not expire the trash in that one's data directory.
+      const isOfOtherNode = parentOf(base) !== dataDir && (await disk.exists(`${parentOf(base)}/${trashIndexName}`));
+      if (!isOfOtherNode && (await disk.exists(`${base}/${trashDirectoryName}`))) await this.#addToIndex(base);
+    }
   }
 
   async #baseDirectoriesFor(volume: TrashEntry["volume"]): Promise<string[]> {

@@ -66,7 +66,7 @@ export interface PendingGroup {
 
 export interface GroupContext extends VolumeCluster {
   readonly log: Log;
-  readonly plan: Pick<ClusterPlan, "source" | "at" | "repository" | "nodeMap">;
+  readonly plan: Pick<ClusterPlan, "source" | "at" | "repository" | "nodeMap" | "isPractice">;
   /** Which nodes of the backup this server replaces. */
   readonly takeover: Takeover;
   readonly signal: AbortSignal;
@@ -160,8 +160,9 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
   const defaultNode = await context.resolveReadyNode(successor);
   if (!(await takeOverPaths(context, group, paths, { successor, nodeName: defaultNode })))
     return [...group.volumes, ...group.paths].map(titleOf);
-  // Make the node search for its trash directories, because a reinstalled node no longer knows them.
-  for (const { pending } of volumes)
+  // Make the node search for its trash directories, because a reinstalled node no longer knows them. Those that a
+  // practice cluster would find are the original's.
+  for (const { pending } of plan.isPractice ? [] : volumes)
     await context.nodeRpc
       .call(defaultNode, locateTrash, { volume: pending.volume }, { signal: context.signal })
       .catch(ignoreNotImplemented);
