@@ -154,6 +154,10 @@ function lostMountHazard(comparison: Comparison, change: ServiceChange, old: Rec
   const mount = next.mounts.find(({ path }) => path === old.path);
   // The failed release has added this volume. It keeps its data for the corrected one.
   if (comparison.options.isAutomaticRollback && mount === undefined && !isRenamed) return undefined;
+  // No service has ever seen what a release or scheduled command wrote to an anonymous volume of its own.
+  const isCommand = bundle.isDockerfileApp && isKind(change.manifest, "Job", "CronJob");
+  const isAnonymous = old.backing.type === "imageVolume" || isImageVolumeClaim(old, next.workload);
+  if (isCommand && isAnonymous && mount?.backing.type === "claim") return undefined;
   if (!isLost(change, old, mount) || hasMovedOnHost(comparison, old, mount)) return undefined;
   const isMoved = isLeftInOldNamespace(old, before, next);
   if (

@@ -219,8 +219,10 @@ async function executePlan(context: UndeleteContext, plan: UndeletePlan, request
   }
 
   const objects = sources.flatMap((source) => source.objects);
-  const areObjectsCreated = await createObjects(context, prepareObjects(objects, claims), objects);
-  for (const each of claimsWithData) await awaitBinding(context, each);
+  // An app's owner gets one sentence at the end, in place of a line for each object.
+  const reporting = request.kind === "app" ? { ...context, print: async () => {} } : context;
+  const areObjectsCreated = await createObjects(reporting, prepareObjects(objects, claims), objects);
+  for (const each of claimsWithData) await awaitBinding(reporting, each);
   const hasUndeleteHold = (each: PlannedClaim) =>
     (mustHold && each.plan.action === "recover") ||
     claimsToSwap.includes(each) ||

@@ -303,3 +303,11 @@ scenario("a sync fails for a broken commit, although another service has drifted
   await push({ command: "sim exit 3" });
   expect(await failureOf(shop, "source sync shop")).toContain("exit code 3");
 });
+
+scenario("the volume that a deploy advises for a release command is accepted, with its data", async (shop, cluster) => {
+  await prepare(cluster, { Dockerfile: `${dockerfile().Dockerfile}\nVOLUME /data` });
+  expect(await shop.mustRun(`deploy --release-command ${exitsWith(0)}`)).toContain("add --volume /data");
+  await (await cluster.containers("shop"))[0]?.write("/data/rows", "orders");
+  await shop.mustRun("deploy --volume /data");
+  expect(await (await cluster.containers("shop"))[0]?.read("/data/rows")).toBe("orders");
+});

@@ -42,7 +42,10 @@ scenario("a removed app comes back with its volumes, variables, domains and rele
   expect(await trashedNames(shop)).toEqual(["app/shop"]);
   expect(await shop.mustRun("get secrets,pvc,ingress -n shop -o name")).not.toMatch(/settings|uploads|ingress/);
 
-  await shop.mustRun("undelete app shop");
+  expect(await shop.run("undelete app shop")).toMatchObject({
+    code: 0,
+    stdout: "The app shop is back, with its volumes and settings\n",
+  });
   await expectRunningWithData(shop);
   expect(await shop.mustRun("get ingress -n shop")).toContain("shop.example.com");
   expect(await shop.releaseOutcomes()).toEqual(releases);
