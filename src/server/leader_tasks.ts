@@ -13,6 +13,7 @@ import type { IssueSecretToken } from "../control/access/token_secrets.ts";
 import { runAllControllers } from "../control/controllers.ts";
 import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
+import { NewData } from "../data/volumes/backup/built_in/new_data.ts";
 import { runBackupSchedule } from "../data/volumes/backup/scheduler/scheduler.ts";
 import { DeletionRecorder } from "../data/volumes/undelete/deletion_recorder.ts";
 import { WalController } from "../data/volumes/wal/controller.ts";
@@ -102,8 +103,12 @@ export function startScheduledBackups(
     // It starts at once, because a restored cluster must not show its original's periods as its own.
     const wal = new WalController(options);
     builtInBackups.wal = wal;
+    const newData = new NewData(client, env.clock, () => builtInBackups.keeper.listData());
     const runSchedule = () =>
-      runBackupSchedule({ ...options, wal, startDrillIfDue: (schedule) => startDrill(schedule, signal) }, signal);
+      runBackupSchedule(
+        { ...options, wal, newData, startDrillIfDue: (schedule) => startDrill(schedule, signal) },
+        signal,
+      );
     await Promise.all([wal.run(signal), Promise.race([backupsUnblocked, untilAborted(signal)]).then(runSchedule)]);
   };
   lifecycle.trackTask("scheduled backups", runWhileLeader(store, lifecycle.stopSignal, run));

@@ -20,6 +20,7 @@ import { readMembers } from "../status/members.ts";
 import { readUsage, type UsageOf } from "../status/memory.ts";
 import { outsideDataLines, outsideDataReport, readOutsideData } from "../status/outside_data.ts";
 import { quarantineLines } from "../status/quarantine.ts";
+import { readBackupLines } from "./backup_lines.ts";
 import { sourceNameOf } from "./find_app.ts";
 import { select } from "./selection.ts";
 import { type AppState, currentRelease, pauseText, readAppState, stateToJson } from "./state.ts";
@@ -99,8 +100,9 @@ async function statusText(
   const outcome = release?.outcome === "deployed" ? "" : ` (${release?.outcome})`;
   const nameWidth = Math.max(...workloads.map(({ name }) => name.length));
   const serviceLines = workloads.map((one) => {
-    const { ready, wanted } = one.status;
-    return `${one.name.padEnd(nameWidth)}  ${workloadStateOf(one)}${wanted > 0 ? `, ${ready} of ${wanted} ready` : ""}`;
+    const { ready, wanted, reason } = one.status;
+    const cause = one.status.state === "starting" && reason ? `: ${reason}` : "";
+    return `${one.name.padEnd(nameWidth)}  ${workloadStateOf(one)}${wanted > 0 ? `, ${ready} of ${wanted} ready` : ""}${cause}`;
   });
   const shown = record?.services.filter(({ workload }) => workloads.some(({ name }) => name === workload)) ?? [];
   const parts = memory?.services.map((one) => `${one.name} ${usageText(one)}`) ?? [];
@@ -123,6 +125,8 @@ async function statusText(
     ["Services", serviceLines],
     ["Memory", memory ? [usageText(memory) + (parts.length > 1 ? ` (${parts.join(", ")})` : "")] : []],
     ["Failover", promise === undefined ? [] : [promiseTexts[promise] + whyUnprotected]],
+    // An app's own users may not read the state of the backups.
+    ["Backups", await readBackupLines(cli, state).catch(() => [])],
     ["Recovery", state.continuousBackups.map((one) => `${one.service} ${recoveryText(one)}`)],
     [
       "Gaps",

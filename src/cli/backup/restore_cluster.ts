@@ -177,7 +177,9 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
 async function readLogs(cli: Cli, { repository, until, bases = [], backup }: RestoreSource) {
   if (repository === undefined || until === undefined) return undefined;
   const archive = new WalArchive(destinationAt(repository.to, repository.s3, cli.env), repository.password);
-  const recovery = await readRecovery(bases, until, async ({ wal }) => logOf(await archive.list(wal.series)));
+  const recovery = await readRecovery(bases, until, cli.env.clock.now(), async ({ wal }) =>
+    logOf(await archive.list(wal.series)),
+  );
   const segments = until === "end" && bases.length > 0 ? await archive.list() : [];
   const unusable = segments.findLast(
     ({ series, timeMs }) => !recovery.logs.has(series) && timeMs > Date.parse(backup.manifest.created),

@@ -2,11 +2,12 @@
 
 import { BackupError } from "../../data/backup/backup_error.ts";
 import { isFutureBackup } from "../../data/backup/future.ts";
-import { parseBackupName } from "../../data/backup/names.ts";
+import { isBeforeDeployIn, parseBackupName } from "../../data/backup/names.ts";
+import type { BackupSchedule } from "../../data/backup/schedule.ts";
 import { readClusterTag } from "../../data/volumes/backup/cluster_tag.ts";
-import { rfc3339, sleep } from "../../env/clock.ts";
-import { describeError } from "../../env/log.ts";
+import { rfc3339 } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { ListedBackup } from "../../wherry_api/storage/backup_listing.ts";
 import {
   type BackupContentsSummary,
   type DataJob,
@@ -16,14 +17,12 @@ import {
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { printable } from "../output/table.ts";
-import { listOnServer } from "./default_source.ts";
+import { listedIn, listOnServer } from "./default_source.ts";
 import { readText } from "./keys.ts";
 import type { RestoreFlags } from "./restore_flags.ts";
 import { clientOf } from "./schedule.ts";
+import { followJob } from "./server_job.ts";
 
-const pollMs = 1000;
-/** The server may restart or be unreachable for this long while its job is followed. */
-const silenceLimitMs = 2 * 60_000;
 /** Each backup that is searched for a removed app must be decrypted. */
 const maxSearched = 20;
 
@@ -54,16 +53,20 @@ function rejectUnsupportedFlags(flags: RestoreFlags, to: string): void {
     throw new UsageError(`${flag} needs to read ${to}, which this host cannot: run this command as root on a server`);
 }
 
-/** Returns this cluster's newest backup up to `--at` that has the namespace, and the volume of `--volume`. */
-async function chooseBackup(cli: Cli, to: string, flags: RestoreFlags, key: string | undefined): Promise<string> {
+const appObject = /^(persistentvolumeclaims|deployments|statefulsets|daemonsets|replicasets|cronjobs|jobs|pods)\//;
+
+/** Returns this cluster's newest backup up to `--at` that has the app, and the volume of `--volume`. */
+async function chooseBackup(cli: Cli, { to, builtIn }: BackupSchedule, flags: RestoreFlags, key: string | undefined) {
   const { api, namespace } = await cli.session();
-  const { backups, destinationProblem } = await listOnServer(cli);
+  const listing = await listOnServer(cli);
   const cluster = await readClusterTag(clientOf(api));
   const nowMs = cli.env.clock.now();
-  const candidates = backups.filter(({ name, created, fork, isExtra }) => {
-    const isOwn = (parseBackupName(name)?.owner?.cluster ?? cluster) === cluster;
+  const candidates = listedIn(listing, builtIn !== undefined).filter(({ name, created, isExtra, isIncomplete }) => {
+    const { fork, owner = fork } = parseBackupName(name) ?? {};
+    const isOwn = (owner?.cluster ?? cluster) === cluster;
+    const isOfOtherApp = fork !== undefined && (isIncomplete || !isBeforeDeployIn(name, namespace));
     // An extra backup can have the mistake of the deploy that it follows.
-    const isSkipped = fork !== undefined || (isExtra && flags.inPlace && flags.at === undefined);
+    const isSkipped = isOfOtherApp || (isExtra && flags.inPlace && flags.at === undefined);
     return (
       isOwn &&
       !isSkipped &&
@@ -72,18 +75,27 @@ async function chooseBackup(cli: Cli, to: string, flags: RestoreFlags, key: stri
     );
   });
   const subject = flags.volume === undefined ? namespace : `the volume ${namespace}/${flags.volume}`;
-  for (const { name: backup, created } of candidates.slice(0, maxSearched)) {
-    const { namespaces } = await post<BackupContentsSummary>(cli, "contents", { backup, key });
+  const use = async ({ name, created }: ListedBackup) => {
+    if (name !== candidates[0]?.name) await cli.warn(`WARNING: the newer backups do not have ${subject}`);
+    await cli.warn(`Using ${name}, the backup of ${created}`);
+    return name;
+  };
+  // Removing an app leaves its namespace, so such a backup is the last resort.
+  let withoutApp: ListedBackup | undefined;
+  for (const candidate of candidates.slice(0, maxSearched)) {
+    const reference = { backup: candidate.name, key };
+    const { namespaces } = await post<BackupContentsSummary>(cli, "contents", reference);
     if (!namespaces.includes(namespace)) continue;
-    const volumes =
-      flags.volume && (await post<BackupContentsSummary>(cli, "contents", { backup, key, namespace })).claims;
-    if (volumes && !volumes.some(({ name }) => name === flags.volume)) continue;
-    if (backup !== candidates[0]?.name) await cli.warn(`WARNING: the newer backups do not have ${subject}`);
-    await cli.warn(`Using ${backup}, the backup of ${created}`);
-    return backup;
+    const { objects, claims } = await post<BackupContentsSummary>(cli, "contents", { ...reference, namespace });
+    if (flags.volume !== undefined && !claims.some(({ name }) => name === flags.volume)) continue;
+    if (objects.some((name) => appObject.test(name))) return use(candidate);
+    withoutApp ??= candidate;
   }
+  if (withoutApp !== undefined) return use(withoutApp);
   const period = flags.at === undefined ? "" : ` from ${rfc3339(flags.at)} or earlier`;
-  throw new BackupError(destinationProblem ?? `${to} has no backup of ${subject}${period}: see wherry backup list`);
+  throw new BackupError(
+    listing.destinationProblem ?? `${to} has no backup of ${subject}${period}: see wherry backup list`,
+  );
 }
 
 function previewLines({ origin, warnings, created, claims }: RestorePreview): string[] {
@@ -104,42 +116,14 @@ function previewLines({ origin, warnings, created, claims }: RestorePreview): st
   ];
 }
 
-/** Prints the job's lines until it ends, and returns whether it has succeeded. */
-async function follow(cli: Cli, started: DataJob): Promise<boolean> {
-  const { api } = await cli.session();
-  const { clock } = cli.env;
-  const unknown = "The restore may still be running: see Data, Backups in the console";
-  let job = started;
-  let shownLines = 0;
-  let answeredMs = clock.monotonicMs();
-  for (;;) {
-    // The server drops the oldest lines of a long job.
-    for (const { text, isWarning } of job.lines.slice(Math.max(0, shownLines - job.omittedLines)))
-      await (isWarning ? cli.warn : cli.print)(printable(text));
-    shownLines = job.omittedLines + job.lines.length;
-    if (job.state !== "running") break;
-    await sleep(clock, pollMs);
-    const jobs = await api.json({ method: "GET", path: `${dataPath}/jobs` }).catch((error: unknown) => {
-      if (clock.monotonicMs() - answeredMs < silenceLimitMs) return undefined;
-      throw new BackupError(`the server does not answer: ${describeError(error)}. ${unknown}`);
-    });
-    if (jobs === undefined) continue;
-    answeredMs = clock.monotonicMs();
-    // Safe cast: the server has built the response from that type.
-    const found = (jobs as { items: DataJob[] }).items.find(({ id }) => id === started.id);
-    if (found === undefined)
-      throw new BackupError("another restore has started, so the result of this one is unknown: see wherry status");
-    job = found;
-  }
-  if (job.state === "interrupted")
-    throw new BackupError(`${job.server} stopped during the restore: run this command again`);
-  if (job.state === "failed") throw new BackupError(job.error ?? "the restore has failed");
-  return job.state === "succeeded";
-}
-
-/** Returns whether the restore is complete. */
-export async function restoreOnServer(cli: Cli, to: string, flags: RestoreFlags): Promise<boolean> {
-  rejectUnsupportedFlags(flags, to);
+/** Returns whether the restore is complete. A backup that is `named` is restored as it is, without a database's log. */
+export async function restoreOnServer(
+  cli: Cli,
+  schedule: BackupSchedule,
+  flags: RestoreFlags,
+  named?: string,
+): Promise<boolean> {
+  rejectUnsupportedFlags(flags, schedule.to);
   const { namespace } = await cli.session();
   const keyFile = flags.identity ?? flags.passphraseFile;
   const key =
@@ -157,8 +141,8 @@ export async function restoreOnServer(cli: Cli, to: string, flags: RestoreFlags)
     allowNewUsers: flags.allowNewUsers,
     fromOtherCluster: flags.fromOtherCluster,
     key,
-    backup: await chooseBackup(cli, to, flags, key),
-    ...(flags.at === undefined ? { replaysLog: true } : { at: new Date(flags.at).toISOString() }),
+    backup: named ?? (await chooseBackup(cli, schedule, flags, key)),
+    ...(flags.at === undefined ? { replaysLog: named === undefined } : { at: new Date(flags.at).toISOString() }),
   };
   if (flags.dryRun) {
     for (const line of previewLines(await post<RestorePreview>(cli, "preview", request)))
@@ -166,8 +150,7 @@ export async function restoreOnServer(cli: Cli, to: string, flags: RestoreFlags)
     return true;
   }
   const job = await post<DataJob>(cli, "restore", request);
-  const stopListening = cli.env.onInterrupt?.(() => [`the restore goes on, on ${job.server}`]);
-  const isComplete = await follow(cli, job).finally(stopListening);
+  const isComplete = await followJob(cli, job);
   if (isComplete && flags.inPlace)
     await cli.print(`Restored ${job.subject}. To check that the app serves, run: wherry status`);
   return isComplete;

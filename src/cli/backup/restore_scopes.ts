@@ -52,7 +52,9 @@ export async function openRestore(cli: Cli, location: string, flags: RestoreFlag
   // Fail on a bad kubeconfig before prompting for a passphrase.
   const { namespace } = await cli.session();
   const context = await createRestoreContext(cli);
-  const opened = await openSource(cli, location, flags, await readClusterUid(context.client));
+  // A backup before a deploy has no dumps.
+  const dataOf = flags.dump === undefined ? namespace : undefined;
+  const opened = await openSource(cli, location, { ...flags, dataOf }, await readClusterUid(context.client));
   const { source, data } = await openVolumeData(context, opened, namespace, flags);
   if (
     flags.inPlace &&
@@ -154,7 +156,9 @@ async function openVolumeData(
   const earlierBackup = dump === undefined ? data?.earlierBackupFor(namespace, volume, revision) : undefined;
   if (earlierBackup === undefined) return { source, data };
   const item = volume?.startsWith("/") ? `path ${volume}` : `claim ${namespace}/${volume}`;
-  const problem = `${baseName(source.path)} has no ${volume === undefined ? `namespace ${namespace}` : item}`;
+  const hasNamespace = objectNamesInBackup(source.backup, "namespaces", revision).includes(namespace);
+  const whole = hasNamespace ? `app in the namespace ${namespace}` : `namespace ${namespace}`;
+  const problem = `${baseName(source.path)} has no ${volume === undefined ? whole : item}`;
   await context.warn(`WARNING: ${problem}. The last backup with its data is ${earlierBackup}`);
   if (source.openOther === undefined || revision !== undefined) return { source, data };
   return openVolumeData(context, await source.openOther(earlierBackup), namespace, flags);

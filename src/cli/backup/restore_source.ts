@@ -29,6 +29,8 @@ export interface SourceFlags extends DecryptionFlags {
   readonly recoverKey?: boolean | undefined;
   readonly inPlace?: boolean | undefined;
   readonly dump?: string | undefined;
+  /** The namespace whose data is restored into the running cluster. */
+  readonly dataOf?: string | undefined;
   /** Set if the source is this schedule's destination. Its credentials and its passphrase are then the defaults. */
   readonly schedule?: BackupSchedule | undefined;
 }
@@ -82,7 +84,13 @@ export async function openSource(
   const skipped = finished.filter(skips).sort().at(-1);
   const skipsExtraBackups = skipped !== undefined;
   const { name, otherClusterArchives, undecryptableArchives } = await chooseBackup(
-    { source: location, files: finished.filter((file) => !skips(file)), atMs: flags.at, clusterUid },
+    {
+      source: location,
+      files: finished.filter((file) => !skips(file)),
+      atMs: flags.at,
+      clusterUid,
+      namespace: flags.dataOf,
+    },
     archives,
   );
   const withKeyAdvice = (error: unknown): never => {

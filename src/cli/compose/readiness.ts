@@ -13,8 +13,10 @@ import { readAppliedReleases } from "../../apps/model/releases/ledger.ts";
 import { sleep } from "../../env/clock.ts";
 import { serviceCommand } from "../../health/diagnosis/command_text.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { missingMountReason } from "../../wherry_api/storage/missing_mount.ts";
 import type { Cli } from "../cli.ts";
 import { withFailure } from "../errors.ts";
+import { printable } from "../output/table.ts";
 import { containersOf, healthOf } from "./containers.ts";
 import { listObjects, type TargetProject, workloadKinds } from "./target.ts";
 
@@ -73,6 +75,13 @@ function verdictOf(target: TargetProject, workload: LiveWorkload, goal: WaitGoal
   return problem ?? (stage !== "ready" || verdicts.includes("pending") ? "pending" : "met");
 }
 
+function missingDiskOf(pods: NonNullable<LiveWorkload["currentPods"]>): string | undefined {
+  const states = pods.flatMap(({ status }) =>
+    [status.initContainerStatuses ?? [], status.containerStatuses ?? []].flat(),
+  );
+  return states.find(({ state }) => state?.waiting?.reason === missingMountReason)?.state?.waiting?.message;
+}
+
 /** Waits until the workloads reach the goal. Throws as soon as a workload fails, or when the timeout expires. */
 export async function awaitWorkloads(
   cli: Cli,
@@ -103,6 +112,12 @@ export async function awaitWorkloads(
       if (typeof verdict !== "string") throw failureError(verdict.problem, name);
       return verdict === "pending";
     });
+    for (const { ref, currentPods = [] } of workloads) {
+      const message = missingDiskOf(currentPods);
+      if (message === undefined || reported.has(message)) continue;
+      reported.add(message);
+      await cli.warn(printable(`${ref.name} waits, because ${message}`));
+    }
     if (goal.needsDomains) {
       // Compose does not check published ports, so a closed port counts only if it keeps a pod from becoming ready.
       const site = await readSite(api, refs, workloads);

@@ -6,7 +6,8 @@ import { printable } from "../output/table.ts";
 
 /** Describes the built-in backups of a cluster that has no schedule. */
 export function builtInLines(state: BackupState): string[] {
-  const { to, obstacle, problem, volumeProblem, checkProblem, last } = state;
+  const { to, obstacle, problem, volumeProblem, checkProblem } = state;
+  const last = state.lastManual ?? state.last;
   if (obstacle !== undefined)
     return [
       `none: the built-in backups do not run, because ${obstacle}`,

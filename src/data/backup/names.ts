@@ -72,6 +72,11 @@ export const releaseForkName = (namespace: string): string => `release-of-${name
 export const releaseNamespaceOf = (name: string): string | undefined =>
   /^release-of-(.+)$/.exec(parseBackupName(name)?.fork?.fork ?? "")?.[1];
 
+/** Whether the backup was taken before a deploy in the namespace, with or without a rehearsal. */
+export const isBeforeDeployIn = (name: string, namespace: string): boolean =>
+  releaseNamespaceOf(name) === namespace ||
+  parseBackupName(name)?.fork?.fork.replace(/-rehearsal-[0-9a-z]+$/, "/") === `${namespace.slice(0, 30)}/`;
+
 export const isExtraBackup = (name: string): boolean => parseBackupName(name)?.isExtra === true;
 
 export function isWrittenBy(name: string, owner: Owner): boolean {

@@ -169,6 +169,8 @@ export const BackupState = z.object({
   ...BuiltInSettings.partial().shape,
   /** The time of the oldest backup that has all data of each namespace: a `Reach` as JSON. */
   reach: z.string().optional(),
+  /** The time of a good backup that was taken by hand after `last`. */
+  lastManual: z.string().optional(),
   /** The backups that are kept beyond the retention policy: a `KeptBackup[]` as JSON. */
   kept: z.string().optional(),
   /**

@@ -221,7 +221,10 @@ export async function withRecovery(
   const until = typeof data === "object" && "at" in data ? Date.parse(data.at) : isNewest ? "end" : undefined;
   if (until === undefined || source.repository === undefined) return source;
   const bases = (source.bases ?? []).filter(({ entry }) => items.some(({ id }) => id === entry.id));
-  return { ...source, recovery: await readRecovery(bases, until, listOnNode(context, source.repository)) };
+  return {
+    ...source,
+    recovery: await readRecovery(bases, until, context.clock.now(), listOnNode(context, source.repository)),
+  };
 }
 
 async function snapshotsIn(context: ForkContext, repository: Repository): Promise<Snapshot[]> {

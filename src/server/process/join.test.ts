@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { linesToShow } from "./join.ts";
+import { linesToShow, nextSteps } from "./join.ts";
 
 const logLine = (level: string, text: string) => `2030-01-01T00:00:00.000Z ${level} ${text}`;
 
@@ -17,4 +17,11 @@ test("a retry is shown once the join has taken 20 seconds", () => {
   const retry = logLine("WARN", "cannot reach Docker; retrying");
   expect(linesToShow(retry, held, 19_000)).toEqual([]);
   expect(linesToShow(retry, held, 21_000)).toEqual(["warning: cannot reach Docker; retrying"]);
+});
+
+test("only a new server is told that the built-in backups stop, and how to set a destination", () => {
+  const isTold = (role: string, hadJoined: boolean) =>
+    /no built-in backups.*wherry backup schedule/.test(nextSteps(role, hadJoined).join());
+  expect(isTold("server", false)).toBe(true);
+  expect([isTold("server", true), isTold("agent", false), isTold("witness", false)]).toEqual([false, false, false]);
 });

@@ -100,9 +100,7 @@ async function join(allArguments: readonly string[]): Promise<number> {
     throw new Error(`this host has joined, but its service does not run. See: journalctl -u ${kind.unit} -n 30`);
   await requireHandshake(kind, plan.dataDir);
   print(`This host has ${plan.hasJoined ? "already " : ""}joined, and ${kind.unit} starts at boot.`);
-  if (role === "agent") print('To check its pod network, run "wherry doctor --nodes" on a server.');
-  if (role === "server" && !plan.hasJoined)
-    print(`Several servers take no built-in backups. Unless the cluster has a schedule, set one: ${scheduleCommand}`);
+  for (const line of nextSteps(role, plan.hasJoined)) print(line);
   return role === "server" ? checkNodes() : 0;
 }
 
@@ -201,4 +199,10 @@ async function checkNodes(): Promise<number> {
   if (code === 0) return 0;
   print('\nThis host is in the cluster, but a check has failed. Fix that, and run "wherry doctor --nodes".');
   return 1;
+}
+
+export function nextSteps(role: string, hadJoined: boolean): string[] {
+  if (role === "agent") return ['To check its pod network, run "wherry doctor --nodes" on a server.'];
+  if (role !== "server" || hadJoined) return [];
+  return [`Several servers take no built-in backups. Unless the cluster has a schedule, set one: ${scheduleCommand}`];
 }

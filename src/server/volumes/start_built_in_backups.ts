@@ -48,7 +48,7 @@ export function startBuiltInBackups(
       hasExternalEtcd: cluster === undefined,
       // With an external etcd they never run, so any server may say so.
       isSingleServer: () => cluster === undefined || servers.otherNames().length === 0,
-      onLogs: (logs) => backups.wal?.beginBackup([])({ name: undefined, problem: undefined, logs }),
+      onLogs: (logs) => backups.wal?.beginBackup([])({ name: undefined, problem: undefined, logs, isBuiltIn: true }),
     }),
   };
   const run = async () => {

@@ -4,6 +4,8 @@ import type { BackupsOverview } from "./data_api.ts";
 export type ListedBackup = BackupsOverview["backups"][number] & {
   /** True if it lacks data that it was meant to save. */
   readonly isIncomplete?: boolean | undefined;
+  /** True if it is in the directory of the built-in backups, which are also listed beside those of a schedule. */
+  readonly isBuiltIn?: boolean | undefined;
   /** The namespace whose data it saved before a deploy. Such a backup also has `fork`. */
   readonly releaseOf?: string | undefined;
 };

@@ -373,6 +373,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         lines.push(
           `Backups:\t${backupsProblem ?? `${backups.last === undefined ? (backups.running ? "the first is running" : "none taken yet by the schedule") : `last taken ${backups.last} by the schedule`}, destination ${backups.to}`}`,
         );
+        if (backups.lastManual !== undefined) lines.push(`\tThe last manual backup was taken ${backups.lastManual}`);
         if (isOnDataDisk)
           lines.push("\tNo copy is off this server: the destination is on the same file system as the data");
       }

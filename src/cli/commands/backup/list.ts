@@ -5,14 +5,15 @@ import { isFutureBackup } from "../../../data/backup/future.ts";
 import { isExtraBackup, isIncompleteBackup, parseBackupName, releaseNamespaceOf } from "../../../data/backup/names.ts";
 import { listBackups, type StoredBackup } from "../../../data/backup/save.ts";
 import type { BackupSchedule } from "../../../data/backup/schedule.ts";
+import { findBuiltInSchedule } from "../../../data/volumes/backup/schedule_objects.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";
-import { listOnServer, needsServer } from "../../backup/default_source.ts";
+import { listedIn, listOnServer, needsServer } from "../../backup/default_source.ts";
 import { checkClientSees, openDestination } from "../../backup/destination.ts";
 import { drillTable } from "../../backup/drill_report.ts";
 import { runningBackupsAmong } from "../../backup/running_backups.ts";
-import { findBackupState, findBuiltInState, findScheduleInUse } from "../../backup/schedule.ts";
+import { clientOf, findBackupState, findBuiltInState, findScheduleInUse } from "../../backup/schedule.ts";
 import { keptBackupsText } from "../../backup/schedule_report.ts";
 import { backupAgeTable, readVolumeAges } from "../../backup/volume_ages.ts";
 import type { Cli } from "../../cli.ts";
@@ -51,9 +52,11 @@ async function listHere(cli: Cli, location: string, s3: BackupSchedule["s3"]) {
 }
 
 /** The server leaves out the backups that are still running. */
-async function listRemotely(cli: Cli, destination: string) {
-  const { backups, destinationProblem } = await listOnServer(cli);
-  if (destinationProblem !== undefined && backups.length === 0) throw new BackupError(destinationProblem);
+async function listRemotely(cli: Cli, { to: destination, builtIn }: BackupSchedule) {
+  const listing = await listOnServer(cli);
+  const backups = listedIn(listing, builtIn !== undefined);
+  const problem = builtIn === undefined ? listing.destinationProblem : undefined;
+  if (problem !== undefined && backups.length === 0) throw new BackupError(problem);
   const items = backups.map(
     ({ name, created, bytes, isIncomplete = false }): ListedItem => ({
       name,
@@ -71,8 +74,23 @@ async function listRemotely(cli: Cli, destination: string) {
 async function mentionBuiltInBackups(cli: Cli): Promise<void> {
   const state = await findBuiltInState((await cli.session()).api);
   if (state === undefined) return;
-  await cli.warn(
-    `\nEarlier built-in backups are in ${state.to}. To list them, run on their server: wherry backup list ${state.to}`,
+  await cli.warn(`\nEarlier built-in backups are in ${state.to}. To list them, run: wherry backup list ${state.to}`);
+}
+
+/** A named directory must also be listed without a cluster, so only one that this host cannot read is looked up. */
+async function findBuiltInAt(cli: Cli, location: string): Promise<BackupSchedule | undefined> {
+  if (!location.startsWith("/") || !location.endsWith("-backups") || !(await needsServer(cli, { to: location })))
+    return undefined;
+  const find = async () => findBuiltInSchedule(clientOf((await cli.session()).api));
+  const builtIn = await find().catch(() => undefined);
+  return builtIn?.to === location ? builtIn : undefined;
+}
+
+async function noDestinationError(cli: Cli): Promise<UsageError> {
+  const obstacle = (await findBuiltInState((await cli.session()).api))?.obstacle;
+  const note = obstacle === undefined ? "" : `. The built-in backups do not run, because ${obstacle}, and none is left`;
+  return new UsageError(
+    `no destination given, and the cluster has no backup schedule: use wherry backup list DIRECTORY${note}`,
   );
 }
 
@@ -96,13 +114,11 @@ export function define(cli: Cli) {
       const schedule =
         destinationArgument === undefined ? await findScheduleInUse((await cli.session()).api) : undefined;
       const location = destinationArgument ?? schedule?.to;
-      if (location === undefined)
-        throw new UsageError(
-          "no destination given, and the cluster has no backup schedule: use wherry backup list DIRECTORY",
-        );
-      const isRemote = schedule !== undefined && (await needsServer(cli, schedule));
+      if (location === undefined) throw await noDestinationError(cli);
+      const known = schedule ?? (await findBuiltInAt(cli, location));
+      const isRemote = known !== undefined && (await needsServer(cli, known));
       const { destination, items } = isRemote
-        ? await listRemotely(cli, location)
+        ? await listRemotely(cli, known)
         : await listHere(cli, location, schedule?.s3);
       if (cli.events)
         return cli.events.setResult({ destination, items, ...(schedule && { volumes: await readVolumes() }) });

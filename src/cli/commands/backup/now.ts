@@ -13,6 +13,7 @@ import { DiskError } from "../../../env/disk.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
 import { lowerWorkFactorOnSmallHost, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";
+import { backUpOnServer } from "../../backup/server_job.ts";
 import { commandLimitOption, dumpLimitOption, memoryLimitOption, VolumeDataOutput } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
 import { localNodeName } from "../../client/local_node_name.ts";
@@ -21,6 +22,16 @@ import { collect } from "../../flags.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
 const keyText = (key: Encryption) => ("passphrase" in key ? key.passphrase : key.recipients.toSorted().join());
+
+/** Whether only a server, or only its root, can write to the schedule's destination. */
+async function isOutOfReach(cli: Cli, to: string): Promise<boolean> {
+  if (isBucket(to)) return false;
+  if (cli.env.isClient || (await localNodeName(cli)) === undefined) return true;
+  return cli.env.disk.list(to).then(
+    () => false,
+    (error: unknown) => error instanceof DiskError && error.code === "EACCES",
+  );
+}
 
 export function define(cli: Cli) {
   return new Command()
@@ -86,6 +97,14 @@ export function define(cli: Cli) {
       }
       const to = resolveLocation(cli, location);
       const defaults = flags.to === undefined ? schedule : undefined;
+      // The server takes the backup with the schedule's settings, so it cannot follow any flag.
+      const hasSettings = [volumes, bindMounts, publicImages, acceptMissing, volumeOnlyFlag].some(
+        (one) => one !== undefined,
+      );
+      if (defaults && !hasSettings && (builtIn || !hasKey) && (await isOutOfReach(cli, to))) {
+        if (!(await backUpOnServer(cli))) throw new ExitError(1);
+        return;
+      }
       const s3 = isBucket(to) ? (defaults?.s3 ?? (await s3AccessOf(cli))) : undefined;
       const destination = await openDestination(cli, to, s3);
       if (defaults && !isBucket(to) && (await localNodeName(cli)) === undefined)

@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { needsServer, scheduleToRestoreFrom } from "../../backup/default_source.ts";
+import { findListedBackup, needsServer, scheduleToRestoreFrom } from "../../backup/default_source.ts";
 import { checkedScopeOf } from "../../backup/restore_flags.ts";
 import { restoreOnServer } from "../../backup/restore_on_server.ts";
 import {
@@ -30,7 +30,7 @@ export function define(cli: Cli) {
     )
     .argument(
       "[source]",
-      "Backup file, or the directory or s3://BUCKET/PREFIX that contains the backups (default: the schedule's destination, or the built-in backups)",
+      "Backup file, a name from wherry backup list, or the directory or s3://BUCKET/PREFIX that contains the backups (default: the schedule's destination, or the built-in backups)",
     )
     .option(
       "--at <time>",
@@ -88,10 +88,14 @@ export function define(cli: Cli) {
       }
       const restore = { namespace: restoreNamespace, volume: restoreVolumes, dump: restoreDump }[scope];
       const run = async () => {
-        if (source !== undefined) return restore(await openRestore(cli, source, flags));
-        const schedule = await scheduleToRestoreFrom(cli, flags.at);
-        if (await needsServer(cli, schedule)) return restoreOnServer(cli, schedule.to, flags);
-        return restore(await openRestore(cli, schedule.to, { ...flags, schedule }));
+        const listed = source === undefined ? undefined : await findListedBackup(cli, source);
+        if (source !== undefined && listed === undefined) return restore(await openRestore(cli, source, flags));
+        if (listed !== undefined && flags.at !== undefined)
+          throw new UsageError("--at chooses a backup: omit either it or the backup's name");
+        const schedule = listed?.schedule ?? (await scheduleToRestoreFrom(cli, flags.at));
+        if (await needsServer(cli, schedule)) return restoreOnServer(cli, schedule, flags, listed?.name);
+        const location = listed === undefined ? schedule.to : `${schedule.to}/${listed.name}`;
+        return restore(await openRestore(cli, location, { ...flags, schedule }));
       };
       if (!(await run())) throw new ExitError(1);
     });

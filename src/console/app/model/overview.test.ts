@@ -96,3 +96,16 @@ test("a long finding is split into a headline and details, and object names are 
   ]);
   expect(headlineOf({ finding: "shop/web is down: no pods" })).toEqual(["shop/web is down: no pods"]);
 });
+
+test("a second server that has ended the built-in backups does not make the missing backup less severe", () => {
+  // Safe cast: the finding only counts the members.
+  const servers = { members: [{ name: "n1" }, { name: "n2" }] } as never;
+  const severityWith = (builtInBackups: OverviewInput["snapshot"]["builtInBackups"]) =>
+    overviewFindings({
+      ...healthy,
+      apps: [app("db", "healthy")],
+      snapshot: { ...healthy.snapshot, servers, builtInBackups, backups: "none" },
+    }).find(({ id }) => id === "NoBackup")?.severity;
+  expect(severityWith({ to: "/var/lib/wherry-backups", obstacle: "the cluster has several servers" })).toBe("high");
+  expect(severityWith(undefined)).toBe("medium");
+});

@@ -51,7 +51,7 @@ export function propagateGroupFailure(members: readonly ItemOutcome[]): ItemOutc
   return members.map((member) => (member.gap === undefined ? { ...member, gap: { cause: "failed", reason } } : member));
 }
 
-const isEphemeral = ({ claim, workloads }: ItemOutcome["item"]): boolean =>
+export const isEphemeral = ({ claim, workloads }: ItemOutcome["item"]): boolean =>
   workloads.some(({ pod, spec: { volumes = [] } }) =>
     volumes.some(({ name, ephemeral }) => ephemeral && `${pod?.metadata.name}-${name}` === claim?.metadata.name),
   );

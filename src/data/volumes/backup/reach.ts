@@ -4,7 +4,7 @@ import type { Reach } from "../../backup/schedule.ts";
 import type { DataManifest } from "./manifest.ts";
 
 /** A backup counts for a namespace if it has some of its data, and none of that data has failed. */
-export function reachOfManifests(manifests: Iterable<DataManifest>): Reach {
+export function reachOfManifests(manifests: Iterable<Pick<DataManifest, "backup" | "items">>): Reach {
   const reach = new Map<string, string>();
   for (const { backup, items } of [...manifests].sort((a, b) => (a.backup < b.backup ? -1 : 1))) {
     const created = parseBackupName(backup)?.created;

@@ -13,6 +13,7 @@ import { WalArchive } from "../wal/archive.ts";
 import { readClusterTag } from "./cluster_tag.ts";
 import { addBackupToHistory, checkDestination } from "./destination_history.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "./prepare_backup.ts";
+import { recordReach } from "./record_reach.ts";
 import { overallResultOf, type VolumeBackupReport } from "./report.ts";
 
 type VolumeOptionName = "target" | "settings" | "only" | "extraFor" | "nodeWaitMs" | "onProgress";
@@ -92,5 +93,6 @@ export async function takeBackup(options: TakeBackupOptions): Promise<TakenBacku
     // The report already has the failure, which may be that the destination cannot be written.
     await withTimeLimit(mark).catch(() => undefined);
   }
+  if (options.owner === undefined && volumes !== undefined) await recordReach(client, volumes.target.to, name, report);
   return { name, report };
 }

@@ -10,6 +10,7 @@ import { incompleteMarkName, keyFileName, manifestFileName, releaseForkName } fr
 import type { BackupSchedule } from "../../backup/schedule.ts";
 import { belongsTo } from "../app_items.ts";
 import { readClusterTag } from "../backup/cluster_tag.ts";
+import { recordReach } from "../backup/record_reach.ts";
 import { summariseProblems } from "../backup/report.ts";
 import { takeBackup } from "../backup/take_backup.ts";
 import type { VolumeCluster } from "../cluster.ts";
@@ -57,6 +58,7 @@ export async function backUpForRelease(
     const unsaved = report.items.filter(({ saved }) => saved === undefined);
     if (unsaved.length === report.items.length) return { problem: unsaved[0]?.gap?.reason };
     unwanted = undefined;
+    await recordReach(client, to, name, report);
     return { backup: name, leftOut: unsaved.map(({ item }) => item.title) };
   } finally {
     if (unwanted !== undefined) await removeBackup(destination, unwanted);

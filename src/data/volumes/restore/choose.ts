@@ -2,7 +2,14 @@
 
 import { rfc3339 } from "../../../env/clock.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { type BackupName, backupOwnerOf, parseBackupName } from "../../backup/names.ts";
+import {
+  type BackupName,
+  backupOwnerOf,
+  isBeforeDeployIn,
+  isIncompleteBackup,
+  manifestFileName,
+  parseBackupName,
+} from "../../backup/names.ts";
 
 /** Reads an archive to find out which cluster wrote it. Used if the file name does not identify the cluster. */
 export interface ArchiveReader {
@@ -26,6 +33,8 @@ export interface BackupQuery {
   readonly atMs: number | undefined;
   /** The UID of the cluster to restore into. Undefined if the restore creates the cluster. */
   readonly clusterUid: string | undefined;
+  /** The namespace whose data is restored. The complete backups from before its deploys then count too. */
+  readonly namespace?: string | undefined;
 }
 
 /**
@@ -40,14 +49,19 @@ const maxArchivesToCompare = 5;
  * or this function throws.
  */
 export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): Promise<BackupChoice> {
-  const { source, atMs, clusterUid } = query;
-  const backups = query.files
+  const { source, atMs, clusterUid, namespace, files } = query;
+  const hasNamespace = (name: string) =>
+    namespace !== undefined &&
+    isBeforeDeployIn(name, namespace) &&
+    files.includes(manifestFileName(name)) &&
+    !isIncompleteBackup(name, files);
+  const backups = files
     .toSorted()
     .reverse()
     .flatMap((name) => {
       const parsed = parseBackupName(name);
       // A backup for a fork has the data of only one app.
-      return parsed === undefined || parsed.fork !== undefined ? [] : [{ name, ...parsed }];
+      return parsed === undefined || (parsed.fork !== undefined && !hasNamespace(name)) ? [] : [{ name, ...parsed }];
     });
   const mountAdvice = source.startsWith("s3://") ? "" : ". If it is a share or a disk, check that it is mounted";
   if (backups.length === 0) throw new BackupError(`there are no backups in ${source}${mountAdvice}`);
@@ -62,7 +76,7 @@ export async function chooseBackup(query: BackupQuery, reader: ArchiveReader): P
   // Maps each archive name to its cluster tag, a short ID of the cluster that wrote the archive. The tag normally comes
   // from the file name. If the name has none, `tagOf` reads the archive.
   const clusterTagByArchive = new Map(
-    backups.flatMap(({ name, owner }) => (owner ? [[name, owner.cluster] as const] : [])),
+    backups.flatMap(({ name, fork, owner = fork }) => (owner ? [[name, owner.cluster] as const] : [])),
   );
   const undecryptableNames = new Set<string>();
   const tagOf = async (name: string) => {

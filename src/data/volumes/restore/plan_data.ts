@@ -326,7 +326,7 @@ async function withReplay<T extends PlannedMember>(planning: PlanningContext, me
       `nothing was restored, because ${rfc3339(until)} is in the future, so the log would repeat every write. It is now ${rfc3339(nowMs)}. A time without a zone is UTC: add yours, as in "2027-01-05 15:06:59+01"`,
     );
   const target = until === "end" && (await replacesLiveData(planning, member)) ? "backup" : until;
-  const recovery = await readRecovery(bases, target, listOnNode(context, backupReader.repository));
+  const recovery = await readRecovery(bases, target, context.clock.now(), listOnNode(context, backupReader.repository));
   const data = withLog(saved.contents, item, plain, recovery);
   const others = member.warnings.filter((warning) => !plain.warnings.includes(warning));
   return { ...member, data, warnings: [...data.warnings, ...others] };

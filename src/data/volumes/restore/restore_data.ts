@@ -2,6 +2,7 @@
 
 import { type InventoryInput, takeInventory } from "../../../cluster/inventory/inventory.ts";
 import type { Item } from "../../../cluster/inventory/item.ts";
+import { workloadsOf } from "../../../cluster/inventory/workloads.ts";
 import { describeError } from "../../../env/log.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { objectNamesInBackup } from "../../backup/objects.ts";
@@ -85,15 +86,18 @@ export class BackupDataReader {
     return { input, items: items.map((item) => ({ ...item, group: groupOf(item) ?? item.group })), contents };
   }
 
-  /** If this backup lacks the namespace, claim or host path, returns the newest earlier backup that has its data. */
+  /** If this backup lacks the app, claim or host path, returns the newest earlier backup that has its data. */
   earlierBackupFor(namespace: string, claimOrPath: string | undefined, revision?: number): string | undefined {
     const hasNamespace = objectNamesInBackup(this.source.backup, "namespaces", revision).includes(namespace);
     if (hasNamespace && claimOrPath?.startsWith("/"))
       return this.onlyInEarlierBackups(namespace, revision).find(({ name }) => name === claimOrPath)?.backup;
-    const claims =
-      hasNamespace && claimOrPath !== undefined ? this.readNamespace(namespace, revision).input.claims : [];
+    const input = hasNamespace ? this.readNamespace(namespace, revision).input : {};
+    const claims = input.claims ?? [];
+    // Removing an app leaves its namespace.
     const isInBackup =
-      claimOrPath === undefined ? hasNamespace : claims?.some(({ metadata }) => metadata.name === claimOrPath);
+      claimOrPath === undefined
+        ? claims.length > 0 || workloadsOf(input).length > 0
+        : claims.some(({ metadata }) => metadata.name === claimOrPath);
     return isInBackup ? undefined : this.contents.earlierBackupWith(namespace, claimOrPath);
   }
 

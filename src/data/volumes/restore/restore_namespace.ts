@@ -4,10 +4,12 @@ import { isDeepStrictEqual } from "node:util";
 import { releaseLabel } from "../../../apps/model/releases/content.ts";
 import { rollbackCommand } from "../../../apps/model/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
+import { takeInventory } from "../../../cluster/inventory/inventory.ts";
 import { describeError } from "../../../env/log.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { NetworkPolicy } from "../../../kinds/networking/network_policy.ts";
@@ -21,6 +23,7 @@ import type { Backup } from "../../backup/archive.ts";
 import { BackupError, OverridableError } from "../../backup/backup_error.ts";
 import { type BackedUpObject, objectNamesInBackup, readNamespaceFromBackup } from "../../backup/objects.ts";
 import { mayHoldGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
 import { isSameWriter, secondWriterProblem, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
@@ -40,14 +43,15 @@ import {
 } from "./copy.ts";
 import { findRemovedObjects, removedWarnings, withoutObjects } from "./existing_apps.ts";
 import { imagesOfWorkloads, isFromRegistry } from "./images/saved_images.ts";
-import { isHostPath, isRestorableItem } from "./members.ts";
+import { isHostPath, isRestorableItem, memberDisplayName } from "./members.ts";
 import { type BackedUpStorage, NamespaceVolumeRestorer, readVolumeState } from "./namespace_volumes.ts";
 import { newerDataInTrash } from "./newer_in_trash.ts";
 import { withNodeNames } from "./node_names.ts";
 import { loadImage } from "./operations.ts";
 import { findOtherReleases, type OtherRelease } from "./other_releases.ts";
-import { type DataRestoreOptions, willBeWritten } from "./plan.ts";
+import { type DataRestoreOptions, type PlannedMember, willBeWritten } from "./plan.ts";
 import { type DataPlan, planDataRestore } from "./plan_data.ts";
+import { podSpecsOf } from "./pod_specs.ts";
 import { describeHostAndPortConflicts, describeOwnershipChange } from "./present_owners.ts";
 import { withPrivatePortsClosed } from "./private_ports.ts";
 import { createQuarantine, planQuarantine, quarantineWarnings } from "./quarantine.ts";
@@ -132,6 +136,15 @@ export async function planNamespaceRestore(
       restorable: claimNames,
       surviving: isCopy ? new Set() : await claimsWithSurvivingVolumes(client, namespace, storage),
     }));
+  const members = dataPlan?.groups.flat() ?? [];
+  if (options.inPlace && !members.some(willBeWritten)) {
+    const isStateless = members.length === 0 && restorable.some(isOfApp) && !(await hasData(client, namespace));
+    if (!isStateless) throw noDataError(sourceNamespace, members);
+  }
+  if (isCopy && !restorable.some(isOfApp) && (await hasPods(client, sourceNamespace)))
+    throw new BackupError(
+      `nothing was restored: the backup has no app in ${sourceNamespace}. Use another one: wherry backup list shows them`,
+    );
   // A Compose service gets a PVC for each VOLUME in its image, and that PVC gets a new name whenever the service is
   // reinstalled. The plan may therefore restore data into a PVC whose name differs from the name in the backup. In that
   // case, the old PVC is not re-created.
@@ -195,6 +208,23 @@ export async function planNamespaceRestore(
       ...(isCopy || dataPlan === undefined ? [] : await newerDataInTrash(context, dataPlan)),
     ],
   };
+}
+
+const isOfApp = (each: RestorableObject) => isClaim(each) || podSpecsOf(each.object).length > 0;
+
+const hasPods = async (client: Client, namespace: string) =>
+  (await client.list(podKind, { namespace, limit: 1 })).items.length > 0;
+
+const hasData = async (client: Client, namespace: string) =>
+  takeInventory(await readInventoryInput(client, namespace)).some(isRestorableItem);
+
+function noDataError(namespace: string, members: readonly PlannedMember[]): BackupError {
+  const causes = members.flatMap((member) =>
+    member.missing ? `${memberDisplayName(member)} has none, because ${member.missing.reason}. ` : [],
+  );
+  return new BackupError(
+    `nothing was restored: the backup has NO DATA of ${namespace}. ${causes.join("")}To see how far back it can go, run: wherry status. To restore only missing objects, omit --in-place`,
+  );
 }
 
 /**

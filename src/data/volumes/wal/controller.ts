@@ -18,8 +18,8 @@ import { type WalStatus, walStatusAnnotation } from "../../../wherry_api/storage
 import { isFork } from "../../../wherry_api/storage/fork.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../../wherry_api/storage/image_volumes.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
-import { isSameDestination } from "../../backup/schedule.ts";
-import { findBuiltInSchedule, findScheduleToReplace } from "../backup/schedule_objects.ts";
+import { isSameDestination, reachOf } from "../../backup/schedule.ts";
+import { findBuiltInSchedule, findBuiltInState, findScheduleToReplace } from "../backup/schedule_objects.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { listDestinationRecords } from "../repository/destination_record.ts";
@@ -189,17 +189,16 @@ export class WalController {
       states.set(database, state);
       let waitsFor = state.waitsFor();
       if (!isShipped(deployment) && hasContinuousBackupMark(deployment)) {
-        const cause = this.#builtInObstacle === undefined ? "" : `, because ${this.#builtInObstacle}`;
-        waitsFor = this.#isPaused
-          ? 'you run "wherry backup adopt"'
-          : `"wherry backup schedule" saves its volume${cause}`;
+        waitsFor = this.#isPaused ? 'you run "wherry backup adopt"' : this.#destinationText();
       }
       const isBuiltIn = target?.builtIn !== undefined || this.#builtInObstacle !== undefined;
+      const builtInState = state.stored.builtInPeriods && (await findBuiltInState(client));
+      const earlier = state.builtInPeriods(reachOf(builtInState)[namespace]);
       statuses.push({
         namespace,
         app,
         service,
-        periods: this.#isPaused ? [] : state.periods(nowMs),
+        periods: this.#isPaused ? [] : [...earlier, ...state.periods(nowMs)],
         waitsFor,
         // Nobody has chosen the built-in backups, so they raise no finding.
         problem: isBuiltIn ? undefined : state.problem(nowMs),
@@ -212,13 +211,21 @@ export class WalController {
     this.#idleAt = target === undefined ? versions : undefined;
   }
 
+  /** Completes "New writes are not protected until ...". */
+  #destinationText(): string {
+    const text = '"wherry backup schedule" saves its volume';
+    return this.#builtInObstacle === undefined ? text : `${text}, because ${this.#builtInObstacle}`;
+  }
+
   /** Undefined if no log may be stored. `repository` is undefined until a backup has created it. */
   async #findTarget() {
     const { client } = this.#options;
     const schedule = (await findScheduleToReplace(client)) ?? (await findBuiltInSchedule(client));
     this.#isPaused = false;
     const { builtIn } = schedule ?? {};
-    this.#builtInObstacle = builtIn?.obstacle ?? builtIn?.logObstacle;
+    // Built-in backups that have all given way keep only their state.
+    const { obstacle, logObstacle } = (schedule === undefined ? await findBuiltInState(client) : builtIn) ?? {};
+    this.#builtInObstacle = obstacle ?? logObstacle;
     if (!schedule?.volumes || this.#builtInObstacle !== undefined) return undefined;
     const records = await listDestinationRecords(client);
     const record = records.find(({ to }) => isSameDestination(to, schedule.to));

@@ -132,3 +132,21 @@ test("a problem that the node reports ends the period at once, and the next read
   observe(1, { confirmed: undefined, isExpected: false, problem: "it is not running" });
   expect(waitsFor()).toBeUndefined();
 });
+
+test("a new destination gets its base at once, and the built-in period lasts as long as its backups", () => {
+  const state = new DatabaseState();
+  const msAt = (hour: number) => Date.parse(timeAt(hour));
+  const quiet = { isExpected: true, needsRepository: false, release: "1", isPaused: false };
+  const finished = () => ({ name: "b", problem: undefined, before: new Map([["db", state.current]]) });
+  const periods = [{ series: "a", after: segmentName(0), from: timeAt(0), to: timeAt(0), isLast: true }];
+  const log = { database: "db", periods, newestBase: "b", damage: undefined, conflictingSeries: [] };
+  state.observe({ ...quiet, confirmed: { series: "a", atMs: msAt(0) } }, msAt(0));
+  state.recordBackup("db", { ...finished(), logs: [log], isBuiltIn: true }, msAt(0));
+  state.observe({ ...quiet, confirmed: { series: "a", atMs: msAt(5) } }, msAt(5));
+  state.observe({ ...quiet, needsRepository: true }, msAt(6));
+  state.recordBackup("db", { ...finished(), logs: [] }, msAt(6));
+  state.observe({ ...quiet, confirmed: { series: "b", atMs: msAt(6) } }, msAt(6));
+  expect(state.wantsExtraBackup(msAt(6))).toBe(true);
+  expect(state.builtInPeriods(timeAt(2))).toEqual([{ from: timeAt(2), to: timeAt(5) }]);
+  expect(state.builtInPeriods(undefined)).toEqual([]);
+});

@@ -23,6 +23,10 @@ export const StoredState = z.object({
       isLast: z.boolean(),
     }),
   ),
+  /** True if `periods` are those of the built-in backups. */
+  isBuiltIn: z.boolean().optional(),
+  /** What the built-in backups could recover when the owner's schedule replaced them. */
+  builtInPeriods: z.array(z.object({ from: z.string(), to: z.string() })).optional(),
   /** The app's newest finished release when its newest backup was taken. */
   release: z.string().optional(),
   behindSince: z.string().optional(),
@@ -55,6 +59,7 @@ export interface FinishedBackup {
   /** Undefined if the destination could not be read. */
   readonly logs: readonly DatabaseLog[] | undefined;
   readonly problem: string | undefined;
+  readonly isBuiltIn?: boolean | undefined;
   /** The databases that it was to save, as they were when it began. */
   readonly before: ReadonlyMap<string, DatabaseState["current"]>;
 }
@@ -75,6 +80,8 @@ export class DatabaseState {
   #lastBackupAtMs = Number.NEGATIVE_INFINITY;
   /** The backups that have written an archive, and left the series without a base. */
   #misses = 0;
+  /** True from a change of the destination until the first series in it. */
+  #hasLackedRepository = false;
 
   constructor(stored: StoredState = { periods: [] }) {
     this.stored = stored;
@@ -119,6 +126,7 @@ export class DatabaseState {
     const { stored } = this;
     const { confirmed, lost, isExpected, droppedAt, damagedSegments = [] } = seen;
     this.#seen = seen;
+    this.#hasLackedRepository ||= seen.needsRepository && isExpected;
     if (droppedAt !== undefined && droppedAt !== stored.droppedAt) {
       [stored.droppedAt, stored.periods, stored.isEnded, stored.damage] = [droppedAt, [], true, undefined];
       this.#lastBackupAtMs = Number.NEGATIVE_INFINITY;
@@ -128,7 +136,8 @@ export class DatabaseState {
     if (confirmed !== undefined && confirmed.series !== stored.series) {
       this.#endPeriod();
       // The backup that has created the repository could not be a base.
-      if (stored.series === undefined) this.#lastBackupAtMs = Number.NEGATIVE_INFINITY;
+      if (stored.series === undefined || this.#hasLackedRepository) this.#lastBackupAtMs = Number.NEGATIVE_INFINITY;
+      this.#hasLackedRepository = false;
       [stored.series, stored.isEnded, stored.backupProblem, this.#misses] = [confirmed.series, undefined, undefined, 0];
     }
     if (confirmed !== undefined) this.#confirmedAtMs = Math.min(confirmed.atMs, nowMs);
@@ -142,7 +151,7 @@ export class DatabaseState {
     else stored.withoutBaseSince ??= rfc3339(nowMs);
   }
 
-  recordBackup(database: string, { name, logs, problem, before }: FinishedBackup, nowMs: number): void {
+  recordBackup(database: string, { name, logs, problem, before, isBuiltIn }: FinishedBackup, nowMs: number): void {
     const { stored } = this;
     const log = logs?.find((one) => one.database === database);
     const began = before.get(database);
@@ -155,6 +164,12 @@ export class DatabaseState {
         this.#misses = log?.newestBase === name ? 0 : this.#misses + Number(this.#needsBase(nowMs));
     }
     if (logs === undefined) return;
+    if (isBuiltIn) stored.builtInPeriods = undefined;
+    else if (stored.isBuiltIn) {
+      this.#endPeriod();
+      stored.builtInPeriods = stored.periods.map(({ from, to }) => ({ from, to }));
+    }
+    stored.isBuiltIn = isBuiltIn || undefined;
     stored.periods = (log?.periods ?? []).map((period) => ({ ...period }));
     stored.isEnded = log?.conflictingSeries.includes(stored.series ?? "") || undefined;
     if (log?.damage !== undefined && log.damage !== stored.damage?.message)
@@ -178,6 +193,13 @@ export class DatabaseState {
   periods(nowMs: number): Period[] {
     const open = this.#isStoring(nowMs) ? this.#currentPeriod : undefined;
     return this.stored.periods.map((one) => (one === open ? { from: one.from } : { from: one.from, to: one.to }));
+  }
+
+  /** The part of `builtInPeriods` that is left. `since` is the time of the oldest built-in backup of its namespace. */
+  builtInPeriods(since: string | undefined): Period[] {
+    if (since === undefined) return [];
+    const periods = this.stored.builtInPeriods ?? [];
+    return periods.filter(({ to }) => to > since).map(({ from, to }) => ({ from: later(from, since), to }));
   }
 
   /** Completes "New writes are not protected until ...". */

@@ -285,7 +285,8 @@ function backupFindings({ backups, builtInBackups, servers }: ClusterSnapshot): 
     return [
       {
         id: "NoBackup",
-        severity: (servers?.members.length ?? 1) > 1 ? "medium" : "high",
+        // A second server that has ended the built-in backups leaves the apps' data with less protection than before.
+        severity: (servers?.members.length ?? 1) > 1 && builtInBackups === undefined ? "medium" : "high",
         ...noBackupText(builtInBackups),
         command: scheduleCommand,
         autoFixable: false,

@@ -96,7 +96,7 @@ const cluster = {
 
 // biome-ignore format: one row for each finding
 const backups = {
-  NoBackup: entry("high; medium with several servers", "No backup is off this server", "[Schedule them](../guides/backup-and-restore.md#scheduled-backups)"),
+  NoBackup: entry("high; medium with several servers, unless they have ended the built-in backups", "No backup is off this server", "[Schedule them](../guides/backup-and-restore.md#scheduled-backups)"),
   BackupFailed: entry("high", "A scheduled backup failed or is overdue, or earlier backups have vanished from its destination", "`wherry backup schedule` shows the cause"),
   BackupsPaused: entry("high", "A restored cluster takes no backups, because the original may still run", "`wherry backup adopt` if it replaces the original. If you only practise, `wherry backup schedule --off`"),
   VolumeBackupFailed: entry("high; low without a schedule", "A backup did not save a volume, a bind mount or a host path", retryBackupRemedy),

@@ -16,6 +16,7 @@ import {
 import { objectNamesInBackup, readNamespaceFromBackup } from "../../../data/backup/objects.ts";
 import { restorableObjects } from "../../../data/backup/restored_objects.ts";
 import type { BackupSchedule } from "../../../data/backup/schedule.ts";
+import { findBuiltInSchedule } from "../../../data/volumes/backup/schedule_objects.ts";
 import type { ChosenSnapshot } from "../../../data/volumes/restore/contents.ts";
 import type { RestoreContext, RestoreSource } from "../../../data/volumes/restore/context.ts";
 import { parseNodeMap } from "../../../data/volumes/restore/node_map.ts";
@@ -86,8 +87,12 @@ async function checkWorkFactor(destination: Destination, name: string): Promise<
     );
 }
 
-export const openBackup = async (context: BackupContext, reference: BackupReference): Promise<RestoreSource> =>
-  openBackupOf(context, await requireSchedule(context), reference);
+/** A built-in backup stays usable after the owner's schedule has replaced the built-in one. */
+export async function openBackup(context: BackupContext, reference: BackupReference): Promise<RestoreSource> {
+  const builtIn = await findBuiltInSchedule(context.client);
+  const isBuiltIn = builtIn !== undefined && (await context.disk.exists(`${builtIn.to}/${reference.backup}`));
+  return openBackupOf(context, isBuiltIn ? builtIn : await requireSchedule(context), reference);
+}
 
 export async function openBackupOf(
   context: BackupContext,

@@ -94,7 +94,10 @@ export async function backupsOverview(context: BackupContext): Promise<BackupLis
       .map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
     ...(state?.pruneProblem ? [`Old backups cannot be deleted: ${state.pruneProblem}`] : []),
   ];
-  const backups = await listedBackups(context, files, state);
+  const backups = newestFirst(
+    [...(await listedBackups(context, files, state)), ...(await builtInBackups(context))],
+    clock.now(),
+  );
   const hasLostBackups = lastRunReportedLoss || lossMessage !== undefined;
   const { due, last } = state ?? {};
   const running = state?.running === undefined ? undefined : { since: state.running, progress: state.progress };
@@ -114,13 +117,12 @@ export async function backupsOverview(context: BackupContext): Promise<BackupLis
 
 /** Lists the built-in backups, if there are any. */
 async function overviewWithoutSchedule(context: BackupContext, problems: readonly string[]): Promise<BackupListing> {
-  const { client, destinations } = context;
+  const { client, clock } = context;
   const hadSchedule = (await listDestinationRecords(client)).some(({ retention }) => retention !== undefined);
   const state = await findBuiltInState(client);
   if (state === undefined) return { problems, warnings: [], backups: [], hadSchedule };
   const { to, obstacle, problem, volumeProblem } = state;
   const schedule = await findBuiltInSchedule(client);
-  const files = schedule ? await destinations.runWithTimeout(schedule, (one) => one.list()).catch(() => []) : [];
   const warnings = [
     obstacle === undefined
       ? `The built-in backups in ${to} keep a week, but no copy is off this server. They are lost with its disk.`
@@ -128,11 +130,25 @@ async function overviewWithoutSchedule(context: BackupContext, problems: readonl
     ...(problem === undefined ? [] : [`The last built-in backup failed: ${problem}`]),
     ...(volumeProblem === undefined ? [] : [`The last built-in backup is incomplete: ${volumeProblem}`]),
   ];
-  const backups = await listedBackups(context, files, state);
+  const backups = newestFirst(await builtInBackups(context), clock.now());
   return { problems, warnings, backups, hadSchedule, builtInDirectory: schedule?.to };
 }
 
-/** Lists the backups that have ended, newest first. */
+async function builtInBackups(context: BackupContext): Promise<ListedBackup[]> {
+  const schedule = await findBuiltInSchedule(context.client);
+  if (schedule === undefined) return [];
+  const files = await context.destinations.runWithTimeout(schedule, (one) => one.list()).catch(() => []);
+  const backups = await listedBackups(context, files, await findBuiltInState(context.client));
+  return backups.map((one) => ({ ...one, isBuiltIn: true }));
+}
+
+/** The console offers the first backup by default, which must not be one from a clock that was ahead. */
+function newestFirst(backups: readonly ListedBackup[], nowMs: number): ListedBackup[] {
+  const isMisdated = ({ name }: ListedBackup) => Number(isFutureBackup(name, nowMs));
+  return backups.toSorted((a, b) => isMisdated(a) - isMisdated(b) || (a.name < b.name ? 1 : -1));
+}
+
+/** Lists the backups that have ended. */
 async function listedBackups(
   context: BackupContext,
   files: readonly StoredFile[],
@@ -141,10 +157,7 @@ async function listedBackups(
   const keepReasons = new Map(releasableBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
   const names = files.map(({ name }) => name);
   const unfinished = await findRunningBackups(context, names);
-  // The console offers the first backup by default, which must not be one from a clock that was ahead.
-  const isMisdated = ({ name }: StoredFile) => Number(isFutureBackup(name, context.clock.now()));
-  const newestFirst = files.toReversed().sort((a, b) => isMisdated(a) - isMisdated(b));
-  return newestFirst.flatMap(({ name, bytes }) => {
+  return files.flatMap(({ name, bytes }) => {
     const { created, owner, fork, isExtra } = parseBackupName(name) ?? {};
     if (created === undefined || unfinished.includes(name)) return [];
     return {

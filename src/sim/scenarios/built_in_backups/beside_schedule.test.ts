@@ -54,3 +54,19 @@ builtInScenario("a restore uses a built-in backup until the schedule has taken i
   for (const command of ["restore -n shop --in-place --dry-run", "fork shop copy --at 0s"])
     expect((await shop.run(command)).stderr).toMatch(/^error: .*mount/);
 });
+
+builtInScenario("a laptop lists and restores the built-in backups beside a schedule", async (shop, cluster) => {
+  const builtIn = await deployWithBuiltInBackup(shop);
+  const before = rfc3339(cluster.nowMs());
+  await cluster.sleep(2000);
+  await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+  await cluster.sleep(30_000);
+  const [scheduled] = await archives(shop, "/mnt/backups");
+  cluster.isClient = true;
+  expect(await shop.mustRun("backup list")).not.toContain(builtIn);
+  expect(await shop.mustRun(`backup list ${directory}`)).toContain(builtIn);
+  expect(await shop.mustRun("restore -n shop --in-place --dry-run")).toContain(`Using ${scheduled}`);
+  expect(await shop.mustRun(`restore -n shop --in-place --at ${before}`)).toContain(`Using ${builtIn}`);
+  await cluster.sleep(10_000);
+  expect(await (await web(shop)).read("/data/rows")).toBe("orders");
+});

@@ -99,6 +99,7 @@ builtInScenario(
     await setFreeBytes(shop, 2.9 * gibibyte);
     expect(await archives(shop)).toEqual([]);
     expect(await shop.mustRun("status")).not.toContain("can go back");
+    expect((await shop.run("backup list")).stderr).toContain("because the disk is nearly full");
     await setFreeBytes(shop, 30 * gibibyte);
     await cluster.sleep(100_000);
     expect(await archives(shop)).toHaveLength(1);

@@ -11,7 +11,7 @@ builtInScenario("a backup to a directory that the user cannot read says what to 
   const denied = spyOn(hostDisk, "list").mockImplementation((path) =>
     path === directory ? Promise.reject(new DiskError("list", path, "EACCES")) : list(path),
   );
-  for (const command of ["backup now", `backup now --to ${directory}`])
+  for (const command of ["backup now --no-bind-mounts", `backup now --to ${directory}`])
     expect(await cluster.wherry({ host: "node", project: "shop" }, command.split(" "), 600_000)).toMatchObject({
       code: 1,
       stderr: `error: cannot back up to ${directory}: permission denied. Run this command as root, or name another destination with --to\n`,

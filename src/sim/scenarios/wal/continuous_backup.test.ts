@@ -181,6 +181,25 @@ test("without a schedule, the built-in backups restore a database to a second", 
     expect(await shop.rows()).toEqual(["first", "order"]);
   }));
 
+test("a first schedule gets its base at once, and the built-in period stays in the status", () =>
+  simulate(1, async (sim) => {
+    const shop = createHost(sim, "n1", undefined, ["--built-in-backups", "on"]);
+    shop.node.files.mountPoints = ["/mnt/backups"];
+    await shop.start();
+    await shop.wherry("apply -f -", 0, shopObjects(onClaim("data")));
+    await shop.untilPeriods(1);
+    await sim.clock.advance(120_000);
+    const at = await shop.insert("order");
+    await shop.insert("mistake");
+    await sim.clock.advance(20_000);
+    await shop.wherry("backup schedule @yearly --to /mnt/backups");
+    await shop.untilPeriods(2, 65);
+    const [builtIn] = (await shop.status())?.periods ?? [];
+    expect([builtIn?.from, at, builtIn?.to].toSorted()).toEqual([builtIn?.from, at, builtIn?.to]);
+    await shop.wherry(`restore -n shop --in-place --at ${at} --timeout 0`);
+    expect(await shop.rows()).toEqual(["order"]);
+  }));
+
 test.each([
   ["a volume", undefined],
   ["a bind mount (slow)", { hostPath: { path: "/srv/shop/pgdata", type: "DirectoryOrCreate" } }],

@@ -116,9 +116,12 @@ export function Backups({ nowMs }: ViewProps) {
   );
 }
 
-function typeOf({ releaseOf, fork, isScheduled }: ListedBackup): string {
+function typeOf({ releaseOf, fork, isScheduled, isExtra, isBuiltIn }: ListedBackup): string {
   if (releaseOf !== undefined) return text.beforeDeploy(releaseOf);
   if (fork !== undefined) return text.forFork(fork);
+  if (isExtra) return text.extra;
+  // A manual backup among the built-in ones is named, and expires, like a nightly one.
+  if (isBuiltIn) return text.builtInType;
   return isScheduled ? text.scheduled : text.manual;
 }
 

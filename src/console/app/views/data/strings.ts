@@ -89,6 +89,8 @@ export const strings = {
     columns: ["Taken", "Type", "Contents", "Size without volumes", ""],
     scheduled: "Scheduled",
     manual: "Manual",
+    extra: "For continuous backups",
+    builtInType: "Built-in",
     forFork: (name: string) => `For the fork ${name}`,
     beforeDeploy: (namespace: string) => `Before a deploy of ${namespace}`,
     incomplete: "Incomplete: some data is missing",

@@ -1,4 +1,5 @@
 /** The parts of an app's page that are about its backups. */
+import type { BackupListing } from "../../../../wherry_api/storage/backup_listing.ts";
 import type { BackupsOverview, VolumeSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure, useShowMore } from "../../components.tsx";
 import { linkTo, type Polled } from "../../hooks.ts";
@@ -15,7 +16,7 @@ const scheduleLink = linkTo("data", "backups", "schedule");
 
 interface BackupProps {
   readonly project: Project;
-  readonly overview: Polled<BackupsOverview>;
+  readonly overview: Polled<BackupListing>;
 }
 
 /** Renders nothing unless some of the project's data has never been backed up. */
@@ -60,9 +61,9 @@ export function NoBackupNotice({
 
 export function BackupsCard({ project: { namespace, name }, overview: { value, failure } }: BackupProps) {
   // A backup for a fork may have another app's data, and an extra one the mistake that a restore should undo.
-  const ofAllApps = (value?.backups ?? []).filter(({ fork }) => fork === undefined);
-  const regular = ofAllApps.filter(({ isExtra }) => !isExtra);
-  const fullBackups = regular.length > 0 ? regular : ofAllApps;
+  const usable = (value?.backups ?? []).filter(({ fork, releaseOf }) => fork === undefined || releaseOf === namespace);
+  const regular = usable.filter(({ isExtra }) => !isExtra);
+  const fullBackups = regular.length > 0 ? regular : usable;
   const [backups, showMoreButton] = useShowMore(fullBackups, 3);
   const drills = (value?.failedDrills ?? []).filter((one) => one.namespace === namespace && (one.app ?? name) === name);
   return (

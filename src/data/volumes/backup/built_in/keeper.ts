@@ -2,6 +2,7 @@
 
 import { Informer } from "../../../../client/informer.ts";
 import { takeInventory } from "../../../../cluster/inventory/inventory.ts";
+import type { Item } from "../../../../cluster/inventory/item.ts";
 import { rfc3339, sleep, sleepUntilNextTick } from "../../../../env/clock.ts";
 import { describeError } from "../../../../env/log.ts";
 import type { Random } from "../../../../env/random.ts";
@@ -32,6 +33,7 @@ import { Mutex } from "../../repository/restic_queue.ts";
 import { readClusterTag } from "../cluster_tag.ts";
 import { ownBackups } from "../expiry.ts";
 import { findBuiltInSchedule, findBuiltInState, writeBackupState, writeSchedule } from "../schedule_objects.ts";
+import { isAppData } from "./new_data.ts";
 import { isBelow, marginsAt, readRoom } from "./room.ts";
 import type { SweepEffects } from "./sweep.ts";
 
@@ -124,7 +126,7 @@ export class BuiltInKeeper {
     if (!this.#volumes.hasSynced || !this.#deployments.hasSynced) return undefined;
     const state = await findBuiltInState(client);
     if (!isSingleServer() && state?.node !== nodeName) return undefined;
-    if (state === undefined && !this.#hasData()) return undefined;
+    if (state === undefined && this.listData().length === 0) return undefined;
     const stored = await findBuiltInSchedule(client);
     const previous = stored?.to === this.#to ? stored : undefined;
     const obstacle = await this.#findObstacle(state);
@@ -195,11 +197,9 @@ export class BuiltInKeeper {
     return ownBackups(await disk.list(this.#to), await readClusterTag(client)).length > 0;
   }
 
-  #hasData(): boolean {
-    const input = { volumes: this.#volumes.list(), deployments: this.#deployments.list() };
-    return takeInventory(input).some(
-      ({ kind, coverage }) => kind !== "dump" && ["save", "invalid"].includes(coverage.action),
-    );
+  /** Lists the volumes and Compose bind mounts from the caches, without a request. */
+  listData(): Item[] {
+    return takeInventory({ volumes: this.#volumes.list(), deployments: this.#deployments.list() }).filter(isAppData);
   }
 
   async #findObstacle(state: BackupState | undefined): Promise<string | undefined> {
@@ -208,7 +208,7 @@ export class BuiltInKeeper {
     if (!isOn) return "the server runs with --built-in-backups off";
     if (hasExternalEtcd) return "the cluster uses an external etcd";
     if (!isSingleServer()) return "the cluster has several servers";
-    if (!this.#hasData()) return "no app has data";
+    if (this.listData().length === 0) return "no app has data";
     if (!this.#hasRestic) {
       const problem = await (restic?.version() ?? Promise.reject(new Error("restic cannot run on this node"))).then(
         () => undefined,

@@ -28,6 +28,7 @@ import {
   publicSettingsOf,
 } from "../../../backup/schedule.ts";
 import type { WalController } from "../../wal/controller.ts";
+import type { NewData } from "../built_in/new_data.ts";
 import { lastArchive } from "../destination_history.ts";
 import { findScheduleInUse } from "../schedule_objects.ts";
 import {
@@ -45,6 +46,8 @@ export interface ScheduledBackupsOptions extends BackupDependencies {
   readonly startDrillIfDue?: (schedule: BackupSchedule) => void;
   /** Asks for extra backups, and learns what each backup has done for the databases' logs. */
   readonly wal?: Pick<WalController, "namespacesToBackUp" | "beginBackup">;
+  /** Makes a built-in backup due before its time. */
+  readonly newData?: Pick<NewData, "needsBackup">;
 }
 
 const pollMs = 15_000;
@@ -127,6 +130,7 @@ class Scheduler {
   /** Until then, a pod's status may be from before a reboot. */
   readonly #staleUntilMs: number;
   #databaseDeadlineMs: number | undefined;
+  #hasNewData = false;
 
   constructor(options: ScheduledBackupsOptions, signal: AbortSignal) {
     const { client, clock, log, nodeName } = options;
@@ -142,7 +146,10 @@ class Scheduler {
     if (schedule === undefined || schedule.builtIn?.obstacle !== undefined) return;
     const { data: previousState } = BackupState.safeParse((await findState(client, schedule))?.data);
     const due = dueAt(schedule, previousState, clock.timeZone ?? "UTC", clock.now());
-    if (due === undefined || clock.now() < due) {
+    if (schedule.builtIn !== undefined && (await this.#options.newData?.needsBackup())) this.#hasNewData = true;
+    // The first backup, and the retry of a failed one, have their own times.
+    const isEarly = this.#hasNewData && previousState?.last !== undefined && previousState.tried === undefined;
+    if (!isEarly && (due === undefined || clock.now() < due)) {
       const extraFor = this.#options.wal?.namespacesToBackUp() ?? [];
       if (schedule.volumes && previousState && !previousState.paused && extraFor.length > 0)
         return this.#takeExtraBackup(schedule, previousState, extraFor);
@@ -151,6 +158,7 @@ class Scheduler {
     }
     if (schedule.volumes && (await this.#waitsForDatabase(previousState?.restored !== undefined))) return;
     this.#databaseDeadlineMs = undefined;
+    this.#hasNewData = false;
     const startedAt = rfc3339(clock.now());
     const outcome = await this.#runSupervisedAttempt(
       schedule,
@@ -255,7 +263,7 @@ class Scheduler {
       .then((settled) => {
         const result = "result" in settled ? settled.result : undefined;
         const problem = "error" in settled ? describeError(settled.error) : result?.volumes?.volumeProblem;
-        onEnded?.({ name: result?.name, logs: result?.logs, problem });
+        onEnded?.({ name: result?.name, logs: result?.logs, problem, isBuiltIn: schedule.builtIn !== undefined });
         outcome = settled;
         attemptAbort.abort();
       });

@@ -44,7 +44,7 @@ test.each<[string, Until, number, number, number, string | undefined]>([
   ["a named backup gets no replay, and names the log", "backup", 20, 20, 20, `It ends at ${timeAt(25)}`],
 ])("%s", (_, until, lastGoodHour, backupHour, dataHour, warning) => {
   const contents = { basesOf: () => bases, lastGoodTimeOf: () => timeAt(lastGoodHour) };
-  const data = withLog(contents, item, copyOf(lastGoodHour), { until, logs });
+  const data = withLog(contents, item, copyOf(lastGoodHour), { until, logs, nowMs: at(40) });
   expect([data.backup, timeOfData(data)]).toEqual([`copy of ${backupHour}`, timeAt(dataHour)]);
   expect(data.warnings).toEqual(warning === undefined ? [] : [expect.stringContaining(warning)]);
 });
@@ -52,7 +52,15 @@ test.each<[string, Until, number, number, number, string | undefined]>([
 test("the end of a log that lacks a segment is the hole, with a warning", () => {
   const broken = new Map([["b", logOf([19, 20, 21, 24, 25].map((hour) => segmentAt(hour, "b")))]]);
   const contents = { basesOf: () => bases, lastGoodTimeOf: () => timeAt(20) };
-  const data = withLog(contents, item, copyOf(20), { until: "end", logs: broken });
+  const data = withLog(contents, item, copyOf(20), { until: "end", logs: broken, nowMs: at(40) });
   expect(timeOfData(data)).toBe(timeAt(21));
   expect(data.warnings).toEqual([expect.stringContaining(`the writes after ${timeAt(21)} cannot be restored`)]);
+});
+
+test("a base that is dated in the future is used only with its own backup", () => {
+  const backupFor = (hour: number) => {
+    const contents = { basesOf: () => bases, lastGoodTimeOf: () => timeAt(hour) };
+    return withLog(contents, item, copyOf(hour), { until: "end", logs, nowMs: at(16) }).backup;
+  };
+  expect([backupFor(13), backupFor(20)]).toEqual(["copy of 13", "copy of 20"]);
 });

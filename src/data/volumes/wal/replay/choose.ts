@@ -1,6 +1,8 @@
 /** Chooses the base and the log for a database's volume. Pure. */
+
 import type { Item } from "../../../../cluster/inventory/item.ts";
 import { rfc3339 } from "../../../../env/clock.ts";
+import { isInFuture } from "../../../backup/future.ts";
 import type { BackupContents, ChosenSnapshot } from "../../restore/contents.ts";
 import { type Logs, later, periodsOf, reaches, runOf } from "../periods.ts";
 
@@ -10,6 +12,7 @@ export type Until = number | "end" | "backup";
 export interface Recovery {
   readonly until: Until;
   readonly logs: Logs;
+  readonly nowMs: number;
 }
 
 /** The time that the restored data will have. */
@@ -20,9 +23,12 @@ export function withLog(
   contents: Pick<BackupContents, "basesOf" | "lastGoodTimeOf">,
   item: Item,
   data: ChosenSnapshot,
-  { until, logs }: Recovery,
+  { until, logs, nowMs }: Recovery,
 ): ChosenSnapshot {
-  const bases = contents.basesOf(item).filter((one) => !logs.get(one.wal.series)?.conflict || runOf(one, logs));
+  const all = contents.basesOf(item).filter((one) => !logs.get(one.wal.series)?.conflict || runOf(one, logs));
+  // A base from a clock that was ahead would hide every later one. It counts if its backup is the chosen one.
+  const dated = all.filter(({ wal }) => !isInFuture(Date.parse(wal.capturedAt), nowMs));
+  const bases = isInFuture(Date.parse(data.time), nowMs) ? all : dated;
   if (bases.length === 0) return data;
   const atMs = typeof until === "number" ? until : undefined;
   // PostgreSQL cannot stop inside its base.

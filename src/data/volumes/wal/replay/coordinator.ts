@@ -18,6 +18,7 @@ import { replayError, secondBefore } from "./failure.ts";
 export async function readRecovery(
   bases: readonly Base[],
   until: Until,
+  nowMs: number,
   list: (base: Base) => Promise<Log>,
 ): Promise<Recovery> {
   const logs = new Map<string, Log>();
@@ -31,7 +32,7 @@ export async function readRecovery(
         { cause },
       );
     }
-  return { until, logs };
+  return { until, logs, nowMs };
 }
 
 /** Asks the volume's present node if it can, because only that one can flush. */
