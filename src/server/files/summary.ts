@@ -55,7 +55,9 @@ function changedServicesOf(sets: readonly FileSet[], dismissed: readonly string[
     // Another node may still have the files of an earlier container.
     const own = all.some(({ state }) => state === "running") ? all.filter(({ state }) => state === "running") : all;
     const gap = own.flatMap(({ gaps }) => gaps).find(({ isData, reason }) => isData && reason !== "time");
-    const otherPaths = own.flatMap(({ otherPlaces = [] }) => otherPlaces.map(({ path }) => path)).filter(isWanted);
+    const otherPaths = own
+      .flatMap(({ otherPlaces = [] }) => otherPlaces.flatMap((one) => one.parts ?? one.path))
+      .filter(isWanted);
     const nodes = [...new Set(own.map(({ node }) => node))];
     return { service, nodes, loss: gap && gapText(gap), otherPaths: [...new Set(otherPaths)] };
   });

@@ -84,7 +84,11 @@ export class Shop {
   }
 }
 
-export const scenario = (title: string, work: (shop: Shop, cluster: SimCluster) => Promise<void>) =>
+export const scenario = (
+  title: string,
+  work: (shop: Shop, cluster: SimCluster) => Promise<void>,
+  limitMs = 3_600_000,
+) =>
   test(
     title,
     async () => {
@@ -92,7 +96,7 @@ export const scenario = (title: string, work: (shop: Shop, cluster: SimCluster) 
       await simulate(1, async (sim) => {
         const cluster = new SimCluster(sim);
         const running = cluster.start().then(() => work(new Shop(cluster), cluster));
-        await sim.clock.complete(running, 3_600_000);
+        await sim.clock.complete(running, limitMs);
       });
     },
     simulationTimeoutMs,

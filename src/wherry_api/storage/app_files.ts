@@ -41,7 +41,10 @@ export const DataPlace = z.object({
   isBesideCode: z.boolean(),
   /** True for a database that only the start has written. */
   isFromStart: z.optional(z.boolean()),
-  /** A few directories that together have its files, if some are deeper. An owner may mount a volume there. */
+  /**
+   * A few directories that together have its files, if some are deeper. An owner may mount a volume there.
+   * In `otherPlaces`, the files, if they are few.
+   */
   parts: z.optional(z.array(z.string())),
   kinds: z.array(DataKind),
   count: z.number(),

@@ -74,7 +74,7 @@ export const ChangedService = z.object({
   nodes: z.array(z.string()),
   /** Why some of its data would not be saved. */
   loss: z.optional(z.string()),
-  /** The directories in which it has changed files that are not data. */
+  /** The changed files that are not data, or their directory if it has many. */
   otherPaths: z.array(z.string()),
 });
 export type ChangedService = z.infer<typeof ChangedService>;

@@ -21,12 +21,15 @@ import { isKind, projectOf } from "../../model/objects/workloads.ts";
 import { deleteAndWait } from "../workloads/deletion.ts";
 import { patchWorkload } from "../workloads/run_steps.ts";
 
-/** A claim is not deleted while a pod names it, not even a finished one. */
+/**
+ * A claim is not deleted while a pod names it, not even a finished one. A ReplicaSet that stayed would suggest that a
+ * service has run with the next claim of that name.
+ */
 export async function deleteRunsOnOutdatedClaims(context: DeployContext, { observed, fills = [] }: CheckedPlan) {
   for (const { backing, source } of fills.filter(({ replacesClaim }) => replacesClaim))
-    for (const job of observed.objects)
-      if (isKind(job, "Job") && projectOf(job) === projectOf(source) && mountsBacking(job, backing))
-        await deleteAndWait(context, job);
+    for (const run of observed.objects)
+      if (isKind(run, "Job", "ReplicaSet") && projectOf(run) === projectOf(source) && mountsBacking(run, backing))
+        await deleteAndWait(context, run);
 }
 
 /** Marks the claim, and has it created on the node with the files. */

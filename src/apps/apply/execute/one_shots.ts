@@ -26,6 +26,9 @@ import { stopWriters } from "../workloads/stop_writers.ts";
 import { stopTimeoutMs } from "../workloads/writers.ts";
 import { promiseFiles } from "./fill.ts";
 
+/** No workload has the kind "Fill", so this step has ended for the next holder of the lock. */
+const fillStep = "Fill/files";
+
 export class OldWriters {
   readonly #context: DeployContext;
   readonly #checked: CheckedPlan;
@@ -63,8 +66,7 @@ export class OldWriters {
       if (first !== undefined) await promiseFiles(this.#context, [first, ...others], release);
       this.#promised.add(service);
       if (!isActive(source) || this.#stopped.has(writer)) continue;
-      // No workload has the kind "Fill", so that step has ended for the next holder of the lock.
-      const step = isKind(workload, "Job") ? `Job/${workload.name}` : "Fill/files";
+      const step = isKind(workload, "Job") ? `Job/${workload.name}` : fillStep;
       const text = `stopping ${source.name} to copy its files into the new volume`;
       await stopWriters(this.#context, [source], { prepare: () => this.#prepareStop(writer, source, step, text) });
     }
@@ -125,9 +127,10 @@ export class OldWriters {
   /** What a user who interrupts the deploy now must know. */
   interruptionNotes(): string[] {
     return [...this.#stopped].flatMap(([writer, steps]) => {
-      const names = steps.map((step) => step.replace(/.*\//, "")).join(" and ");
-      return this.#isApplied(writer)
-        ? []
+      if (this.#isApplied(writer)) return [];
+      const names = steps.flatMap((step) => (step === fillStep ? [] : step.replace(/.*\//, ""))).join(" and ");
+      return names === ""
+        ? `${writer.name} was stopped to copy its files into the new volume. The server starts the previous version of ${writer.name} again, with its files. To get the new version, deploy again`
         : `${writer.name} is stopped while ${names} uses its data. The server starts the previous version of ${writer.name} again when that has ended. To get the new version, deploy again`;
     });
   }

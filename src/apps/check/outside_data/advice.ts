@@ -32,7 +32,7 @@ export const visibleText = (text: string): string =>
   text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)?.toString(16)}}`);
 
 const nouns: Readonly<Record<DataKind, string>> = {
-  database: "SQLite database",
+  database: "database",
   picture: "picture",
   document: "document",
   media: "media file",
@@ -40,9 +40,11 @@ const nouns: Readonly<Record<DataKind, string>> = {
 };
 
 /** Such as "/app/uploads (12 pictures, 3.1 MB)". */
-export function placeText({ path, isDatabase, kinds: [kind, other], count, bytes, containers }: OutsideData): string {
-  const noun = kind === undefined || other !== undefined ? "file" : nouns[kind];
-  const content = isDatabase ? nouns.database : `${count} ${noun}${count === 1 ? "" : "s"}`;
+export function placeText({ path, isDatabase, kinds, count, bytes, containers }: OutsideData): string {
+  const [kind, other] = kinds;
+  const noun = kind === undefined || kind === "database" || other !== undefined ? "file" : nouns[kind];
+  const files = `${count} ${noun}${count === 1 ? "" : "s"}${kinds.includes("database") ? " with a database" : ""}`;
+  const content = isDatabase ? nouns.database : files;
   return `${visibleText(path)} (${content}, ${formatBytes(bytes)}${containers > 1 ? ` in ${containers} containers` : ""})`;
 }
 

@@ -66,7 +66,7 @@ function otherFileNotes(
     if (otherPaths.length === 0 || retentionMs === 0 || !services.some(({ name }) => name === service)) return [];
     const more = otherPaths.length > maxNamed ? ` and ${otherPaths.length - maxNamed} more` : "";
     const paths = visibleText(otherPaths.slice(0, maxNamed).join(", ")) + more;
-    return noteOf`ChangedFilesSaved: ${service} has changed files beside its code, in ${paths}. Its new container does not get them. To list them, run: ${appCommand("files", app)}`;
+    return noteOf`ChangedFilesSaved: ${service} has changed files beside its code: ${paths}. Its new container does not get them. To list them, run: ${appCommand("files", app)}`;
   });
 }
 

@@ -32,7 +32,11 @@ export const mountsBacking = (workload: LiveObject, backing: Backing): boolean =
   mountsOfWorkload(workload).some((one) => isSameBacking(one.backing, backing));
 
 /** Whether a failed release has filled the claim, and no service has served with it. */
-function isOutdated({ objects }: ClusterSnapshot, claim: LiveObject, releases: readonly Release[]): boolean {
+export function isOutdated(
+  { objects }: Pick<ClusterSnapshot, "objects">,
+  claim: LiveObject,
+  releases: readonly Release[],
+): boolean {
   const number = Number(claim.object.metadata?.annotations?.[filledByAnnotation]);
   const release = releases.find((one) => one.number === number);
   if (release === undefined || release.baseline !== undefined) return false;

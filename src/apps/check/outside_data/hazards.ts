@@ -14,14 +14,27 @@ export interface ReplacedService {
   readonly isServing: boolean;
 }
 
-/** Returns the outermost places with data that the services have now, and that their owner has not dismissed. */
+/**
+ * Returns the outermost places with data that the services have now, and that their owner has not dismissed. Each
+ * includes the places in it, because allowing its loss allows theirs.
+ */
 export function currentDataOf({ data }: AppData, services: readonly ReplacedService[]): OutsideData[] {
   const isCurrent = ({ service, isRunning, isWaiting }: OutsideData) =>
     services.some(({ name, isServing }) => name === service && (isRunning || (isWaiting && !isServing)));
   const current = data.filter((one) => isCurrent(one) && !one.isDismissed && !one.isFromStart);
   const covers = (outer: OutsideData, inner: OutsideData) =>
     outer !== inner && outer.service === inner.service && !outer.isBesideCode && isWithin(inner.path, outer.path);
-  return current.filter((one) => !current.some((other) => covers(other, one)));
+  const withInner = (outer: OutsideData): OutsideData => {
+    const all = [outer, ...current.filter((one) => covers(outer, one))];
+    return {
+      ...outer,
+      ...(all.length > 1 && { parts: [...new Set(all.flatMap((one) => one.parts ?? one.path))] }),
+      kinds: [...new Set(all.flatMap(({ kinds }) => kinds))],
+      count: all.reduce((sum, { count }) => sum + count, 0),
+      bytes: all.reduce((sum, { bytes }) => sum + bytes, 0),
+    };
+  };
+  return current.filter((one) => !current.some((other) => covers(other, one))).map(withInner);
 }
 
 function fateOf({ app, retentionMs }: Look, { service }: OutsideData): string {

@@ -27,7 +27,9 @@ export function planRestarts(
   workloads: readonly LiveObject[],
   { isFresh }: Pick<RunRequest, "isFresh">,
 ): RestartPlan {
-  const kept = new Set<string>();
+  // A service may write its data only as it stops, so it does not matter whether it has changed files yet.
+  const singles = workloads.filter((one) => isKind(one, "Deployment") && replicasOf(one.object) <= 1);
+  const kept = new Set(isFresh ? [] : singles.map(({ name }) => name));
   const hazards: Hazard[] = [];
   if (look === undefined) return { kept, hazards };
   const app = { ...look.app, owner: observed.record?.owner, services: observed.record?.services ?? [] };

@@ -244,10 +244,11 @@ function noteLostFiles({ note, project }: ConversionContext, service: ServiceInf
   const { description: { recipe } = {}, imageVolumes = [], mounts } = service;
   if (project.dockerfile === undefined || !service.isDockerfileService || recipe === "static") return;
   const kept = [...new Set([...mounts.flatMap(({ isWritable, path }) => (isWritable ? path : [])), ...imageVolumes])];
+  const volumes = kept.length > 1 ? `volumes at ${kept.join(", ")} are` : `volume at ${kept.join()} is`;
   const lost =
     kept.length === 0
       ? "the app has no volume, so SQLite files and uploads"
-      : `only the ${kept.length > 1 ? "volumes" : "volume"} at ${kept.join(", ")} ${kept.length > 1 ? "are" : "is"} kept. SQLite files and uploads elsewhere`;
+      : `only the ${volumes} kept. Any files that the app writes to other directories`;
   if (recipe !== undefined)
     return note`KeptVolumes: ${lost} are lost at each deploy. To keep a directory, add --volume PATH`;
   if (kept.length > 0) return;

@@ -30,6 +30,7 @@ import { readWorkloads } from "../../model/readiness/workloads.ts";
 import { LiveObjects } from "../../model/record/live_objects.ts";
 import { podsOwnedBy } from "../../plan/facts/exited.ts";
 import type { ClusterSnapshot } from "../../plan/facts/plan.ts";
+import { overlapsVersions } from "../../plan/rolling_updates.ts";
 import type { RunStep } from "../../plan/run_state.ts";
 
 const quietMs = 20_000;
@@ -71,8 +72,8 @@ export async function restartWithFiles(
 }
 
 /**
- * Calls `restart`, and waits until the pods that ran before have gone. Otherwise it throws, and withdraws the new pods
- * if the old ones all still run.
+ * Calls `restart`, and waits until the pods that ran before have gone. A service whose updates start first must also be
+ * ready. Otherwise it throws, and withdraws the new pods if the old ones all still run.
  */
 export async function awaitRestart(
   context: DeployContext,
@@ -87,6 +88,7 @@ export async function awaitRestart(
     (await readAnyList(api, podKind, namespace, {})).items.filter((pod) => isOwnedBy(pod, object) && !isFinished(pod));
   const uids = (await listPods()).map(({ metadata }) => metadata?.uid);
   const listOldPods = async () => (await listPods()).filter(({ metadata }) => uids.includes(metadata?.uid));
+  const mustBeReady = uids.length > 0 && overlapsVersions(workload);
   await restart();
   const startedAtMs = clock.now();
   const timeoutMs = startTimeoutMs + stopTimeoutMs(object);
@@ -95,11 +97,12 @@ export async function awaitRestart(
   let isLocked = false;
   const check = async (): Promise<Outcome> => {
     const old = await listOldPods();
-    const [live] = old.length === 0 ? [] : await readWorkloads(api, [ref], clock.now());
+    const [live] = old.length === 0 && !mustBeReady ? [] : await readWorkloads(api, [ref], clock.now());
     if (live === undefined) return "ok";
     cause = "its old container has not stopped";
-    if (old.every(isStopping)) return "pending";
-    const { failure, obstacle } = readinessOf(live, clock.now());
+    if (old.length > 0 && old.every(isStopping)) return "pending";
+    const { stage, hasReadyPod, failure, obstacle } = readinessOf(live, clock.now());
+    if (old.length === 0 && (["completed", "idle"].includes(stage) || (stage === "ready" && hasReadyPod))) return "ok";
     cause = `its new container is not ready (${failure?.message ?? obstacle?.problem ?? live.health?.reason ?? "it is starting"})`;
     // A container can also wait for a lock, without crashing.
     isLocked = (failure !== undefined || clock.monotonicMs() >= deadlineMs) && (await hasMetLock(context, live));

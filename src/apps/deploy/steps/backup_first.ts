@@ -128,7 +128,9 @@ export async function backUpFirst(context: DeployContext, plan: ApprovedPlan): P
     );
   if (backup === undefined) return { plan };
   // A deploy that changes no object is no release, so only a restore can use its backup.
-  const canUndo = !plan.changesNothing && current.outcome === "deployed" && keepsPaths(observed, inputs.bundle);
+  const isRelease = !plan.changesNothing && current.outcome === "deployed";
+  // The files that fill a volume are in no backup.
+  const canUndo = isRelease && !plan.fills?.length && keepsPaths(observed, inputs.bundle);
   const undoCommand = canUndo ? undoCommandOf(id, backup) : undefined;
   const except = leftOut.length === 0 ? "" : `, except for the ${leftOut.join(" and the ")}`;
   const who = (await isInvitedUser(context.api)) ? "an administrator can run" : "run";

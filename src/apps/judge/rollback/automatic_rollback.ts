@@ -17,6 +17,7 @@ import type { Release } from "../../model/releases/release.ts";
 import { readDefinition } from "../../model/settings/stored_definition.ts";
 import { describePossibleMigration } from "../trial/evidence.ts";
 import { findPendingOneShotStep } from "../trial/migration.ts";
+import { discardFilledCopies } from "./filled_copies.ts";
 import { applyRollback, prepareRollback, type Rollback } from "./rollback.ts";
 import { listStopIds } from "./stops.ts";
 
@@ -44,7 +45,13 @@ export interface FailedTrial {
  * Restores the trial's fallback, which is an earlier release that is known to work. If that is not possible, returns
  * the reason. Throws only for errors that are worth retrying.
  */
-export async function rollBackTrial(
+export async function rollBackTrial(context: DeployContext, failed: FailedTrial): Promise<RollbackOutcome> {
+  const outcome = await restoreFallback(context, failed);
+  await discardFilledCopies(context, failed.id);
+  return outcome;
+}
+
+async function restoreFallback(
   context: DeployContext,
   { id, owner, trial, origin, belongsToTrial, options }: FailedTrial,
 ): Promise<RollbackOutcome> {

@@ -5,10 +5,11 @@ import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { scheduledForLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { isOfficialPostgres } from "../../../wherry_api/deploy/database_table.ts";
+import { isOfficialPostgres, lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { isCandidate } from "../../../wherry_api/deploy/gate.ts";
 import { merged } from "../../../wherry_api/deploy/postgres_image.ts";
 import { describeLive, describeService } from "../../../wherry_api/deploy/service_description.ts";
+import { isFilledClaim, mountsBacking } from "../../check/outside_data/fills.ts";
 import { filesAnnotation } from "../../compose/service/context.ts";
 import {
   type ContainerStatus,
@@ -24,7 +25,7 @@ import { dependenciesOf, podTemplateOf, referencesObject, writableVolumeKeys } f
 import { isPodReady } from "../../model/objects/workload_status.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../../model/objects/workloads.ts";
 import { lastApplied } from "../../model/patch/last_applied.ts";
-import { imageVolumeClaims } from "../../model/record/services.ts";
+import { imageVolumeClaims, mountsOfWorkload } from "../../model/record/services.ts";
 import type { Trial } from "../../model/releases/open_trial.ts";
 import { containerStatuses, currentPodsOf, imageIdOf, isOneShotWorkload, podsOf } from "../../model/releases/pods.ts";
 import type { Release } from "../../model/releases/release.ts";
@@ -36,6 +37,7 @@ import {
   type AppContents,
   isSetToStopFirst,
   keepsDatabaseElsewhere,
+  namesDatabaseServer,
   servesBesideCommand,
 } from "../../plan/facts/sql_databases.ts";
 import { overlapsVersions } from "../../plan/rolling_updates.ts";
@@ -81,7 +83,7 @@ export function describeMigrationRisk(
       (trial.reruns?.includes(kindAndName({ kind, name })) ||
         (workload && repeatsCommand(fallbackObjects, objects, workload))) &&
       !startedContainers.some(({ pod, container }) => workload && hasNewImage(fallback, workload, pod, container));
-    if (isOnlyRerun) continue;
+    if (isOnlyRerun || (workload && reachesOnlyCopy(workload, fallbackObjects, objects))) continue;
     if (kind === "Job") {
       // A Job may have run without leaving a trace, because its pods or the Job itself may have been deleted. So assume
       // that the Job has run if it is gone, or if it was created during the trial and has no pods.
@@ -129,6 +131,24 @@ function hasServedBeside(
     overlapsVersions(service) ||
     liveWorkloads([step], objects).some(({ object }) => servesBesideCommand(object, old, next, service.name));
   return followers.length > 0 && followers.every(keptServing);
+}
+
+/**
+ * Whether the step has a volume that was filled with the old version's files, and the old version has no other data.
+ * That version gets its own files back, which the step has not touched.
+ */
+function reachesOnlyCopy(step: LiveObject, old: readonly AnyObject[], objects: readonly LiveObject[]): boolean {
+  const claims = objects.filter(isFilledClaim);
+  const hasCopy =
+    claims.some(({ name }) => mountsBacking(step, { type: "claim", name })) ||
+    mountsOfWorkload(step).some(({ backing, isWritable }) => backing.type === "hostPath" && isWritable);
+  if (!hasCopy || old.length === 0 || imageVolumeClaims(objects, step.namespace, projectOf(step)).length > 0)
+    return false;
+  const hasData = (one: AnyObject) =>
+    writableVolumeKeys(one).length > 0 ||
+    namesDatabaseServer(old, one) ||
+    containersOf(one).some(({ image = "" }) => lookUpImage(image).isDatabase);
+  return !old.some(hasData) && !namesDatabaseServer(old, step.object);
 }
 
 const liveWorkloads = (refs: readonly ObjectRef[], objects: readonly LiveObject[]) =>

@@ -55,6 +55,15 @@ export function keepsDatabaseElsewhere(app: AppContents, name: string): boolean 
   });
 }
 
+const databaseScheme = /^(jdbc:)?(postgres|postgis|pgsql|mysql|mariadb|mongodb|sqlserver|mssql|oracle|libsql)/;
+const databaseVariable = /^(?=.*(DB|DATABASE|^PG|POSTGRES|SQL|MONGO)).*(HOST|SERVER|ADDR)/i;
+
+/** Whether a variable of the workload has the address of a database server, inside or outside the app. */
+export const namesDatabaseServer = (objects: readonly AnyObject[], workload: AnyObject): boolean =>
+  ownVariables({ objects, services: [] }, workload).some(
+    ([name, value]) => databaseScheme.test(value) || databaseVariable.test(name),
+  );
+
 const nameOf = ({ metadata }: AnyObject) => metadata?.name ?? "";
 const imageOf = (workload: AnyObject) => containersOf(workload)[0]?.image ?? "";
 

@@ -5,6 +5,7 @@
  */
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
+import { filledByAnnotation } from "../../../wherry_api/storage/kept_files.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
 import { objectName } from "../../compose/project/names.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
@@ -148,12 +149,20 @@ function hasMovedOnHost({ observed }: Comparison, old: RecordedMount, mount: Rec
   return observed.hostPathHasFiles?.get(from.path) === false && observed.hostPathHasFiles.get(to.path) === true;
 }
 
+/** An owner's rollback counts only for a volume that was filled, because the old version gets its own files back. */
+function isAddedByFailedRelease(comparison: Comparison, change: ServiceChange, { backing }: RecordedMount): boolean {
+  const { isAutomaticRollback = false, undoesFailedRelease = false } = comparison.options;
+  const claim = backing.type === "claim" ? claimIn(comparison, change, backing.name) : undefined;
+  const isFilled = claim?.object.metadata?.annotations?.[filledByAnnotation] !== undefined;
+  return isAutomaticRollback || (undoesFailedRelease && isFilled);
+}
+
 function lostMountHazard(comparison: Comparison, change: ServiceChange, old: RecordedMount): Hazard | undefined {
   const { bundle, allChanges } = comparison;
   const { next, before = next, isRenamed } = change;
   const mount = next.mounts.find(({ path }) => path === old.path);
   // The failed release has added this volume. It keeps its data for the corrected one.
-  if (comparison.options.isAutomaticRollback && mount === undefined && !isRenamed) return undefined;
+  if (isAddedByFailedRelease(comparison, change, old) && mount === undefined && !isRenamed) return undefined;
   // No service has ever seen what a release or scheduled command wrote to an anonymous volume of its own.
   const isCommand = bundle.isDockerfileApp && isKind(change.manifest, "Job", "CronJob");
   const isAnonymous = old.backing.type === "imageVolume" || isImageVolumeClaim(old, next.workload);
@@ -240,6 +249,8 @@ function remedy(
     return `To keep the data, mount ${backing.path} and deploy on that node, or move the data first`;
   if (backing.type !== "claim" || bundle.project === undefined)
     return `To keep the data, mount ${describeBacking(backing)} there`;
+  if ((bundle.isDockerfileApp ?? bundle.definition?.settings.isDockerfileApp) && identity?.type === "volume")
+    return `To keep the data, deploy with --volume ${backing.name}:${old.path}`;
   return `To keep the data, mount a volume with "name: ${identity?.type === "volume" ? identity.name : backing.name}" at ${old.path}`;
 }
 

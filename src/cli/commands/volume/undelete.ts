@@ -3,6 +3,7 @@ import { hasWorkloads, listDeletions } from "../../../data/volumes/trash/deletio
 import { undelete } from "../../../data/volumes/undelete/undelete.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
+import { nameEarlierFiles } from "../../files/undeleted.ts";
 import { parseTrashTarget, printTrashTable, trashJson, warnAboutUnreachableNodes } from "../../volumes/trash_table.ts";
 import { connectVolumeCluster } from "../../volumes/volume_cluster.ts";
 
@@ -44,6 +45,7 @@ export function define(cli: Cli) {
       const context = { ...(await connectVolumeCluster(cli)), print: cli.print, warn: cli.warn };
       if (!(await undelete(context, { ...target, id, replace, partial, allowMixed, ...namespaceUndeleteFlags })))
         throw new ExitError(1);
+      if (target.kind === "app") await nameEarlierFiles(cli, target);
     });
 }
 

@@ -412,6 +412,7 @@ function historyOf({ record: { origin, startEndMs, putBack }, assumedStartEndMs 
     createdMs: origin.createdMs,
     startEndMs: startEndMs ?? assumedStartEndMs ?? origin.startedMs + shortStartMs,
     inherited: putBack?.inherited,
+    inheritedPlaces: putBack?.places,
   };
 }
 

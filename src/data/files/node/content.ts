@@ -1,12 +1,13 @@
 /** Says which directories and files are skipped, and what kind of content a file has. */
 import type { DataKind } from "../../../wherry_api/storage/app_files.ts";
+import { ancestorsOf } from "./paths.ts";
 
 /** The kernel's and the package managers' directories, which nothing looks into. */
 export const isSystemState = (path: string): boolean =>
-  /^\/(dev|proc|sys|run|var\/(run|lock|lib\/(apt|dpkg|dnf|rpm|nginx|php)))$/.test(path);
+  /^\/(dev|proc|sys|run|var\/(run|lock|cache\/man|lib\/(apt|dpkg|dnf|rpm|ucf|systemd|nginx|php)))$/.test(path);
 
 const skippedDirectories = [
-  /\/(\.?(tmp|temp|caches?)|logs?|__pycache__)$/,
+  /\/(\.?(tmp|temp|caches?)|logs?|__pycache__)$/i,
   // What package managers and frameworks download or compile.
   /\/(node_modules|site-packages|storage\/framework|go\/pkg)$/,
   /\/\.(npm|yarn|pnpm-store|bun|m2|gradle|cargo|bundle|composer|nuxt)$/,
@@ -19,19 +20,36 @@ const skippedDirectories = [
 /** Only databases count in such a directory, unless it is in a directory with data. */
 export const isSkippedDirectory = (path: string): boolean => skippedDirectories.some((pattern) => pattern.test(path));
 
+export const isInSkippedDirectory = (path: string): boolean => ancestorsOf(path).some(isSkippedDirectory);
+
 /** A package manager's list of versions has such a name too, but is longer. */
 const maxLockBytes = 256;
 
-/** A PID or lock file. If it came back, the next process could take it for a running one's. */
+/** A PID or lock file. It is never data by itself, because a running process makes those all the time. */
 export const isLockFile = (name: string, bytes: number): boolean =>
   bytes <= maxLockBytes && /(^|\.)(pid|lock|lck)$/i.test(name);
+
+export const isPidFile = (path: string): boolean => /[/.]pid$/i.test(path);
+
+export const isProcessId = (head: Uint8Array): boolean => /^\s*\d{1,7}\s*$/.test(Buffer.from(head).toString("latin1"));
 
 /** An interactive shell's log. */
 export const isShellHistory = (name: string): boolean => /^\.\w+_history$/.test(name);
 
 /** Matched against the first bytes, read as Latin-1. The first match counts. */
 const signatures: readonly (readonly [DataKind, readonly string[]])[] = [
-  ["database", ["SQLite format 3\\0"]],
+  [
+    "database",
+    [
+      "SQLite format 3\\0",
+      // H2 in both of its formats, and the properties of HSQLDB.
+      "H:2,|-- H2 0\\.5/B --|#HSQL Database Engine",
+      // DuckDB, LiteDB, Realm, redb and Access.
+      ".{8}DUCK|.{32}\\*\\* This is a LiteDB file|.{16}T-DB|redb\x1a\n|\\0\x01\\0\\0Standard (Jet|ACE) DB",
+      // Bolt, LMDB, Berkeley DB and GDBM.
+      ".{16}\xed\xda\x0c\xed|.{16}\xde\xc0\xef\xbe|.{12}(b1\x05|a\x15\x06)\\0|[\xcd-\xd1]\x9aW\x13",
+    ],
+  ],
   [
     "picture",
     [
@@ -58,8 +76,18 @@ export function dataKindOf(path: string, head: Uint8Array): DataKind | undefined
   return kind === "archive" && derivedArchive.test(path) ? undefined : kind;
 }
 
-/** The path of the database, if `path` is named like one of SQLite's journals. */
-export const databaseOfJournal = (path: string): string | undefined => /^(.+)-(?:wal|shm|journal)$/s.exec(path)?.[1];
+/** The path of the database, if `path` is named like a journal of SQLite or DuckDB. */
+export const databaseOfJournal = (path: string): string | undefined =>
+  /^(.+)(?:-wal|-shm|-journal|\.wal)$/s.exec(path)?.[1];
+
+/** Files that only LevelDB, RocksDB and Pebble, Badger, Derby, PGlite or WiredTiger make. */
+const storeMarker = /^(.+)\/(MANIFEST-\d{6,}|KEYREGISTRY|seg0\/c[\da-f]+\.dat|global\/pg_control|WiredTiger\.wt)$/s;
+
+/** A store is a database that is a directory. Returns that directory, if the file at `path` shows it to be one. */
+export const storeOf = (path: string): string | undefined => storeMarker.exec(path)?.[1];
+
+/** An HSQLDB database is NAME.script, and the other files of that name. */
+export const hsqldbSuffixes = [".script", ".properties", ".log", ".data", ".backup", ".lobs"] as const;
 
 /** Whether the bytes begin a write-ahead log or a rollback journal. Their database may still be an empty file. */
 export const isJournal = (head: Uint8Array): boolean =>

@@ -1,5 +1,5 @@
 /** Copies the files of a stopped container into one that has not started. */
-import { abortAfter, type Clock, sleep, withinTime } from "../../../env/clock.ts";
+import { abortAfter, type Clock, sleep } from "../../../env/clock.ts";
 import { type ContainerRuntime, RuntimeError } from "../../../node/container/runtime.ts";
 import { archiveOf, type OpenFound, treeHeadersOf } from "./archive.ts";
 import type { AppContainers } from "./containers.ts";
@@ -23,7 +23,6 @@ export type Reader = (use: Use) => Promise<boolean>;
 
 const copyTimeoutMs = 30 * 60_000;
 const pollMs = 100;
-const scanTimeoutMs = 70_000;
 
 const trackedOf = ({ containers }: EarlierFilesOptions, id: string) =>
   containers.all().find(({ record }) => record.origin.id === id);
@@ -48,21 +47,16 @@ export function readersOf(options: EarlierFilesOptions, id: string): Reader[] {
   return [fromLayer, fromSet];
 }
 
-/** Waits for a container that has files to pass on. Returns false if it has none, and still runs. */
-export async function awaitStop(options: EarlierFilesOptions, id: string, timeoutMs: number): Promise<boolean> {
-  const { clock, containers, signal } = options;
+/** Also waits for a container that has changed nothing, because it may write its data as it stops. */
+export async function awaitStop(options: EarlierFilesOptions, id: string, timeoutMs: number): Promise<void> {
+  const { clock, signal } = options;
   const tracked = trackedOf(options, id);
-  if (tracked === undefined) return true;
-  const isRunning = () => tracked.stoppedMs === undefined;
-  if (isRunning()) await withinTime(clock, scanTimeoutMs, containers.scan(tracked, 0));
-  const hasFiles = returningOf(tracked.lastScan?.files ?? []).length > 0;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  while (hasFiles && isRunning()) {
+  while (tracked !== undefined && tracked.stoppedMs === undefined) {
     if (signal.aborted || clock.monotonicMs() > deadlineMs)
       throw new RuntimeError("Unknown", "waiting for the previous container to stop, to get its files");
     await sleep(clock, pollMs, signal);
   }
-  return !isRunning();
 }
 
 export interface Contents {

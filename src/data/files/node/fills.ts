@@ -14,7 +14,7 @@ import type { PrepareFill } from "../operations.ts";
 import type { OpenFound } from "./archive.ts";
 import { awaitStop, type Contents, type EarlierFilesOptions, putContents, readersOf } from "./earlier_files.ts";
 import { latestFirst } from "./lineage.ts";
-import { stopTimeoutOf } from "./put_back.ts";
+import { isActivePod, stopTimeoutOf } from "./put_back.ts";
 import { FillRecord, isSameService, RecordDirectory, returningOf } from "./records.ts";
 import type { Scan } from "./scan.ts";
 
@@ -26,7 +26,7 @@ export interface FillsOptions extends EarlierFilesOptions {
   claimUidOf(namespace: string, name: string): Promise<string | undefined>;
 }
 
-/** Covers a release command, the trial and a rollback. */
+/** Counts from when the volume's pods were last starting. It covers the rest of the trial, and a rollback. */
 const keepMs = 3_600_000;
 
 /** Returns where the container has all of the volume, and may write to it. */
@@ -83,8 +83,33 @@ export class Fills {
 
   async removeExpired(): Promise<void> {
     await this.#loaded;
-    for (const { origin, untilMs } of [...this.#records.values()])
-      if (untilMs < this.#options.clock.now()) await this.#remove(origin.id);
+    const nowMs = this.#options.clock.now();
+    for (const record of [...this.#records.values()]) {
+      const { origin, untilMs } = record;
+      if (untilMs < nowMs + keepMs / 2 && this.#isUnproven(record)) await this.#renew(origin.id);
+      else if (untilMs < nowMs) await this.#remove(origin.id);
+    }
+  }
+
+  /** Whether a one-shot step runs on one of the volumes, or a service with one is not ready. */
+  #isUnproven({ origin, volumes }: FillRecord): boolean {
+    const hasVolume = (pod: Observed<Pod>) =>
+      pod.spec.containers.some(({ name }) => volumes.some((volume) => mountPathOf(pod, name, volume) !== undefined));
+    const isServing = ({ metadata, status }: Observed<Pod>) =>
+      !metadata.ownerReferences?.some(({ kind }) => kind === "Job") &&
+      status.conditions?.some((one) => one.type === "Ready" && one.status === "True");
+    return this.#options
+      .pods()
+      .some(
+        (pod) => pod.metadata.namespace === origin.namespace && isActivePod(pod) && hasVolume(pod) && !isServing(pod),
+      );
+  }
+
+  #renew(id: string): Promise<void> {
+    return this.#mutex.run(id, async () => {
+      const record = this.#records.get(id);
+      if (record !== undefined) await this.#write({ ...record, untilMs: this.#options.clock.now() + keepMs });
+    });
   }
 
   #remove(id: string): Promise<void> {

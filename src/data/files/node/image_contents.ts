@@ -1,5 +1,5 @@
 /** Looks at a container's image, to find the directories that a volume can cover without hiding code. */
-import { dataKindOf, isSkippedDirectory } from "./content.ts";
+import { dataKindOf, isInSkippedDirectory, storeOf } from "./content.ts";
 import { type LayerEntry, type Layers, mapInBatches, readHead } from "./layers.ts";
 import { ancestorsOf, parentOf } from "./paths.ts";
 import type { FoundFile } from "./records.ts";
@@ -24,10 +24,14 @@ const maxListedCount = 50_000;
 
 type Listing = ReadonlyMap<string, LayerEntry & { readonly layer: string }>;
 
+/** `database` is the path that names its database, if it is one of several files. */
+export type UnplacedFile = FoundFile & { readonly database?: string | undefined };
+
 export interface PlacedFiles {
   readonly files: FoundFile[];
-  /** Returns the directory with data that `path` is, or is in. Such a directory has no code. */
-  directoryOf(path: string): string | undefined;
+  /** Returns the outermost directory with data that `path` is, or is in. Only a store's can have code. */
+  directoryOf(path: string): FoundFile["place"];
+  isInStore(path: string): boolean;
 }
 
 /** Some containers fetch or compile their code as they start. A volume there would keep the code of one version. */
@@ -58,8 +62,11 @@ export class ImageContents {
     return original?.bytes === bytes && original.modifiedMs === modifiedMs;
   }
 
-  /** Gives each file that is data by itself its place: its database, or the highest directory without code. */
-  async withPlaces(files: readonly FoundFile[]): Promise<PlacedFiles> {
+  /**
+   * Gives each file that is data by itself its place: its database, or the highest directory without code. A store's
+   * files get theirs from `directoryOf`.
+   */
+  async withPlaces(files: readonly UnplacedFile[]): Promise<PlacedFiles> {
     const verdicts = new Map(directoriesWithStartCode(files).map((directory) => [directory, true]));
     const rewritten = new Set(files.flatMap(({ path, isFromStart }) => (isFromStart ? [] : path)));
     const highestWithoutCode = async (path: string) => {
@@ -71,19 +78,25 @@ export class ImageContents {
       }
       return undefined;
     };
-    const directories = new Set<string>();
-    const placeOf = async ({ path, kind, journalOf, isFromStart }: FoundFile) => {
+    const stores = new Set(files.flatMap(({ path }) => storeOf(path) ?? []));
+    const isInStore = (path: string) => ancestorsOf(path).some((one) => stores.has(one));
+    const directories = new Map<string, FoundFile["place"]>();
+    for (const path of stores)
+      directories.set(path, { path, isBesideCode: (await highestWithoutCode(`${path}/`)) === undefined });
+    const placeOf = async ({ path, kind, database, isFromStart }: UnplacedFile) => {
       if ((isFromStart || path.endsWith(".pyc")) && kind !== "database") return undefined;
       const directory = await highestWithoutCode(path);
-      const isSkipped = directory !== undefined && [...ancestorsOf(directory), directory].some(isSkippedDirectory);
-      if (directory !== undefined && !isFromStart && !isSkipped) directories.add(directory);
-      if (kind === "database") return { path: journalOf ?? path, isBesideCode: directory === undefined };
+      if (directory !== undefined && !isFromStart && !isInSkippedDirectory(`${directory}/`))
+        directories.set(directory, { path: directory, isBesideCode: false });
+      if (isInStore(path)) return undefined;
+      if (kind === "database") return { path: database ?? path, isBesideCode: directory === undefined };
       if (directory !== undefined) return { path: directory, isBesideCode: false };
       return kind === undefined ? undefined : { path: parentOf(path) || "/", isBesideCode: true };
     };
     const placed: FoundFile[] = [];
-    for (const file of files) placed.push({ ...file, place: await placeOf(file) });
-    return { files: placed, directoryOf: (path) => [...ancestorsOf(path), path].find((one) => directories.has(one)) };
+    for (const { database, ...file } of files) placed.push({ ...file, place: await placeOf({ ...file, database }) });
+    const directoryOf = (path: string) => [...ancestorsOf(path), path].flatMap((one) => directories.get(one) ?? [])[0];
+    return { files: placed, directoryOf, isInStore };
   }
 
   /** A file of the image that the service has `rewritten` is its initial data, unless it is a source file. */

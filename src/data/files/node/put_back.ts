@@ -10,7 +10,7 @@ import type { OpenFound } from "./archive.ts";
 import { isServiceContainer, versionOf } from "./containers.ts";
 import { awaitStop, type EarlierFilesOptions, putContents, readersOf } from "./earlier_files.ts";
 import { latestFirst } from "./lineage.ts";
-import { type Origin, returningOf } from "./records.ts";
+import { lastingPlacesOf, type Origin, returningOf } from "./records.ts";
 import type { Scan } from "./scan.ts";
 
 export interface PutBackOptions extends EarlierFilesOptions {
@@ -62,7 +62,7 @@ async function createWithFiles(
   const mountPaths = [...config.mounts.map(({ containerPath }) => containerPath), ...(image?.volumes ?? [])];
   let id = await create();
   for (const source of earlier.filter(({ imageId }) => imageId === image?.id)) {
-    if (!(await awaitStop(options, source.id, stopTimeoutOf(pod)))) return id;
+    await awaitStop(options, source.id, stopTimeoutOf(pod));
     let failure: string | undefined;
     for (const read of readersOf(options, source.id))
       try {
@@ -117,6 +117,7 @@ async function copy(
   await putContents(options, runtime, origin.id, { files, tree, open });
   const inherited = [...tree, ...files.filter(({ isFromStart }) => !isFromStart)].map(({ path }) => path);
   const isWhole = !scan.gaps.some(({ isData }) => isData);
-  await options.containers.prepare({ origin, putBack: { from: source.id, isWhole, inherited } });
+  const places = lastingPlacesOf(files);
+  await options.containers.prepare({ origin, putBack: { from: source.id, isWhole, inherited, places } });
   options.onPutBack(pod, origin.service);
 }

@@ -5,6 +5,7 @@ import { type Disk, DiskError } from "../../../env/disk.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { type DataPlace, FilesGap, WrittenFile } from "../../../wherry_api/storage/app_files.ts";
 import { VolumeToFill } from "../../../wherry_api/storage/kept_files.ts";
+import { isInSkippedDirectory } from "./content.ts";
 import { parentOf } from "./paths.ts";
 
 export const FoundFile = z.extend(WrittenFile, {
@@ -61,6 +62,8 @@ export const ContainerRecord = z.object({
       isWhole: z.boolean(),
       /** The paths that had changed after a start. */
       inherited: z.readonly(z.array(z.string())),
+      /** See `lastingPlacesOf`. */
+      places: z.optional(z.readonly(z.array(z.string()))),
     }),
   ),
   /** True until the container is seen to have started. */
@@ -150,7 +153,25 @@ export function returningOf(files: readonly FoundFile[]): FoundFile[] {
   return files.filter(({ path, place, isFromStart }) => place || !isFromStart || besideData.has(parentOf(path)));
 }
 
+const isInDirectoryPlace = ({ path, place }: FoundFile) => path.startsWith(`${place?.path}/`);
+
+/**
+ * The databases and directories that stay data in a container that gets `files`. Its start may merge a journal or
+ * rename every file, and the result has the times of a start.
+ */
+export function lastingPlacesOf(files: readonly FoundFile[]): string[] {
+  const paths = files.flatMap((file) => {
+    const { place, kind, isFromStart } = file;
+    if (place === undefined || isFromStart) return [];
+    // An upload does not make data of the directory with the code.
+    if (place.isBesideCode) return kind === "database" ? place.path : [];
+    return isInDirectoryPlace(file) || isInSkippedDirectory(place.path) ? place.path : parentOf(place.path);
+  });
+  return [...new Set(paths)];
+}
+
 const maxParts = 20;
+const maxNamedFiles = 3;
 
 function partsOf(place: string, files: readonly FoundFile[]): Pick<DataPlace, "parts"> {
   const directories = [...new Set(files.map(({ path }) => path.slice(0, path.lastIndexOf("/"))))];
@@ -167,7 +188,7 @@ export function placesOf(files: readonly FoundFile[]): DataPlace[] {
   const data = files.filter(({ place, isRestored, isDeclined }) => place !== undefined && !isRestored && !isDeclined);
   return [...Map.groupBy(data, ({ place }) => place?.path ?? "")].map(([path, group]) => ({
     path,
-    isDatabase: group.some(({ kind }) => kind === "database"),
+    isDatabase: group.some((file) => file.kind === "database" && !isInDirectoryPlace(file)),
     isBesideCode: group.some(({ place }) => place?.isBesideCode),
     ...(group.every(({ isFromStart }) => isFromStart) && { isFromStart: true }),
     ...partsOf(path, group),
@@ -185,6 +206,7 @@ export function otherPlacesOf(files: readonly FoundFile[]): DataPlace[] {
     path,
     isDatabase: false,
     isBesideCode: false,
+    ...(group.length <= maxNamedFiles && { parts: group.map((file) => file.path) }),
     kinds: [],
     count: group.length,
     bytes: totalBytesOf(group),

@@ -5,7 +5,7 @@ import { realClock } from "../../../env/real/clock.ts";
 import { dataKindOf } from "./content.ts";
 import { png, sqlite, temporaryDirectory, wal, writeFiles } from "./node.test_support.ts";
 import { realLayers } from "./real/layers.ts";
-import { placesOf, returningOf } from "./records.ts";
+import { lastingPlacesOf, placesOf, returningOf } from "./records.ts";
 import { type ScanLimits, Scanner } from "./scan.ts";
 
 type Files = Readonly<Record<string, string>>;
@@ -14,13 +14,19 @@ interface Options {
   readonly isStarting?: boolean;
   /** The other files are from the start. */
   readonly inherited?: readonly string[];
+  /** The files of the container that this one continues. Its own are from the start. */
+  readonly continues?: Files;
   readonly limits?: ScanLimits;
   prepare?(upper: string, lower: string): void;
 }
 
+async function placesLastingFrom(files: Files): Promise<string[]> {
+  return lastingPlacesOf((await scan(files)).found);
+}
+
 async function scan(
   files: Files,
-  { image = { "/app/server.js": "code" }, isStarting, limits, prepare, inherited }: Options = {},
+  { image = { "/app/server.js": "code" }, isStarting, limits, prepare, inherited, continues }: Options = {},
 ) {
   using directory = temporaryDirectory();
   const upper = `${directory.path}/upper`;
@@ -29,11 +35,14 @@ async function scan(
   writeFiles(upper, files);
   prepare?.(upper, lower);
   const scanner = new Scanner(realLayers, realClock, { directory: upper, lowerDirectories: [lower] }, limits);
-  const startEndMs = isStarting || inherited ? Number.POSITIVE_INFINITY : 0;
-  const { files: found, gaps, tree } = await scanner.scan({ createdMs: 2_000_000, startEndMs, inherited });
+  const startEndMs = isStarting || inherited || continues ? Number.POSITIVE_INFINITY : 0;
+  const inheritedPlaces: string[] | undefined = continues && (await placesLastingFrom(continues));
+  const history = { createdMs: 2_000_000, startEndMs, inherited, inheritedPlaces };
+  const { files: found, gaps, tree } = await scanner.scan(history);
   return {
     kinds: Object.fromEntries(found.map(({ path, kind }) => [path, kind ?? "other"])),
     places: placesOf(found).map(({ path, isBesideCode }) => `${path}${isBesideCode ? " beside code" : ""}`),
+    asked: placesOf(found).flatMap(({ path, isFromStart }) => (isFromStart ? [] : path)),
     gaps: gaps.map(({ reason }) => reason),
     found,
     tree,
@@ -64,6 +73,7 @@ test.each([
 test("directories for temporary files, caches and logs are skipped", async () => {
   const skipped = ["/tmp", "/app/tmp", "/app/.next/server", "/root/.cache", "/var/log", "/app/storage/framework"];
   skipped.push("/etc/s6/gitea/supervise", "/root/.java/fonts", "/home/app/.config/psysh");
+  skipped.push("/app/static/CACHE", "/app/Logs");
   const files = Object.fromEntries([...skipped, "/app/templates"].map((directory) => [`${directory}/a`, png]));
   expect((await scan({ ...files, "/root/.bash_history": "ls" })).kinds).toEqual({ "/app/templates/a": "picture" });
 });
@@ -87,6 +97,60 @@ test("any format is data in a directory without code, but only databases and upl
     places: ["/app/notes"],
     returning: ["/app/notes/a.txt", "/app/state.json"],
   });
+});
+
+test("a lock file goes with its directory's data, unless it is the ID of a process", async () => {
+  const kept = { "/data/a": "a", "/data/cache/.lock": "", "/data/install.lock": "1", "/data/setup.lock": "done" };
+  const files = { ...kept, "/data/server.lock": "7\n", "/data/server.pid": "7 host", "/other/install.lock": "" };
+  expect((await scan(files, { inherited: ["/data/a", "/data/install.lock"] })).returning).toEqual(Object.keys(kept));
+});
+
+const block = (head: string) => head.padEnd(4096, "\0");
+const hsqldb = (name: string) => ({ [`${name}.properties`]: "#HSQL Database Engine 2.7.4", [`${name}.script`]: "SET" });
+
+test.each<[string, Files, Files, string]>([
+  ["merges a journal", { "/data/db": "", "/data/db-wal": wal }, { "/data/db": sqlite }, "/data/db"],
+  ["merges one beside the code", { "/app/db": "", "/app/db-wal": wal }, { "/app/db": sqlite }, "/app/db"],
+  ["merges one in /tmp", { "/tmp/db": "", "/tmp/db-wal": wal }, { "/tmp/db": sqlite }, "/tmp/db"],
+  ["renames a database", { "/data/v1": sqlite }, { "/data/v2": sqlite }, "/data/v2"],
+  ["renames every file", { "/store/1/3.log": "a" }, { "/store/2/5.ldb": "a" }, "/store"],
+  ["renames a store's files", { "/tmp/db/MANIFEST-000002": "a" }, { "/tmp/db/MANIFEST-000004": "a" }, "/tmp/db"],
+  ["merges HSQLDB's log", { ...hsqldb("/app/db"), "/app/db.log": "INSERT" }, hsqldb("/app/db"), "/app/db.script"],
+])("what was put back as data stays data if the start %s", async (_, continues, files, place) => {
+  expect((await scan(files, { continues })).asked).toEqual([place]);
+});
+
+test("data beside the code or in /tmp does not make data of what a later start writes there", async () => {
+  const continues = { "/app/upload": png, "/app/db": sqlite, "/tmp/db": sqlite };
+  expect((await scan({ "/app/logo": png, "/app/new": sqlite, "/tmp/new": sqlite }, { continues })).asked).toEqual([]);
+});
+
+const engines: [string, Files, string][] = [
+  ["H2", { "/db.mv.db": block("H:2,block:4,blockSize:1000") }, "/db.mv.db"],
+  ["HSQLDB", { ...hsqldb("/db"), "/db.log": "INSERT" }, "/db.script"],
+  ["DuckDB", { "/db": block("12345678DUCK"), "/db.wal": "rows" }, "/db"],
+  ["Bolt", { "/db": block(`${"\0".repeat(16)}\xed\xda\x0c\xed`) }, "/db"],
+  ["LMDB", { "/db": block(`${"\0".repeat(16)}\xde\xc0\xef\xbe`) }, "/db"],
+  ["Berkeley DB", { "/db": block(`${"\0".repeat(12)}b1\x05\0`) }, "/db"],
+  ["LevelDB", { "/db/3.log": "rows", "/db/CURRENT": "a", "/db/MANIFEST-000002": "a" }, "/db"],
+  ["Derby", { "/db/log/log1.dat": "rows", "/db/seg0/c10.dat": "a", "/db/service.properties": "a" }, "/db"],
+];
+
+for (const directory of ["/app", "/tmp", "/app/node_modules/a"])
+  test.each(engines)(`a database of %s in ${directory} is data, with all of its files`, async (_, own, place) => {
+    const files = Object.fromEntries(Object.entries(own).map(([path, text]) => [directory + path, text]));
+    const { asked, returning } = await scan(files);
+    expect([asked, returning]).toEqual([[directory + place], Object.keys(files).sort()]);
+    expect(await scan(files, { isStarting: true })).toMatchObject({ asked: [], returning });
+  });
+
+test("what a package manager has installed is not data", async () => {
+  const installed = { "/usr/share/nano/c.nanorc": "a", "/usr/share/doc/nano/a.gz": "\x1f\x8b\x08", "/etc/ssl/a": "a" };
+  const files = { ...installed, "/var/lib/shop/a": "a", "/usr/src/app/uploads/a": png };
+  const image = { "/usr/src/app/server.js": "code" };
+  const { asked } = await scan({ ...files, "/var/lib/dpkg/status": "Package: nano" }, { image });
+  expect(asked).toEqual(["/usr/src/app/uploads", "/var/lib/shop"]);
+  expect((await scan(files, { image })).asked).toContain("/usr/share/nano");
 });
 
 test("Node-RED's /data is taken whole once a flow is saved, with its directories and links", async () => {

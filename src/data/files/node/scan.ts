@@ -1,9 +1,19 @@
 /** Finds the files that one container has written, and the data among them. See "The rule" in ../DESIGN.md. */
 import type { Clock } from "../../../env/clock.ts";
 import type { DataKind, FilesGap } from "../../../wherry_api/storage/app_files.ts";
-import { databaseOfJournal, dataKindOf, isJournal, isSkippedDirectory } from "./content.ts";
-import { ImageContents } from "./image_contents.ts";
+import {
+  databaseOfJournal,
+  dataKindOf,
+  hsqldbSuffixes,
+  isJournal,
+  isPidFile,
+  isProcessId,
+  isSkippedDirectory,
+  storeOf,
+} from "./content.ts";
+import { ImageContents, type UnplacedFile } from "./image_contents.ts";
 import { type LayerEntry, type Layers, mapInBatches, type Overlay, readHead } from "./layers.ts";
+import { findInstalled } from "./packages.ts";
 import { ancestorsOf } from "./paths.ts";
 import { type FoundFile, returningOf, type TreeEntry } from "./records.ts";
 import { type Walk, walk } from "./walk.ts";
@@ -22,6 +32,8 @@ export interface ContainerHistory {
   readonly startEndMs: number;
   /** The paths that an earlier container had changed after its start, and that Wherry has put back. */
   readonly inherited?: readonly string[] | undefined;
+  /** The databases and directories that Wherry has put back as data. They stay data, whatever a start does to them. */
+  readonly inheritedPlaces?: readonly string[] | undefined;
 }
 
 export interface ScanLimits {
@@ -45,7 +57,7 @@ interface DescribeOptions {
   readonly image: ImageContents;
   readonly createdMs: number;
   readonly onlyDatabases: boolean;
-  isFromStart(path: string, entry: LayerEntry): boolean;
+  isFromStart(path: string, entry: LayerEntry, database?: string): boolean;
   isLate(): boolean;
 }
 
@@ -84,8 +96,12 @@ export class Scanner {
     const walkBelow = (roots: Iterable<string>, maxEntries: number, skips = (_: string) => false) =>
       walk(this.#layers, layer, roots, { maxEntries, maxDepth: this.#limits.depth, isLate, skips });
     const inherited = new Set(history.inherited);
-    const isFromStart = (path: string, { changedMs }: LayerEntry) =>
-      changedMs <= history.startEndMs && !inherited.has(path);
+    const inheritedPlaces = new Set(history.inheritedPlaces);
+    const isInstalled = await findInstalled(this.#layers, layer, history.createdMs);
+    const isMadeByStart = (path: string, entry: LayerEntry) =>
+      (entry.changedMs <= history.startEndMs || isInstalled(path, entry)) && !inherited.has(path);
+    const isFromStart = (path: string, entry: LayerEntry, database = path) =>
+      isMadeByStart(path, entry) && ![...ancestorsOf(path), database].some((one) => inheritedPlaces.has(one));
     const image = new ImageContents(this.#layers, lowerDirectories);
     const describe = (entries: Entries, onlyDatabases = false) =>
       this.#describe(entries, { image, createdMs: history.createdMs, isFromStart, isLate, onlyDatabases });
@@ -96,16 +112,21 @@ export class Scanner {
     const main = await walkBelow([""], this.#limits.entries, isSkippedDirectory);
     const searched = await walkBelow(main.skipped.keys(), maxSearchedEntries);
     const found = [...(await describe(main.entries)), ...(await describe(searched.entries, true))];
-    const { files: placed, directoryOf } = await image.withPlaces(found);
+    const { files: placed, directoryOf, isInStore } = await image.withPlaces(found);
 
     // A directory with data is taken whole, so that no store comes back in part.
     const skippedInData = [...main.skipped.keys()].filter(directoryOf);
-    const rest = await walkBelow(skippedInData, this.#limits.entries - main.entries.size);
+    const skippedStores = [...searched.entries.keys()].filter((path) => directoryOf(path)?.path === path);
+    const rest = await walkBelow([...skippedInData, ...skippedStores], this.#limits.entries - main.entries.size);
+    const locksInData = [...filesIn(main.locks), ...filesIn(rest.locks)].filter(([path]) => directoryOf(path));
+    const locks = await this.#withoutProcessIds(new Map(locksInData), isMadeByStart);
     const placedPaths = new Set(placed.map(({ path }) => path));
-    const others = (await describe(rest.entries)).filter(({ path }) => !placedPaths.has(path));
+    const others = (await describe(new Map([...rest.entries, ...locks])))
+      .filter(({ path }) => !placedPaths.has(path))
+      .map(({ database: _, ...file }) => file);
     const files = [...placed, ...others].flatMap((file): FoundFile[] => {
-      const directory = file.place === undefined ? directoryOf(file.path) : undefined;
-      if (directory !== undefined) return [{ ...file, place: { path: directory, isBesideCode: false } }];
+      const place = file.place === undefined ? directoryOf(file.path) : undefined;
+      if (place !== undefined) return [{ ...file, place, kind: isInStore(file.path) ? "database" : file.kind }];
       // Docker makes an empty file for each file that it mounts.
       return file.isFromStart && file.bytes === 0 && file.place === undefined ? [] : [file];
     });
@@ -129,6 +150,18 @@ export class Scanner {
     return { files: files.sort(byPath), tree: tree.sort(byPath), gaps };
   }
 
+  /** If a process ID came back, the next process could take it for a running one's. Other locks may mark an event. */
+  async #withoutProcessIds(locks: Entries, isMadeByStart: DescribeOptions["isFromStart"]): Promise<Entries> {
+    const kept = new Map<string, LayerEntry>();
+    for (const [path, entry] of locks) {
+      if (isPidFile(path)) continue;
+      if (isMadeByStart(path, entry) && isProcessId(await readHead(this.#layers, this.#overlay.directory, path)))
+        continue;
+      kept.set(path, entry);
+    }
+    return kept;
+  }
+
   #gapsOf(walks: readonly Walk[]): FilesGap[] {
     const { entries, depth } = this.#limits;
     const gaps: FilesGap[] = [];
@@ -145,25 +178,29 @@ export class Scanner {
   async #describe(
     entries: Entries,
     { image, createdMs, isFromStart: hasStartTime, isLate, onlyDatabases }: DescribeOptions,
-  ): Promise<FoundFile[]> {
+  ): Promise<UnplacedFile[]> {
     const databases = await this.#databasesWithJournals(entries);
-    const describe = async ([path, entry]: readonly [string, LayerEntry]): Promise<FoundFile[]> => {
+    const scripts = await this.#hsqldbScripts(entries);
+    const describe = async ([path, entry]: readonly [string, LayerEntry]): Promise<UnplacedFile[]> => {
       const { bytes, modifiedMs, mode, uid, gid } = entry;
       const named = databaseOfJournal(path);
       const journalOf = named !== undefined && databases.has(named) ? named : undefined;
       const isJournaled = databases.has(journalOf ?? path);
-      if (onlyDatabases && !isJournaled && !mayBeDatabase(entry)) return [];
+      const database = journalOf ?? scripts.get(path);
+      const isDatabase = isJournaled || scripts.has(path) || storeOf(path) !== undefined;
+      if (onlyDatabases && !isDatabase && !mayBeDatabase(entry)) return [];
       // chown, chmod and opening for writing copy a file up from the image, with its time.
       if (!isJournaled && modifiedMs < createdMs && !isLate() && (await image.hasSame(path, entry))) return [];
       // A reader makes an empty log, and changes the shared memory.
       const isFromReader = named !== undefined && entries.has(named) && (bytes === 0 || path.endsWith("-shm"));
-      const isFromStart = isFromReader || hasStartTime(path, entry);
-      const isRead = !isLate() && (isFromStart ? mayBeDatabase(entry) : bytes > 0);
-      const content = isJournaled ? "database" : isRead ? await this.#kindOf(path, entry) : undefined;
+      const isFromStart = isFromReader || hasStartTime(path, entry, database);
+      const isRead = !isDatabase && !isLate() && (isFromStart ? mayBeDatabase(entry) : bytes > 0);
+      const signature = isRead ? await this.#kindOf(path, entry) : undefined;
+      const content = isDatabase ? "database" : signature;
       if (onlyDatabases && content !== "database") return [];
       const kind = isFromStart && content !== "database" ? undefined : content;
       this.hasMetData ||= kind !== undefined;
-      return [{ path, bytes, modifiedMs, mode, uid, gid, kind, journalOf, isFromStart }];
+      return [{ path, bytes, modifiedMs, mode, uid, gid, kind, journalOf, database, isFromStart }];
     };
     return (await mapInBatches(filesIn(entries), describe)).flat();
   }
@@ -179,6 +216,17 @@ export class Scanner {
       if (isDatabase || isJournal(await readHead(this.#layers, this.#overlay.directory, path))) databases.add(database);
     }
     return databases;
+  }
+
+  /** Maps each file of an HSQLDB database to its script. */
+  async #hsqldbScripts(entries: Entries): Promise<Map<string, string>> {
+    const scripts = new Map<string, string>();
+    for (const [path, entry] of filesIn(entries)) {
+      const name = /^(.+)\.properties$/s.exec(path)?.[1];
+      if (name === undefined || (await this.#kindOf(path, entry)) !== "database") continue;
+      for (const suffix of hsqldbSuffixes) scripts.set(name + suffix, `${name}.script`);
+    }
+    return scripts;
   }
 
   async #kindOf(path: string, { changedMs }: LayerEntry): Promise<DataKind | undefined> {

@@ -14,6 +14,8 @@ export interface Walk {
   /** Files, directories and links by path, parents first. */
   readonly entries: ReadonlyMap<string, LayerEntry>;
   readonly skipped: ReadonlyMap<string, LayerEntry>;
+  /** The PID and lock files, which are not among the entries. */
+  readonly locks: ReadonlyMap<string, LayerEntry>;
   /** Whether a limit has left something out. */
   readonly isCut: boolean;
   readonly unreadableCount: number;
@@ -28,6 +30,7 @@ export async function walk(
 ): Promise<Walk> {
   const entries = new Map<string, LayerEntry>();
   const skipped = new Map<string, LayerEntry>();
+  const locks = new Map<string, LayerEntry>();
   const directories = [...roots];
   let leftCount = maxEntries;
   let unreadableCount = 0;
@@ -41,7 +44,7 @@ export async function walk(
       if (type === "unreadable") unreadableCount++;
       else if (type !== "directory") {
         const isKept = type === "file" || entry.target !== undefined;
-        if (isKept && !isShellHistory(name) && !isLockFile(name, bytes)) entries.set(path, entry);
+        if (isKept && !isShellHistory(name)) (isLockFile(name, bytes) ? locks : entries).set(path, entry);
       } else if (isSystemState(path)) continue;
       else if (skips(path)) skipped.set(path, entry);
       else if (path.split("/").length > maxDepth) isTooDeep = true;
@@ -51,5 +54,5 @@ export async function walk(
       }
     }
   }
-  return { entries, skipped, isCut: leftCount < 0 || isTooDeep, unreadableCount };
+  return { entries, skipped, locks, isCut: leftCount < 0 || isTooDeep, unreadableCount };
 }

@@ -7,7 +7,7 @@ import { VolumeLocation } from "../../volumes/listing/volume_room.ts";
 import { AppScope } from "../operations.ts";
 
 /** What SQLite appends to a database's name. */
-export const journalSuffixes = ["-wal", "-shm", "-journal"] as const;
+export const journalSuffixes = ["-wal", "-shm", "-journal", ".wal"] as const;
 
 /** What a container has mounted at `mountPath`. */
 const Mount = VolumeLocation.extend({ mountPath: z.string(), subPath: z.string().optional() });

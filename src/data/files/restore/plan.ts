@@ -9,6 +9,7 @@ import type {
   PlanRequest,
   Version,
 } from "../../../wherry_api/storage/restore_files_api.ts";
+import { hsqldbSuffixes } from "../node/content.ts";
 import { type Destination, type FindDestination, notWritable } from "./mounts.ts";
 import { journalSuffixes } from "./operations.ts";
 
@@ -44,6 +45,13 @@ function copiesIn(set: FileSet): Copy[] {
   );
 }
 
+/** An HSQLDB database is named by its script, and its other files move with that. */
+function withParts(move: Move): Move[] {
+  const [from, to] = [move.from, move.to].map((path) => /^(.+)\.script$/s.exec(path)?.[1]);
+  if (from === undefined || to === undefined) return [move];
+  return hsqldbSuffixes.map((suffix) => ({ from: from + suffix, to: to + suffix }));
+}
+
 function moved(path: string, moves: readonly Move[]): string {
   const [move] = moves.filter(({ from }) => isWithin(path, from)).sort((a, b) => b.from.length - a.from.length);
   return move === undefined ? path : move.to + path.slice(move.from.length);
@@ -58,7 +66,8 @@ export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest
   const all = saved.flatMap(copiesIn);
   const unknown = from.find((prefix) => saved.filter(({ id }) => id.startsWith(prefix)).length !== 1);
   if (unknown !== undefined) throw badRequest(`--from ${unknown} must name exactly one container with saved files`);
-  const idle = moves.find((move) => !all.some(({ files }) => isWithin(files[0].path, move.from)));
+  const isSaved = (move: Move) => all.some(({ files }) => isWithin(files[0].path, move.from));
+  const idle = moves.find((move) => !withParts(move).some(isSaved));
   if (idle !== undefined) throw badRequest(`--move names ${idle.from}, but no saved file has that path`);
 
   const steps = new Map<string, Step>();
@@ -69,7 +78,7 @@ export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest
     const isSettled = file.isRestored || file.isDeclined;
     const isOffered = !isSettled || from.some((prefix) => id.startsWith(prefix));
     if (!isOffered && !file.isRestored) continue;
-    const path = moved(file.path, moves);
+    const path = moved(file.path, moves.flatMap(withParts));
     const found = find(service, path) ?? (path === file.path ? undefined : `${service} has no volume there`);
     const isOrphan = file.journalOf !== undefined || (!file.kind && /-(wal|shm)$/.test(path));
     const destination = found && isOrphan ? "it is a journal whose database was not saved" : found;

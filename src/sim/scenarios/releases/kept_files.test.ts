@@ -59,6 +59,47 @@ scenario("changed files come back after crashes, a reboot, a restart, and a stop
   expect(await findings()).not.toContain("SavedDataExpires");
 });
 
+scenario("data stays data if each start renames its files", async (shop, cluster) => {
+  const { layers, currentFiles, crash, findings } = await setUp(shop, { "/data/1": "order" });
+  cluster.node.docker.onPutFile = (id, path, text) => layers.write(id, `${path}1`, text);
+  await crash();
+  await crash();
+  await shop.mustRun("restart shop");
+  await cluster.sleep(20_000);
+  expect(currentFiles()).toEqual([{ "/data/1111": "order" }]);
+  expect((await shop.run("env shop LEVEL=2")).stderr).toContain("--allow data:web:/data");
+  await shop.mustRun("restart shop --fresh");
+  await cluster.sleep(400_000);
+  expect(await findings()).toContain("no longer has data that it wrote outside its volumes: /data");
+});
+
+for (const [name, flags] of [
+  ["a worker", ""],
+  ["a service that updates start-first", " --port 80 --host shop.example.com"],
+  ["a service with a volume", " --volume other:/other"],
+] as const)
+  scenario(`a restart gives ${name} what it wrote as it stopped`, async (shop, cluster) => {
+    const { layers, currentFiles, running } = await setUp(shop, {}, flags);
+    const [old = ""] = running();
+    const process = cluster.node.docker.containers.get(old)?.process;
+    const stopSlowly = async () => {
+      await cluster.sleep(3000);
+      layers.write(old, "/data/state", "last");
+      cluster.node.docker.kill(old, 0);
+    };
+    if (process) process.terminate = () => void stopSlowly();
+    await shop.mustRun("restart shop");
+    await cluster.sleep(20_000);
+    expect(running()).not.toContain(old);
+    expect(currentFiles()).toEqual([{ "/data/state": "last" }]);
+  });
+
+scenario("the question about a directory counts the database in it", async (shop) => {
+  await setUp(shop, { "/data/n.db": sqlite, "/data/uploads/a": "a" });
+  expect((await shop.run("env shop LEVEL=2")).stderr).toContain("has written /data (2 files with a database, 4.1 kB)");
+  expect((await withVolume(shop, "uploads:/data/uploads")).stderr).toContain("--allow data:web:/data");
+});
+
 scenario("a restart that stops first holds the service's requests", async (shop, { node }) => {
   await setUp(shop, written, " --port 80 --host shop.example.com");
   const holds: unknown[] = [];
@@ -95,7 +136,7 @@ scenario("a deploy asks before it discards data, once, and a rollback never does
   expect([code, currentFiles()]).toEqual([1, [written]]);
   expect(stderr).toContain("--volume data:/data");
   expect(stderr).toContain(allow);
-  expect(await shop.mustRun(`env shop LEVEL=2 ${allow}`)).toContain("changed files beside its code, in /app");
+  expect(await shop.mustRun(`env shop LEVEL=2 ${allow}`)).toContain("changed files beside its code: /app/state.json.");
   await cluster.sleep(15_000);
   expect(currentFiles()).toEqual([{}]);
   write(written);
@@ -159,20 +200,65 @@ for (const [flag, failing, working] of [
 ] as const)
   scenario(`if ${flag} fails, the old version has its files, and the next one gets them again`, async (shop) => {
     const { layers, currentFiles, write } = await setUp(shop, flows);
-    expect((await withVolume(shop, "data:/data", flag, failing)).code).toBe(1);
+    const failed = await withVolume(shop, "data:/data", flag, failing);
+    expect([failed.code, failed.stderr]).toEqual([1, expect.stringContaining("goes to the trash")]);
     await shop.cluster.sleep(30_000);
+    expect(await shop.mustRun("volume list --trash -n shop")).toContain("pvc");
     expect(currentFiles()).toEqual([flows]);
     const newer = { "/data/flows.json": "newer" };
     write(newer);
     const { code, stderr } = await withVolume(shop, "data:/data", flag, working);
-    expect([code, stderr]).toEqual([0, expect.stringContaining("goes to the trash")]);
+    expect([code, stderr]).toEqual([0, expect.stringContaining("starts with the files")]);
     // The simulator puts a volume's files into the layer of the first container that mounts it.
     const mounting = [...shop.cluster.node.docker.containers].filter(([, { config }]) =>
       config.mounts.some(({ containerPath }) => containerPath === "/data"),
     );
     expect(mounting.map(([id]) => layers.filesOf(id))).toContainEqual(newer);
-    expect(await shop.mustRun("volume list --trash -n shop")).toContain("pvc");
   });
+
+const crashesAfterStep = ["--release-command", '["sim","exit","0"]', "--start-command", "sim exit 1"];
+
+scenario("a release whose command has run only on the filled copy is rolled back", async (shop, cluster) => {
+  const { currentFiles } = await setUp(shop, flows);
+  expect((await withVolume(shop, "data:/data", ...crashesAfterStep)).stderr).toContain("Rolled back");
+  await cluster.sleep(30_000);
+  expect(currentFiles()).toEqual([flows]);
+  const { code, stdout, stderr } = await withVolume(shop, "data:/data", "--start-command", "sim");
+  expect([code, stderr]).toEqual([0, expect.stringContaining("starts with the files")]);
+  expect(stdout + stderr).not.toContain("--with-data");
+});
+
+for (const flags of [" --volume other:/other", " -e DATABASE_URL=postgres://db.example.com/shop"])
+  scenario(`with${flags}, the command may have migrated other data, so only the owner rolls back`, async (shop) => {
+    const { currentFiles } = await setUp(shop, flows, flags);
+    expect((await withVolume(shop, "data:/data", ...crashesAfterStep)).stderr).toContain("not rolled back");
+    await shop.mustRun("rollback shop");
+    expect(currentFiles()).toEqual([flows]);
+  });
+
+scenario(
+  "the old container stays while the new version is not ready, and goes after that",
+  async (shop, cluster) => {
+    const { running } = await setUp(shop, flows);
+    const [old = ""] = running();
+    await withVolume(shop, "data:/data", "--start-command", "sim exit 1", "--no-rollback");
+    await cluster.sleep(3_700_000);
+    expect(cluster.node.docker.containers.has(old)).toBe(true);
+    await withVolume(shop, "data:/data", "--start-command", "sim");
+    await cluster.sleep(3_700_000);
+    expect(cluster.node.docker.containers.has(old)).toBe(false);
+  },
+  9_000_000,
+);
+
+scenario("undelete app names the command for the files outside its volumes", async (shop, cluster) => {
+  await setUp(shop, flows, " --volume other:/other");
+  await shop.mustRun("remove shop --volumes --yes");
+  await cluster.sleep(30_000);
+  const [, command = ""] =
+    /\/data.* To get a copy, run: wherry (.*)/.exec(await shop.mustRun("undelete app shop")) ?? [];
+  expect(await shop.mustRun(command)).toContain("1 file");
+});
 
 for (const [choice, volume, flags, expected] of [
   ["the current files", "other:/data", [], flows],
@@ -269,6 +355,18 @@ scenario("after Ctrl-C during a fill, status advises the same volume, and the de
   cluster.interruptAt = undefined;
   await cluster.sleep(10_000);
   expect((await shop.run("status shop")).stdout).toContain("--volume data:/data");
+  await cluster.sleep(120_000);
+  expect(await run()).toMatchObject({ code: 0, stderr: expect.stringContaining("starts with the files") });
+});
+
+scenario("after a failed fill and then Ctrl-C, the next deploy fills the volume", async (shop, cluster) => {
+  await setUp(shop, flows);
+  await withVolume(shop, "data:/data", "--start-command", "sim exit 1");
+  await cluster.sleep(120_000);
+  const run = () => withVolume(shop, "data:/data", "--start-command", "sim");
+  cluster.interruptAt = "stopping web";
+  await run();
+  cluster.interruptAt = undefined;
   await cluster.sleep(120_000);
   expect(await run()).toMatchObject({ code: 0, stderr: expect.stringContaining("starts with the files") });
 });
