@@ -3,8 +3,10 @@
 import type { Hazard } from "../../model/objects/hazard.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { startPatch } from "../../model/objects/stopped.ts";
+import { writableVolumeKeys } from "../../model/objects/usage.ts";
 import { isKind, replicasOf } from "../../model/objects/workloads.ts";
 import type { ClusterSnapshot, RunRequest } from "../../plan/facts/plan.ts";
+import { namesDatabaseServer } from "../../plan/facts/sql_databases.ts";
 import type { RunStep } from "../../plan/run_state.ts";
 import { servicesOf } from "./deploy_hazards.ts";
 import { currentDataOf, discardHazards } from "./hazards.ts";
@@ -21,14 +23,24 @@ export const endedWorkloads = (steps: readonly RunStep[]): LiveObject[] => [
   ...new Set(steps.flatMap((step) => (step.type === "stop" || step.replacesPods ? step.target : []))),
 ];
 
+/**
+ * A service with neither a volume nor a database may keep its data in memory until it stops, so it does not matter
+ * whether it has changed files yet. Any other service keeps its update order, and serves through a slow start.
+ */
+function mayWriteDataAsItStops(workload: LiveObject, { objects }: ClusterSnapshot): boolean {
+  const { object, namespace } = workload;
+  if (!isKind(workload, "Deployment") || replicasOf(object) > 1) return false;
+  const ofNamespace = objects.filter((one) => one.namespace === namespace).map((one) => one.object);
+  return writableVolumeKeys(object).length === 0 && !namesDatabaseServer(ofNamespace, object);
+}
+
 export function planRestarts(
   observed: ClusterSnapshot,
   look: Look | undefined,
   workloads: readonly LiveObject[],
   { isFresh }: Pick<RunRequest, "isFresh">,
 ): RestartPlan {
-  // A service may write its data only as it stops, so it does not matter whether it has changed files yet.
-  const singles = workloads.filter((one) => isKind(one, "Deployment") && replicasOf(one.object) <= 1);
+  const singles = workloads.filter((one) => mayWriteDataAsItStops(one, observed));
   const kept = new Set(isFresh ? [] : singles.map(({ name }) => name));
   const hazards: Hazard[] = [];
   if (look === undefined) return { kept, hazards };

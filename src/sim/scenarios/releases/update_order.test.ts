@@ -91,14 +91,14 @@ scenario("a restart ends when the old container has gone, or fails and leaves on
     docker.onStart = () => undefined;
     await deploy(shop, dockerfile(1, `["sim","print","${word}"]`), `${host} --with postgres -v media:/media`);
     const before = await webIds();
-    await shop.mustRun("restart shop/web --fresh");
+    await shop.mustRun("restart shop/web");
     const ids = await webIds();
     expect(ids.map((id) => before.includes(id))).toEqual([false]);
     await cluster.sleep(70_000);
 
     docker.onStart = (id) =>
       void cluster.sleep(50).then(async () => (await webIds()).includes(id) && docker.kill(id, 1));
-    const { code, stderr } = await shop.run("restart shop/web --fresh");
+    const { code, stderr } = await shop.run("restart shop/web");
     expect(`${stderr}${code}`).toMatch(new RegExp(`not restarted.*crash.*Last log lines:\\s+${word}.*1$`, "s"));
     expect(stderr.includes("stop-first")).toBe(word === "locked");
     await cluster.sleep(15_000);
@@ -107,7 +107,6 @@ scenario("a restart ends when the old container has gone, or fails and leaves on
   }
   const request = { namespace: "shop", project: "shop", restarts: true };
   expect(await cluster.post("/wherry/v1/deploy/start", request)).toMatch(/web was not restarted.*"isOk":false/s);
-  expect((await shop.run("restart shop/web")).code).toBe(1);
 });
 
 scenario("two versions share the data in an image's VOLUME, and so does a later stop-first", async (shop) => {
