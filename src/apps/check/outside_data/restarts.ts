@@ -7,6 +7,7 @@ import { writableVolumeKeys } from "../../model/objects/usage.ts";
 import { isKind, replicasOf } from "../../model/objects/workloads.ts";
 import type { ClusterSnapshot, RunRequest } from "../../plan/facts/plan.ts";
 import { namesDatabaseServer } from "../../plan/facts/sql_databases.ts";
+import { overlapsVersions } from "../../plan/rolling_updates.ts";
 import type { RunStep } from "../../plan/run_state.ts";
 import { servicesOf } from "./deploy_hazards.ts";
 import { currentDataOf, discardHazards } from "./hazards.ts";
@@ -24,12 +25,13 @@ export const endedWorkloads = (steps: readonly RunStep[]): LiveObject[] => [
 ];
 
 /**
- * A service with neither a volume nor a database may keep its data in memory until it stops, so it does not matter
- * whether it has changed files yet. Any other service keeps its update order, and serves through a slow start.
+ * A service may keep its data in memory until it stops, so it does not matter whether it has changed files yet. The
+ * exception is one that updates start-first and has a volume or a database: it must go on serving through a slow start.
  */
 function mayWriteDataAsItStops(workload: LiveObject, { objects }: ClusterSnapshot): boolean {
   const { object, namespace } = workload;
   if (!isKind(workload, "Deployment") || replicasOf(object) > 1) return false;
+  if (!overlapsVersions(workload)) return true;
   const ofNamespace = objects.filter((one) => one.namespace === namespace).map((one) => one.object);
   return writableVolumeKeys(object).length === 0 && !namesDatabaseServer(ofNamespace, object);
 }
