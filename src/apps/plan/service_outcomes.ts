@@ -10,7 +10,7 @@ import { keyOf } from "../model/objects/manifest.ts";
 import { isStopped } from "../model/objects/stopped.ts";
 import { backendNames, belongsToAny, selects } from "../model/objects/usage.ts";
 import { containersOf, isActive, isKind, isTopLevelWorkload, targetKey } from "../model/objects/workloads.ts";
-import { imageVolumeClaims, mountsOfWorkload } from "../model/record/services.ts";
+import { hasWritableVolume } from "./facts/app_data.ts";
 import type { ClusterSnapshot, Plan } from "./facts/plan.ts";
 import type { Change, ServiceOutcome } from "./facts/preview_types.ts";
 
@@ -30,9 +30,7 @@ export function serviceOutcomes(
   steps: readonly CheckedStep[],
   restoresData = false,
 ): ServiceOutcome[] {
-  const hasData = (one: LiveObject) =>
-    mountsOfWorkload(one).some(({ isWritable }) => isWritable) ||
-    imageVolumeClaims(objects, one.namespace, project).some(({ workload }) => workload === one.name);
+  const hasData = (one: LiveObject) => hasWritableVolume(one, objects, project);
   const namesOf = ({ name }: LiveObject) => services.flatMap((one) => (one.workload === name ? one.name : []));
   const mayLoseData = (one: LiveObject) =>
     hazards.some(({ kind, id }) => kind === "data" && [one.name, ...namesOf(one)].includes(id.split(/[:/]/)[1] ?? ""));

@@ -68,7 +68,7 @@ export function parseCount(text: string): number {
   return Number(text);
 }
 
-export const stopTimeoutOption = new Option(
+export const shutdownTimeoutOption = new Option(
   "-t, --timeout <seconds>",
   "Time that containers get to shut down (default: their stop_grace_period)",
 ).argParser(parseCount);

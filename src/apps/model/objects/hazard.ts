@@ -4,7 +4,10 @@
  */
 
 export type HazardKind =
-  /** A mount path would get different data or an empty volume, or data outside volumes would be discarded. */
+  /**
+   * A mount path would get different data or an empty volume, or data outside volumes would be discarded. Rehearsals,
+   * Git sources, `apply` and a preview's outcomes treat this kind specially, and read the service from its ID.
+   */
   | "data"
   /** Two workloads would write to the same data. */
   | "writer"

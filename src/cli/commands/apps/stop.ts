@@ -2,7 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { composeServicesOf, selectForChange, selectionHelp } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { stopTimeoutOption } from "../../compose/project_flags.ts";
+import { shutdownTimeoutOption } from "../../compose/project_flags.ts";
 import { eventsOption } from "../../output/events.ts";
 import { stopServices } from "../compose/stop.ts";
 
@@ -10,7 +10,7 @@ export function define(cli: Cli) {
   return new Command()
     .description("Stop an app or one service until its next start or deploy. Volumes and variables stay")
     .argument("<app>", selectionHelp)
-    .addOption(stopTimeoutOption)
+    .addOption(shutdownTimeoutOption)
     .addOption(allowOption)
     .addOption(eventsOption("stopped"))
     .addHelpText("after", "\nExamples:\n  wherry stop shop\n  wherry stop shop/worker")

@@ -1,6 +1,6 @@
 import type { Cli } from "../../cli.ts";
 import { allowOption } from "../../compose/hazards.ts";
-import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
+import { composeCommand, shutdownTimeoutOption } from "../../compose/project_flags.ts";
 import { takeDown } from "../../compose/take_down.ts";
 import { findTarget } from "../../compose/target.ts";
 
@@ -19,7 +19,7 @@ export function define(cli: Cli) {
       "--remove-orphans",
       "Also remove services that are no longer in the Compose file, and stop the containers of run",
     )
-    .addOption(stopTimeoutOption)
+    .addOption(shutdownTimeoutOption)
     .addOption(allowOption)
     .option("--dry-run", "Print what would be removed, and change nothing")
     .addHelpText("after", "\nExamples:\n  wherry compose down\n  wherry compose -p shop down -v")

@@ -7,7 +7,7 @@ import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
 import { allowOption } from "../../compose/hazards.ts";
 import { warnAboutSharedPods } from "../../compose/lifecycle.ts";
-import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
+import { composeCommand, shutdownTimeoutOption } from "../../compose/project_flags.ts";
 import { noteStaleCopies } from "../../compose/stale_copies.ts";
 import { stopOrStartServices } from "../../compose/stop_start.ts";
 import { findTarget, type TargetProject } from "../../compose/target.ts";
@@ -23,7 +23,7 @@ export function define(cli: Cli) {
     .argument("[service...]", "Services to restart (default: all)")
     .option("--no-deps", "Do not restart services that depend on them with restart: true")
     .addOption(freshOption)
-    .addOption(stopTimeoutOption)
+    .addOption(shutdownTimeoutOption)
     .addOption(allowOption)
     .addHelpText("after", "\nExample:\n  wherry compose restart web")
     .action(async (serviceNames, flags) => {
