@@ -29,13 +29,18 @@ export interface SimulationResult<T> {
  * trace.
  */
 export class SimulationFailure extends Error {
-  readonly lines: readonly string[];
+  readonly #lines: readonly string[];
 
   constructor(seed: number, atMs: number, lines: readonly string[], cause: unknown) {
     const text = cause instanceof Error ? cause.message : String(cause);
     const tail = lines.slice(-40).join("\n  ");
     super(`Simulation with seed ${seed} failed at ${atMs} ms: ${text}\n  ${tail}`, { cause });
-    this.lines = lines;
+    this.#lines = lines;
+  }
+
+  /** The whole trace. The test runner would print a field, and bury the failure in it. */
+  get lines(): readonly string[] {
+    return this.#lines;
   }
 }
 
