@@ -329,7 +329,10 @@ else
       has_node=1
       case $plan in
         unchanged*) ;;
-        *) printf 'Restart Wherry to use the new version (pods keep running):\n  systemctl restart %s\n' "$unit" ;;
+        *)
+          printf 'Restart Wherry to use the new version (pods keep running):\n  systemctl restart %s\n' "$unit"
+          echo "That needs Wherry 0.6.0 or later on every other node. If a node is older, take a backup, install this version"
+          echo "on every server, witness and agent, and restart them together (wherry manual upgrade)." ;;
       esac
     elif [ -f "$pointer" ]; then
       has_node=1

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { earlierReleases, previousRelease } from "../scripts/earlier_releases.ts";
+import { oldestPeerRelease } from "../src/lib/peers/oldest_peer.ts";
 import { version } from "../src/server/version.ts";
 
 test.each(["package.json", "package-lock.json"])("%s has the executable's version", (file) => {
@@ -17,3 +18,12 @@ test("upgrades are tested from every earlier release in the changelog, and CI st
   expect(commits).toEqual(earlierReleases.toReversed());
   expect(commits[0]).toBe(previousRelease);
 });
+
+test.each(["debian/postinst", "install.sh"])(
+  "%s gives the steps for a node before the oldest permitted peer",
+  (name) => {
+    expect(readFileSync(join(import.meta.dirname, name), "utf8")).toContain(
+      `needs Wherry ${oldestPeerRelease} or later`,
+    );
+  },
+);

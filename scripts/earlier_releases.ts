@@ -11,4 +11,7 @@ export const earlierReleases = [
   "b3c983a",
   previousRelease,
 ] as const;
+/** The releases that cannot share a cluster with this one. */
+export const olderReleases = earlierReleases.filter((commit) => commit !== previousRelease);
+export const newestOlderRelease = "b3c983a";
 export type EarlierRelease = (typeof earlierReleases)[number];

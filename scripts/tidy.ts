@@ -2,10 +2,12 @@
  * Checks the project's own rules, which are in scripts/tidy/. `bun scripts/tidy.ts [ROOT]` prints each violation as
  * FILE:LINE and exits with code 1 if there is any.
  */
+
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { checkClient } from "./tidy/client.ts";
 import { checkDirectoryCycles } from "./tidy/directory_cycles.ts";
+import { checkEarlierVersions } from "./tidy/earlier_versions.ts";
 import { checkEffects } from "./tidy/effects.ts";
 import { checkImports } from "./tidy/imports.ts";
 import { checkLayout } from "./tidy/layout.ts";
@@ -24,6 +26,7 @@ export function check(files: readonly SourceFile[]): Violation[] {
     ...files.flatMap(checkEffects),
     ...files.flatMap(checkMessages),
     ...files.flatMap(checkPackedCode),
+    ...files.flatMap(checkEarlierVersions),
     ...checkLayout(files),
     ...checkRegistered(files),
     ...files.filter(({ path }) => !isTest(path)).flatMap(checkStringWording),

@@ -75,6 +75,8 @@ export async function runCli(host?: NodeHost): Promise<number> {
     editor: {
       edit: async (command, text) => (await import("./env/real/editor.ts")).realEditor.edit(command, text),
     },
+    oldestPeerOfArchive: async (path) =>
+      (await import("./cluster/upgrade/real/archive_peer.ts")).oldestPeerOfArchive(path),
     diffTool: {
       compare: async (command, live, merged) =>
         (await import("./env/real/diff_tool.ts")).realDiffTool.compare(command, live, merged),

@@ -1,5 +1,5 @@
 /** The only tests that a strict run or the release check may skip. Each of them runs somewhere else. */
-import { previousRelease } from "../earlier_releases.ts";
+import { newestOlderRelease, previousRelease } from "../earlier_releases.ts";
 
 interface AllowedSkip {
   readonly test: RegExp;
@@ -17,6 +17,7 @@ export const allowedSkips: readonly AllowedSkip[] = [
   { test: /custom_rules\.test\.ts: .*\(needs coredns/, runsIn: "coredns" },
   { test: /console_data\.test\.ts: .*\(needs CONSOLE_DATA_TEST=full\)/, runsIn: "console-data" },
   { test: /upgrade\.test\.ts: .*\(needs UPGRADE_TEST=full\)/, runsIn: `upgrade-${previousRelease}` },
+  { test: /older_upgrade\.test\.ts: .*\(needs UPGRADE_FROM\)/, runsIn: `upgrade-${newestOlderRelease}` },
 ];
 
 /** One failure for each skip that is not allowed. `part` is the part of the release check that skipped the tests. */

@@ -7,7 +7,7 @@ import { describeError } from "../../src/env/log.ts";
 import { allKinds } from "../../src/kinds/all.ts";
 import { installDocker, installMissing } from "../docker.ts";
 import { debianDocker, dockerdCommand, isDebian, pathForBuilds } from "../docker_releases.ts";
-import { type EarlierRelease, earlierReleases, previousRelease } from "../earlier_releases.ts";
+import { newestOlderRelease, previousRelease } from "../earlier_releases.ts";
 import { findGaps } from "../kubernetes_api/gaps.ts";
 import { ensureGo, runGo } from "../kubernetes_api/go.ts";
 import { loadPublished } from "../kubernetes_api/published.ts";
@@ -31,12 +31,6 @@ function downloadGoModules(): void {
   runGo(["mod", "download"], join(import.meta.dirname, "../../test/client_go"));
 }
 
-/** The upgrade from the first release also passes through the second. */
-function releasesToUpgradeFrom(): readonly EarlierRelease[] {
-  const from = earlierReleases.find((commit) => commit === process.env.UPGRADE_FROM) ?? previousRelease;
-  return from === earlierReleases[0] ? earlierReleases.slice(0, 2) : [from];
-}
-
 async function downloadForEndToEnd(): Promise<void> {
   installMissing({ age: "age", ssh: "openssh-client" }, console.log);
   optional("a browser", () => installMissing({ chromium: "chromium" }, console.log));
@@ -50,7 +44,7 @@ async function downloadForEndToEnd(): Promise<void> {
   }
   (await import("../../test/e2e/support/docker_compose.ts")).installedCompose();
   const { earlierExecutable, hasHistory } = await import("../../test/e2e/support/earlier_release.ts");
-  if (hasHistory) for (const commit of releasesToUpgradeFrom()) await earlierExecutable(commit);
+  if (hasHistory) for (const commit of [previousRelease, newestOlderRelease] as const) await earlierExecutable(commit);
   // This module installs SeaweedFS as it loads.
   await import("../../test/e2e/support/s3_server.ts");
 }

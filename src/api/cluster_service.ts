@@ -34,8 +34,6 @@ export interface ClusterService {
    * you will store volume data next to the archive. The flag is recorded in the archive.
    */
   backup(hasVolumeData?: boolean): AsyncIterable<Uint8Array>;
-  /** Installs the encryption keys that another server sends during a key rotation. */
-  adoptEncryptionKeys(keys: readonly string[]): Promise<void>;
 }
 
 export interface AgentStatus {
@@ -51,6 +49,8 @@ export interface AgentStatus {
    * latest attempt. `refusedAt` is in RFC 3339 format.
    */
   readonly clone?: { readonly address: string; readonly refusedAt: string };
+  /** Set while this server refuses the agent, because this version of it is too old. */
+  readonly refusedVersion?: string | undefined;
 }
 
 /** Base64-encoded 32-byte keys. The first key encrypts, and all keys can decrypt. */
@@ -65,7 +65,7 @@ export const ClusterSettings = z.object({
   serviceCidr: z.string(),
   serviceNodePortRange: z.string(),
   clusterDomain: z.string(),
-  /** Absent if the server runs an older Wherry release that has no built-in DNS. */
+  /** Absent if 0.1.0, which had no built-in DNS, stored the settings. */
   clusterDns: z.string().optional(),
   apiAddress: z.string().optional(),
 });
@@ -83,7 +83,7 @@ export const JoiningMember = z
     role: z.enum(["server", "witness"]).default("server"),
     /** Absent for a witness. */
     settings: ClusterSettings.optional(),
-    /** The member's Wherry version, such as "0.1.0". */
+    /** The member's Wherry version, such as "1.2.3". */
     version: z.string().max(64),
   })
   .refine(({ role, clientUrls }) => role === "witness" || clientUrls.length > 0, "a server must specify clientUrls")
@@ -170,6 +170,8 @@ export const ClusterMembers = z.object({
        * describes the latest attempt that the responding server saw.
        */
       clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
+      /** Set while the responding server refuses the member, because this version of it is too old. */
+      refusedVersion: z.string().optional(),
     }),
   ),
   /** How many more voting members can fail before quorum is lost, as seen by the responding server. */
@@ -178,5 +180,5 @@ export const ClusterMembers = z.object({
 });
 export type ClusterMembers = z.infer<typeof ClusterMembers>;
 
-/** A response header of /cacerts. It indicates that this server supports RPC from other servers (rpc/DESIGN.md). */
+/** A response header of /cacerts. A server of 0.6.0 calls the RPC route only of servers that send it. */
 export const rpcVersionHeader = "wherry-rpc-version";

@@ -200,8 +200,8 @@ export async function loadAdminToken(options: CredentialOptions, configured?: st
   const path = tokenPath(dataDir);
   if (await disk.exists(path)) {
     const token = new TextDecoder().decode(await disk.readFile(path)).trim();
-    // Replace the stored token if it is a join token. Older releases could mistakenly hand out a join token as the
-    // admin token, to a joining server or in a backup.
+    // Replace the stored token if it is a join token. Versions before 0.2.1 could mistakenly hand out a join token as
+    // the admin token, to a joining server or in a backup.
     if (token !== "" && !isJoinToken(token)) return token;
   }
   const token = Array.from(random.bytes(32), (byte) => byte.toString(16).padStart(2, "0")).join("");

@@ -47,7 +47,7 @@ export interface CliEnv {
   readonly isCodingAgent?: boolean;
   /** This host's total memory. */
   readonly memoryBytes?: number;
-  /** Wherry's version, such as "0.1.0". */
+  /** Wherry's version, such as "1.2.3". */
   readonly version: string;
   /** Node.js's name of this system, such as "win32" or "darwin" (default: "linux"). */
   readonly platform?: string;
@@ -74,6 +74,8 @@ export interface CliEnv {
   onSignal?(signals: readonly ("SIGINT" | "SIGTERM" | "SIGHUP")[], callback: () => void): () => void;
   /** If Ctrl-C ends the process, waits for `finish` and prints `notes`. Returns a function that cancels this. */
   onInterrupt?(notes: () => readonly string[], finish?: () => Promise<unknown>): () => void;
+  /** Returns the oldest peer that a release archive permits, if it declares one. Throws if it cannot be unpacked. */
+  oldestPeerOfArchive?(path: string): Promise<string | undefined>;
   /** Rolls the node in `dataDir` back to the executable that it ran before its last upgrade. */
   rollBackLocally?(
     dataDir: string,

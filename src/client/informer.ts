@@ -51,8 +51,8 @@ export class Informer<T extends KubeObject> {
   }
 
   /**
-   * Allows the kind to be missing, for example if the server runs an older release or a CRD is not installed. If the
-   * server responds with 403 or 404, the informer counts as synced, keeps its cache, and retries the list later.
+   * Allows the kind to be missing, for example if a CRD is not installed. If the server responds with 403 or 404, the
+   * informer counts as synced, keeps its cache, and retries the list later.
    */
   makeOptional(): this {
     this.#isOptional = true;

@@ -23,7 +23,7 @@ export class SessionCookie {
   readonly #random: Random;
 
   constructor(options: CookieKeyOptions) {
-    // Earlier Wherry releases do not check the session key, so they must not be able to decrypt this cookie. The "2" in
+    // Versions before 0.2.1 do not check the session key, so they must not be able to decrypt this cookie. The "2" in
     // `purpose` ensures that, because the encryption key is derived from `purpose`.
     const spec = { purpose: "wherry console session 2", maxAgeSeconds: 12 * 3600, contentSchema: Content };
     this.#cookie = new EncryptedCookie({ ...spec, name: "__Host-wherry", sameSite: "Strict" }, options);

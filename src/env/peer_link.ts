@@ -36,8 +36,16 @@ export interface PeerLinkOptions {
    * logged. A member that is still joining returns undefined, and accepts peers of any cluster.
    */
   readonly clusterId: () => bigint | undefined;
-  /** This member's Wherry version, such as "0.1.0". It is sent in the handshake and appears in the peer's status(). */
-  readonly build?: string;
+  /** This member's Wherry version, such as "1.2.3". It is sent in the handshake and appears in the peer's status(). */
+  readonly build?: string | undefined;
+}
+
+/** What a peer says about itself in the handshake. */
+export interface PeerProcess {
+  /** Changes when the peer restarts. */
+  readonly instance: string;
+  /** Its Wherry version. Empty before 0.7.0. */
+  readonly build: string;
 }
 
 /**
@@ -47,6 +55,11 @@ export interface PeerLinkOptions {
 export interface PeerHandler {
   /** Whether the peer with this key may connect. Called at each handshake and again after setPeers. */
   admits(publicKey: string): boolean;
+  /**
+   * Returns why an admitted peer's process is refused. Its connection is then closed. Called at each handshake and
+   * again after setPeers.
+   */
+  refusesProcess?(publicKey: string, process: PeerProcess): string | undefined;
   /** Called for each frame, in the order in which the peer sent them. The handler may retain `frame`. */
   received(from: string, frame: Uint8Array): void;
   connected?(publicKey: string): void;

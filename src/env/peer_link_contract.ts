@@ -33,6 +33,9 @@ class TestPeer {
   readonly events: string[] = [];
   readonly frames: Uint8Array[] = [];
   clusterId: bigint | undefined = 7n;
+  build = "0.0.7";
+  refusedBuild = "0.0.1";
+  readonly refusedKeys = new Set<string>();
   readonly #fixture: PeerLinkUnderTest;
   #network: PeerNetwork | undefined;
 
@@ -61,10 +64,15 @@ class TestPeer {
         listen: listens ? { address: "127.0.0.1", port } : undefined,
         identity: this.identity,
         clusterId: () => this.clusterId,
-        build: "0.0.7",
+        build: this.build,
       },
       {
         admits: (key) => this.admitted.has(key),
+        refusesProcess: (key, { build }) => {
+          if (build !== this.refusedBuild) return undefined;
+          this.refusedKeys.add(key);
+          return "too old";
+        },
         received: (_from, frame) => void this.frames.push(frame),
         connected: () => void this.events.push("connected"),
         disconnected: () => void this.events.push("disconnected"),
@@ -277,6 +285,30 @@ export function peerLinkContract(name: string, createFixture: () => Promise<Peer
       expect([b.events, a.events]).toEqual([[], ["connected"]]);
       b.clusterId = 7n;
       await waitUntilConnected(b);
+    });
+
+    test("a peer whose version is refused is not told that it was removed, and connects once it is upgraded", async () => {
+      const c = await newPeer("c");
+      b.build = "0.0.1";
+      await a.admit(b, c).open();
+      await b.admit(a).open();
+      await c.admit(a).open();
+      b.dial(a, a.address);
+      c.dial(a, a.address);
+      await waitUntilConnected(a, c);
+      await fixture.until(() => a.refusedKeys.has(b.key), "the refusal");
+      expect(a.events).toEqual(["connected"]);
+      expect(b.network.status()).toMatchObject([{ deniedAdmission: false }]);
+      await b.close();
+      b.build = "0.0.6";
+      await b.open();
+      b.dial(a, a.address);
+      await fixture.until(() => a.isConnectedTo(b), "the connection");
+
+      a.refusedBuild = "0.0.6";
+      a.network.setPeers([]);
+      await fixture.until(() => a.events.includes("disconnected"), "the end of the connection");
+      expect([a.isConnectedTo(b), a.isConnectedTo(c)]).toEqual([false, true]);
     });
 
     test("a dial fails if the peer at the address does not have the expected key", async () => {

@@ -40,7 +40,7 @@ export async function findClosedRoutes(
   onlyNamespace: string | undefined,
   nowMs: number,
 ): Promise<ClosedRoute[]> {
-  // A server of an earlier release lacks Traefik's kinds.
+  // Traefik's CRDs may be missing, and the reader may lack the right to list them.
   const listOptional = <T extends KubeObject>(kind: Kind<T>, namespace: string | undefined) =>
     reader.list(kind, namespace).catch((error: unknown) => {
       if (error instanceof StatusError && [403, 404].includes(error.code)) return [];

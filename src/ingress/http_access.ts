@@ -1,8 +1,8 @@
 /**
  * The route filters that decide whether a request is served.
  *
- * Add each new restriction as a new filter type, never as a new field. A proxy from an older release rejects an unknown
- * type, but would silently ignore an unknown field.
+ * Add each new restriction as a new filter type, never as a new field. A proxy of the previous version rejects an
+ * unknown type, but would silently ignore an unknown field.
  */
 export type HttpAccessFilter =
   | AllowedSources

@@ -270,7 +270,7 @@ export type HttpPathChange =
   | { readonly type: "prefix"; readonly value: string }
   /**
    * The value may refer to capture groups of the route's regular expression, such as $1. This type appears only in
-   * state files from earlier releases.
+   * state files from versions before 0.6.0.
    */
   | { readonly type: "regex"; readonly value: string };
 

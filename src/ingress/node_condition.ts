@@ -2,7 +2,6 @@ import { z } from "zod";
 import type { Node } from "../kinds/core/node.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { tryParseJsonAs } from "../lib/json/try_parse.ts";
-import { legacyUnavailablePorts } from "../wherry_api/node/legacy_text.ts";
 
 /**
  * A Node condition type. The condition is "True" while the node serves at least one port for Ingresses or Gateways. Its
@@ -19,7 +18,7 @@ export function portProblem({ metadata, status }: Observed<Node>): string | unde
 /** The advice that follows the list of port problems in the condition's message. */
 export const portAdvice = ": stop that process, or start this node with --disable ingress";
 
-/** Repeats the message of the condition that it belongs to, because a downgraded node leaves it behind. */
+/** Repeats the message of the condition that it belongs to, because the two are not written together. */
 export const unavailablePortsAnnotation = "wherry.io/unavailable-ports";
 const UnavailablePorts = z.object({ message: z.string(), ports: z.array(z.tuple([z.number(), z.string()])) });
 
@@ -28,5 +27,5 @@ export function unavailablePorts({ metadata, status }: Observed<Node>): Map<numb
   const { reason, message } = status.conditions?.find(({ type }) => type === ingressReadyCondition) ?? {};
   if (reason !== "PortTaken") return new Map();
   const stored = tryParseJsonAs(UnavailablePorts, metadata.annotations?.[unavailablePortsAnnotation]);
-  return new Map(stored && stored.message === message ? stored.ports : legacyUnavailablePorts(message));
+  return new Map(stored && stored.message === message ? stored.ports : []);
 }

@@ -45,7 +45,6 @@ export interface RoutesOptions extends RouteSources {
   /** May be omitted if the caller does not need the backends' endpoints. */
   readonly slices?: Informer<EndpointSlice>;
   readonly portProblem?: NonNullable<GatewayObjects["portProblem"]>;
-  readonly outdatedNodes?: () => readonly string[];
   /**
    * Whether there is a load balancer address pool. By default, this is read from the PortsHeld condition of the
    * `kubernetes` Service, where the leader publishes it.
@@ -108,7 +107,7 @@ export class ObservedRoutes {
   }
 
   routes(): { readonly ingresses: IngressRoutes; readonly gateways: GatewayRoutes } {
-    const { services, slices, clock, clusterDomain, portProblem, outdatedNodes } = this.#options;
+    const { services, slices, clock, clusterDomain, portProblem } = this.#options;
     this.#secretUses.clear();
     const lookups = {
       clusterDomain,
@@ -133,7 +132,6 @@ export class ObservedRoutes {
       ...hosts.gateways.objects(),
       ingressTlsHosts: withTls,
       hasAddressPool: this.#hasAddressPool(),
-      outdatedNodes: outdatedNodes?.() ?? [],
       ...(portProblem && { portProblem }),
     };
     const gateways = gatewayRoutes(objects, this.owners(), ingressHostnames);

@@ -41,7 +41,7 @@ export class KubeletRoot {
    */
   async create(files: PodFiles): Promise<void> {
     await files.makeDirectory(this.path, 0o755);
-    // Migrate the pod directories from their location in earlier versions.
+    // Migrate the pod directories from their location in versions before 0.2.0.
     await files.moveDirectory(`${this.#dataDir}/pods`, this.podsDir);
     // Allow only the root user into this directory, because a pod may request world-readable Secret files.
     await files.makeDirectory(this.podsDir, 0o700);

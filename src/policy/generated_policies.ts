@@ -15,7 +15,7 @@ type Peer = DeepReadonly<NetworkPolicyPeer>;
 
 /**
  * Whether Wherry generated the policy, for a Compose service or for `wherry compose run`. Also recognizes policies from
- * earlier releases.
+ * versions before 0.2.1.
  */
 export function isGenerated({ metadata, spec }: Policy): boolean {
   const labels = spec?.podSelector?.matchLabels ?? {};

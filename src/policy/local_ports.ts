@@ -1,6 +1,6 @@
 /**
  * Closes a Compose service's local ports to other apps. A deploy leaves them out of the generated policy, but a port
- * can also be closed by its Service's annotation alone, and an earlier release's deploy writes them back. Pure.
+ * can also be closed by its Service's annotation alone, and a deploy by 0.6.0 writes them back. Pure.
  */
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";

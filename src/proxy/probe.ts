@@ -59,7 +59,9 @@ export interface ProbeResult {
   readonly lastBackendKey?: string;
   /** The hostname of a redirect that was not followed. */
   readonly redirectsTo?: string;
-  /** Confirms that `candidate` was used, because an earlier release ignores it. */
+  /**
+   * Confirms that `candidate` was used, because a proxy before 0.4.0 ignores it, and may run until it is taken over.
+   */
   readonly isOfCandidate?: true;
   /** The route's recent requests from visitors. */
   readonly traffic?: { readonly requests: number; readonly failures: number };

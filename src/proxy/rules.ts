@@ -130,8 +130,8 @@ const listenerKey = (service: Observed<Service>, { name = "", protocol = "TCP" }
 
 /**
  * The port number in an `otherPorts` listener. Such a listener forwards all ports that the Service does not list, so
- * the number is only a placeholder. It must still be a valid port, so that the proxy of an earlier release can read the
- * saved state. Port 9 is the discard port.
+ * the number is only a placeholder. It must still be a valid port, so that every proxy can read the saved state. Port 9
+ * is the discard port.
  */
 const placeholderPort = { port: 9 };
 
@@ -277,7 +277,7 @@ function portGrantChecker(service: Observed<Service>, options: RuleOptions): Por
     const isLoadBalancerIp = loadBalancerIps.includes(address);
     if (isServerPort(portText, options) && (!isLoadBalancerIp || address === apiServer?.address)) return false;
     // If the leader has recorded no grants for this Service yet, allow its load balancer IPs. Allow its external IPs
-    // only if the cluster does not use grants yet, for example because the leader runs an earlier release. In that
+    // only if the cluster does not use grants yet, as in the first moments after an upgrade from before 0.2.1. In that
     // case, `reservedPorts` is undefined.
     if (grantedPorts === undefined) return isLoadBalancerIp || reservedPorts === undefined;
     return grantedPorts.has(heldPortEntry(address, portText)) || (isLoadBalancerIp && grantedPorts.has(portText));

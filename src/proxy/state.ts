@@ -39,7 +39,9 @@ export interface ProxyState {
   readonly keptPorts?: readonly HostListeningPort[];
   /** The node ports at which load balancers check whether this node has endpoints. */
   readonly healthChecks?: readonly HealthCheck[];
-  /** The ports that are published over IPv6. They are not `listeners`, which an earlier release would open for IPv4. */
+  /**
+   * The ports that are published over IPv6. They are not `listeners`, which a version before 0.2.0 would open for IPv4.
+   */
   readonly ipv6Ports?: readonly Ipv6Port[];
   /** The records of the cluster DNS server. If absent, the proxy does not serve DNS. */
   readonly names?: ClusterRecords;
@@ -94,8 +96,8 @@ export interface Listener {
     | { readonly type: "clusterIP"; readonly address: string; readonly port: number }
     | { readonly type: "nodePort"; readonly port: number };
   /**
-   * Determines the source IP that endpoints see. Absent in states from earlier versions. The default is "cluster" for a
-   * "clusterIP" frontend and "outside" for a "nodePort" frontend.
+   * Determines the source IP that endpoints see. Absent in states from versions before 0.1.1. The default is "cluster"
+   * for a "clusterIP" frontend and "outside" for a "nodePort" frontend.
    */
   readonly exposure?: Exposure;
   /** The endpoints that get new connections. Connections to a removed endpoint drain. */

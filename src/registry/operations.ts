@@ -17,12 +17,10 @@ const operationsFor = (allowed: NodeOperation["allowed"], effects: Readonly<Reco
 
 export const operations: readonly NodeOperation[] = [
   ...operationsFor("admins", {
-    backup: "Takes a backup of the cluster",
     "backup-survey": "Lists what the node can save",
     "backup-save": "Saves volumes, host paths and dumps",
     "backup-forget": "Deletes snapshots from the repository",
     "backup-maintenance": "Prunes and checks the repository",
-    "backup-names": "Lists the archives that the repository's snapshots belong to",
     "wal-list": "Flushes a database's log, and lists its segments in the backup destination",
     "wal-flush": "Flushes the logs of databases that are about to move",
     "wal-newest": "Names the newest segments that the node has stored",

@@ -144,7 +144,6 @@ export const routes: readonly Route[] = [
     ["DELETE /wherry/v1/sources/:name/previews", "users", changeSource, "Turns previews off, and deletes them"],
     ["POST /wherry/v1/webhooks/:name/:key", "anyone", "The key in the URL, and the webhook's signature or secret", "Makes a source poll its repository now"],
     ["POST /wherry/v1/source-inspection", "admins", "`create` on `sources.wherry`", "Reports what a repository would deploy, and stores nothing"],
-    ["GET /wherry/v1/source-checks", "servers", "`list` on `sources.wherry`", "Returns the times of the leader's last polls"],
 
     ["GET /wherry/v1/apps-domain", "users", "Nothing", "Returns the domain under which apps get automatic names"],
     ["GET /wherry/v1/limit-bounds", "users", "Nothing", "Returns the largest value of `--cpus`, and any release that lacks the limits"],
@@ -194,7 +193,6 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/agents", "admins", "`list` on `members.wherry`", "Lists the agents"],
     ["DELETE /wherry/v1/members/:name", "admins", "`delete` on `members.wherry`", "Removes a server, a witness or an agent"],
     ["POST /wherry/v1/encryption-keys", "admins", "`update` on `encryptionkeys.wherry`", "Rotates the encryption key"],
-    ["PUT /wherry/v1/encryption-keys", "servers", "`update` on `encryptionkeys.wherry`", "Gives this server the new keys"],
     ["GET /wherry/v1/upgrade", "admins", "`get` on `upgrades.wherry`", "Returns the nodes' versions and the upgrade's progress"],
     ["POST /wherry/v1/upgrade", "admins", "`cluster-admin`", "Replaces the executable on every node"],
     ["PUT /wherry/v1/upgrade/archive", "admins", "`cluster-admin`", "Uploads a release"],

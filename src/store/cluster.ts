@@ -29,7 +29,7 @@ export interface Member {
 /** The fields that a member reports about itself. */
 export type MemberDetails = Pick<Member, "name" | "peerAddresses" | "clientUrls">;
 
-/** Returns a member's API URL. Returns undefined for a witness, even if an earlier release stored a URL for it. */
+/** Returns a member's API URL. Returns undefined for a witness, even if a version before 0.2.1 stored a URL for it. */
 export function apiUrlOf({ role, clientUrls: [url] }: Member): string | undefined {
   return role !== "witness" && url?.startsWith("https://") ? url : undefined;
 }
@@ -53,6 +53,8 @@ export interface MemberConnection {
    * since its last connection was rejected.
    */
   readonly clone?: { readonly address: string; readonly agoMs: number };
+  /** Set while the peer is refused because this version of it is too old. */
+  readonly refusedVersion?: string;
   /**
    * Set while the peer is disconnected. `forMs` is the duration so far. `wasEverConnected` is false if the peer has not
    * connected since this member started.

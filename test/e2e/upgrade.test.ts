@@ -1,30 +1,27 @@
 /**
- * Upgrades three servers from a real build of an earlier release, while clients use an Ingress on every node.
- * `UPGRADE_FROM=COMMIT` selects the release (default: the previous one), and `UPGRADE_TEST=full` adds the slower cases.
- * The upgrade guide's own commands need systemd, so systemd.test.ts runs them.
+ * Upgrades three servers from a real build of the previous release, while clients use an Ingress on every node.
+ * `UPGRADE_TEST=full` adds the slower cases. The upgrade guide's own commands need systemd, so systemd.test.ts runs
+ * them.
  */
+
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { z } from "zod";
-import { earlierReleases, previousRelease } from "../../scripts/earlier_releases.ts";
+import { previousRelease } from "../../scripts/earlier_releases.ts";
 import { Upgrade } from "../../src/cluster/upgrade/status.ts";
 import { capture, eventually, must } from "./support/command.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
 import { earlierExecutable, hasHistory } from "./support/earlier_release.ts";
+import { install, installed, versionOf } from "./support/installed_executable.ts";
 import { laterVersion as later, laterExecutable } from "./support/later_version.ts";
 import { executable } from "./support/node_under_test.ts";
 
 setDefaultTimeout(900_000);
 
-const from = z
-  .enum(earlierReleases, { error: `UPGRADE_FROM must be one of ${earlierReleases.join(", ")}` })
-  .parse(process.env.UPGRADE_FROM ?? previousRelease);
-const hasUpgradeCommand = from !== "356f0a1" && from !== "41dc87e";
 const isFull = process.env.UPGRADE_TEST === "full";
 const timeoutMs = 600_000;
 const hostname = "shop.example.com";
@@ -33,7 +30,7 @@ const serverUrl = `https://${addresses[0]}:6443`;
 
 let directory: string;
 let network: TestNetwork;
-let [first, second, third]: DockerInNamespace[] = [];
+let [first, third]: DockerInNamespace[] = [];
 const servers: DockerInNamespace[] = [];
 const others: DockerInNamespace[] = [];
 const children: ChildProcess[] = [];
@@ -43,9 +40,6 @@ let current: string;
 let containers: string[];
 
 const hostOf = (host: DockerInNamespace | undefined) => host ?? expect.unreachable("the host was not created");
-const installed = (host: DockerInNamespace) => join(host.directory, "wherry");
-const versionOf = async (path: string): Promise<string> =>
-  JSON.parse(await must(path, ["version", "--client", "-o", "json"])).clientVersion.version;
 const run = (...args: string[]) => hostOf(first).client(executable, args, { timeoutMs });
 
 async function mustRun(program: string, ...args: string[]): Promise<string> {
@@ -81,25 +75,12 @@ async function packBroken(name: string, script: string): Promise<string> {
   return pack(name);
 }
 
-async function start(host: DockerInNamespace, flags: readonly string[] = [], withoutEvictionFlags = false) {
-  await host.startNode({ program: [installed(host)], flags, withoutReady: true, withoutEvictionFlags });
+async function start(host: DockerInNamespace, flags: readonly string[] = []) {
+  await host.startNode({ program: [installed(host)], flags, withoutReady: true });
   await until(`${host.name} to be ready`, async () => (await host.kubectl(["get", "--raw", "/readyz"])).code === 0);
 }
 
-/** Replaces the executable atomically, as install.sh does. */
-async function install(host: DockerInNamespace, from: string): Promise<void> {
-  await cp(from, `${installed(host)}.new`);
-  await rename(`${installed(host)}.new`, installed(host));
-}
-
 const hasAllMembers = async () => (await wherry("member", "list")).includes("tolerates the loss of 1 more");
-
-async function upgradeByHand(host: DockerInNamespace, to: string): Promise<void> {
-  await install(host, to);
-  await host.stopNode("SIGTERM");
-  await start(host);
-  await until("all members", hasAllMembers);
-}
 
 async function apply(...items: object[]): Promise<void> {
   const list = JSON.stringify({ apiVersion: "v1", kind: "List", items });
@@ -188,7 +169,7 @@ async function expectBackupRestored(name: string): Promise<void> {
   expect(await wherry("restore", path, ...restored)).toContain("Restored the backup");
 }
 
-describe.skipIf(!hasHistory)(`three servers of ${from} (needs the git history)`, () => {
+describe.skipIf(!hasHistory)(`three servers of ${previousRelease} (needs the git history)`, () => {
   let currentArchive: string;
 
   beforeAll(async () => {
@@ -197,9 +178,9 @@ describe.skipIf(!hasHistory)(`three servers of ${from} (needs the git history)`,
     await network.inside("ip", "address", "add", "192.0.2.50/24", "dev", "wharf0");
     for (const [at, address] of addresses.entries())
       servers.push(await DockerInNamespace.create(`wherry-up${at + 1}`, { address, network }));
-    [first, second, third] = servers;
+    [first, , third] = servers;
     [earlier, currentArchive] = await Promise.all([
-      earlierExecutable(from),
+      earlierExecutable(previousRelease),
       packExecutable("wherry-current", executable),
       ...servers.map((host) => host.startDocker().then(() => host.importImage("nginx:1.27"))),
     ]);
@@ -208,7 +189,7 @@ describe.skipIf(!hasHistory)(`three servers of ${from} (needs the git history)`,
     let joining: string[] = [];
     for (const host of servers) {
       await install(host, earlier);
-      await start(host, joining, from === "356f0a1");
+      await start(host, joining);
       if (host === first) joining = ["--server", serverUrl, "--token", (await wherry("token", "create")).trim()];
     }
     await until("all members", hasAllMembers);
@@ -223,7 +204,7 @@ describe.skipIf(!hasHistory)(`three servers of ${from} (needs the git history)`,
       })),
     );
     await until("the pods", async () => (await wherry("get", "pods")).match(/1\/1/g)?.length === 3);
-    if (from === previousRelease) await deployShop();
+    await deployShop();
     containers = await runningContainers();
   }, 1_200_000);
 
@@ -235,40 +216,32 @@ describe.skipIf(!hasHistory)(`three servers of ${from} (needs the git history)`,
     await rm(directory, { recursive: true, force: true });
   }, 240_000);
 
-  if (from === "356f0a1")
-    test("a mixed cluster keeps its containers, and rejects new formats and wherry upgrade", async () => {
-      expect((await run("upgrade", currentArchive)).stderr).toContain("upgrade each node manually once");
-      await upgradeByHand(hostOf(first), executable);
-      for (const host of [second, third]) await upgradeByHand(hostOf(host), await earlierExecutable("41dc87e"));
-      expect(await runningContainers()).toEqual(containers);
-
-      const token = await run("token", "create", "--role", "witness");
-      expect(token.stderr).toContain('until every node runs Wherry 0.2.0 or later: node "wherry-up2" runs 0.1.0');
-      const upgrade = await run("upgrade", await packBroken("wherry-early", "exit 1"));
-      expect(upgrade.stderr).toContain("wherry-up3: its release does not support wherry upgrade");
-    });
-
-  // 356f0a1 has no Ingress, so the load starts only after the test above.
   test("no request fails and no container restarts during the upgrade to this build", async () => {
     await startLoad();
-    if (hasUpgradeCommand) {
-      const soak = from === "8bff029" ? [] : ["--soak", "2s"];
-      expect(await mustRun(earlier, "upgrade", currentArchive, ...soak)).toEndWith("The upgrade is complete.\n");
-      await expectBackupRestored("restored-earlier");
-    } else
-      for (const host of servers)
-        if ((await versionOf(installed(host))) !== current) await upgradeByHand(host, executable);
+    expect(await mustRun(earlier, "upgrade", currentArchive, "--soak", "2s")).toEndWith("The upgrade is complete.\n");
+    await expectBackupRestored("restored-earlier");
     await expectVersion(current);
     await expectUndisturbed();
   });
 
-  if (from === previousRelease)
-    test("the next deploy of an app keeps its domain, its data and its container", async () => {
-      await wherry("deploy", join(directory, "shop"));
-      const curl = ["curl", "-fsk", "--noproxy", "*", "--resolve", `shop.home.arpa:443:${addresses[0]}`];
-      expect(await network.inside(...curl, "https://shop.home.arpa/rows")).toBe("kept\n");
+  test.skipIf(!isFull)(
+    "the cluster rolls back and upgrades again without a failed request (needs UPGRADE_TEST=full)",
+    async () => {
+      expect(await wherry("upgrade", "--rollback")).toEndWith("The rollback is complete.\n");
+      await expectVersion(await versionOf(earlier));
       await expectUndisturbed();
-    });
+      expect(await wherry("upgrade", currentArchive, "--soak", "2s")).toEndWith("The upgrade is complete.\n");
+      await expectVersion(current);
+      await expectUndisturbed();
+    },
+  );
+
+  test("the next deploy of an app keeps its domain, its data and its container", async () => {
+    await wherry("deploy", join(directory, "shop"));
+    const curl = ["curl", "-fsk", "--noproxy", "*", "--resolve", `shop.home.arpa:443:${addresses[0]}`];
+    expect(await network.inside(...curl, "https://shop.home.arpa/rows")).toBe("kept\n");
+    await expectUndisturbed();
+  });
 
   test("a damaged archive and a user who is not a cluster administrator are rejected", async () => {
     expect((await run("upgrade", currentArchive, "--sha256", "0".repeat(64))).stderr).toContain("is damaged");

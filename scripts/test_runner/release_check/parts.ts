@@ -37,10 +37,10 @@ const script = (name: string, tools: readonly Tool[], args: readonly string[] = 
   isBunTest: false,
 });
 
-const upgrade = (commit: string) => {
-  const full = commit === previousRelease ? ["UPGRADE_TEST=full"] : [];
-  return tests(`upgrade-${commit}`, ["test/e2e/upgrade"], [], `UPGRADE_FROM=${commit}`, ...full);
-};
+const upgrade = (commit: string) =>
+  commit === previousRelease
+    ? tests(`upgrade-${commit}`, ["test/e2e/upgrade"], [], "UPGRADE_TEST=full")
+    : tests(`upgrade-${commit}`, ["test/e2e/older_upgrade"], [], `UPGRADE_FROM=${commit}`);
 
 const acme = "src/control/ingress/acme";
 const imageTools = ["micromamba", "image builders"] as const;

@@ -13,7 +13,7 @@ export interface DefaultClassConfig {
   readonly resource: string;
   /** The spec field that holds the class name. */
   readonly classNameField: string;
-  /** The legacy annotation for the class name. */
+  /** Kubernetes' legacy annotation for the class name. */
   readonly legacyAnnotation: string;
   /** The annotations that mark a class as the default when set to "true". */
   readonly defaultAnnotations: readonly string[];

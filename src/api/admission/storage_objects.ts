@@ -95,7 +95,7 @@ export class ClaimFailover implements AdmissionPlugin {
   }
 }
 
-/** An earlier client does not know `--sync-writes`, so its deploy would remove the mark without a word. */
+/** A client before 0.5.0 does not know `--sync-writes`, so its deploy would remove the mark without a word. */
 export const syncWritesProtection: AdmissionPlugin = {
   name: "SyncWritesProtection",
   validate(request) {

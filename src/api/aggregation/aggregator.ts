@@ -52,8 +52,8 @@ export class Aggregator {
   }
 
   /**
-   * Adds the extension servers' groups to `localResponse`, which is this server's own response to GET /apis. Both the
-   * legacy and the aggregated discovery formats are supported.
+   * Adds the extension servers' groups to `localResponse`, which is this server's own response to GET /apis. Both
+   * Kubernetes' legacy and the aggregated discovery formats are supported.
    */
   async withGroups(localResponse: Response): Promise<Response> {
     const extensionApiServices = this.#extensionApiServices();

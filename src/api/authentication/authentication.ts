@@ -4,7 +4,6 @@ import { reviewProcedures } from "../reviews.ts";
 import { BearerTokens, type StaticToken, type TokenVerifier } from "./bearer_tokens.ts";
 import { BootstrapTokens } from "./bootstrap_tokens.ts";
 import { ObjectReader } from "./object_reader.ts";
-import { LegacyServerTokenVerifier } from "./server_tokens.ts";
 import { ServiceAccountTokens } from "./service_account_tokens.ts";
 import { SigningKeys, type SigningKeysOptions } from "./signing_keys.ts";
 import { createTokenRequestHandler } from "./token_request.ts";
@@ -17,12 +16,6 @@ export interface AuthenticationOptions {
   readonly staticTokens: () => readonly StaticToken[];
   /** Verifiers for tokens from external issuers. */
   readonly verifiers?: readonly TokenVerifier[];
-  /**
-   * Returns whether the named server still runs an older Wherry release. Older servers authenticate to each other with
-   * tokens, and such a token is accepted only while its server runs an older release. If this option is absent, all
-   * such tokens are rejected.
-   */
-  readonly runsEarlierRelease?: (name: string) => Promise<boolean>;
 }
 
 /** The components of token authentication. */
@@ -40,18 +33,17 @@ export interface Authentication {
 }
 
 export function createAuthentication(
-  { issuer, staticTokens, verifiers = [], runsEarlierRelease = async () => false }: AuthenticationOptions,
+  { issuer, staticTokens, verifiers = [] }: AuthenticationOptions,
   { storage, ...options }: SigningKeysOptions & { readonly storage: ObjectStorage },
 ): Authentication {
   const { clock, random } = options;
   const objectReader = new ObjectReader(storage);
   const keys = new SigningKeys(options);
   const serviceAccountTokens = new ServiceAccountTokens({ keys, objects: objectReader, issuer, clock, random });
-  const serverTokens = new LegacyServerTokenVerifier(keys, runsEarlierRelease);
   const audiences = [issuer];
   const tokens = new BearerTokens({
     staticTokens,
-    verifiers: [serviceAccountTokens, serverTokens, new BootstrapTokens(objectReader, clock), ...verifiers],
+    verifiers: [serviceAccountTokens, new BootstrapTokens(objectReader, clock), ...verifiers],
     audiences,
     clock,
   });

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { createHash } from "node:crypto";
 import { allKinds } from "../../kinds/all.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { bootstrapTokenSecret } from "../../wherry_api/cluster/bootstrap_token.ts";
@@ -12,7 +13,6 @@ const hourMs = 3_600_000;
 const authentication = {
   issuer: "https://kubernetes.default.svc.cluster.local",
   staticTokens: () => [],
-  runsEarlierRelease: async (name: string) => name === "boat",
 };
 
 async function startCluster(): Promise<TestCluster> {
@@ -147,23 +147,13 @@ test("a legacy token is valid only while its Secret contains it", async () => {
   expect(await tokens.identityOf(token)).toBeUndefined();
 });
 
-/**
- * Signs a token of the kind that servers on older Wherry releases use to call each other. `serverName` is the calling
- * server. In these tests, only the server "boat" runs an older release.
- */
-async function signLegacyServerToken(
-  { core, clock }: Awaited<ReturnType<typeof startCluster>>,
-  serverName: string,
-): Promise<string> {
-  await core.authentication.keys.load();
-  const { privateKey, id } = core.authentication.keys.current();
-  return signJwt({ iss: "wherry/server", sub: serverName, exp: Math.floor(clock.now() / 1000) + 600 }, privateKey, id);
-}
-
 test("a token without audiences passes a TokenReview only for the API server's audience", async () => {
-  const cluster = await startCluster();
+  const token = "static-token";
+  const staticTokens = () => [
+    { sha256: createHash("sha256").update(token).digest(), identity: { name: "ada", groups: [] } },
+  ];
+  const cluster = await TestCluster.started({ authentication: { ...authentication, staticTokens } });
   const { tokens } = cluster.core.authentication;
-  const token = await signLegacyServerToken(cluster, "boat");
   expect(await tokens.review(token, ["vault"])).toBeUndefined();
   const [serverAudience = ""] = tokens.audiences;
   expect(await tokens.review(token, ["vault", serverAudience])).toMatchObject({ audiences: [serverAudience] });
@@ -195,21 +185,4 @@ test("a bootstrap token authenticates as a bootstrapper only if it is enabled fo
   await expect(tokens.review("joiner.0123456789abcdef", [])).rejects.toThrow(InvalidToken);
   cluster.clock.advance(hourMs);
   expect(await tokens.identityOf("abcdef.0123456789abcdef")).toBeUndefined();
-});
-
-test("a server-to-server token is rejected if it has expired, or if its server no longer runs an older release", async () => {
-  const cluster = await startCluster();
-  const { tokens, keys } = cluster.core.authentication;
-  const token = await signLegacyServerToken(cluster, "boat");
-  expect(await tokens.identityOf(await signLegacyServerToken(cluster, "upgraded"))).toBeUndefined();
-  expect(await tokens.identityOf(token)).toEqual({
-    name: "system:wherry:server:boat",
-    groups: ["system:wherry:servers", "system:authenticated"],
-  });
-  await keys.load();
-  const { privateKey, id } = keys.current();
-  // A token without an expiry is rejected.
-  expect(await tokens.identityOf(await signJwt({ iss: "wherry/server", sub: "boat" }, privateKey, id))).toBeUndefined();
-  cluster.clock.advance(12 * 60_000);
-  expect(await tokens.identityOf(token)).toBeUndefined();
 });

@@ -12,6 +12,7 @@ import { Discovery } from "./discovery.ts";
 import { withEtag } from "./etag.ts";
 import { type HealthPath, healthCheckMetrics, healthCheckResponse, healthResponse } from "./health.ts";
 import { impersonatedIdentity } from "./impersonation.ts";
+import { refuseOldClientWrite } from "./old_clients.ts";
 import { OpenApiRoutes } from "./openapi/routes.ts";
 import { jwksResponse, openidConfigResponse } from "./openid_routes.ts";
 import type { HttpContext, HttpOptions } from "./options.ts";
@@ -62,6 +63,7 @@ export function createHttpHandler(httpOptions: HttpOptions): ApiHandler {
     const { identity } = effective;
     const serve = () => {
       if ("rejection" in effective) throw effective.rejection;
+      refuseOldClientWrite(raw, env.url, options.build.version);
       return handle(identity);
     };
     return requestControl.serve(env, raw, identity, serve, caller);

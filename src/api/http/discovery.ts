@@ -7,7 +7,7 @@ import { jsonResponse, pathNotFound } from "./respond.ts";
 
 type AggregatedVersion = "v2" | "v2beta1";
 
-/** The client's preferred discovery format. Plain JSON selects legacy discovery. */
+/** The client's preferred discovery format. Plain JSON selects Kubernetes' legacy discovery. */
 function negotiateFormat(accept: string | null): AggregatedVersion | "legacy" {
   for (const { type, parameters } of parseAccept(accept)) {
     if (type !== "application/json" && type !== "*/*" && type !== "application/*") continue;
@@ -19,8 +19,9 @@ function negotiateFormat(accept: string | null): AggregatedVersion | "legacy" {
 }
 
 /**
- * Serves API discovery in three formats. kubectl 1.30 and later request aggregated discovery v2. Older versions request
- * v2beta1 and cannot read v2. `kubectl drain`, `kubectl auth can-i` and some other clients still use legacy discovery.
+ * Serves API discovery in three formats. kubectl 1.30 and later request aggregated discovery v2. Older versions of
+ * kubectl request v2beta1 and cannot read v2. `kubectl drain`, `kubectl auth can-i` and some other clients still use
+ * legacy discovery.
  */
 export class Discovery {
   readonly #kinds: KindRegistry;

@@ -221,15 +221,6 @@ const clusterRules: Readonly<Record<string, readonly RuleFactory[]>> = {
     allow("list watch", "discovery.k8s.io", "endpointslices"),
   ],
   "system:kube-scheduler": schedulerRules,
-  /**
-   * Wherry-specific. Servers on older releases need this role to forward log and exec requests to the server that runs
-   * the pod.
-   */
-  "wherry:servers": [
-    allow("get create", "", "pods/log pods/exec pods/attach pods/portforward"),
-    allow(allVerbs, "", "nodes/proxy"),
-    allow("list", "", "events"),
-  ],
   /** Wherry-specific. Lets a user build images. It is not part of `edit` or `admin`, and is bound to no one. */
   "wherry:builder": [allow("create", "wherry", "builds")],
   /** Wherry-specific. Lets a node create and delete the volumes on its own disk. */
@@ -350,7 +341,6 @@ export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
     ["system:node", []],
     ["system:service-account-issuer-discovery", [group("system:serviceaccounts")]],
     ["system:cluster-trust-bundle-discovery", [group("system:serviceaccounts")]],
-    ["wherry:servers", [group("system:wherry:servers")]],
     ["wherry:local-path", [user("system:wherry:local-path")]],
     ["wherry:controllers", [user("system:kube-controller-manager")]],
     ...Object.keys(controllerRules()).map(

@@ -29,7 +29,7 @@ const coreV1 = { group: "", version: "v1" };
  */
 export async function ensureSystemObjects(api: ApiCore, options: SystemObjectOptions): Promise<void> {
   for (const name of namespaces) {
-    // A new cluster has no apps of earlier versions.
+    // A new cluster has no apps of versions before 0.7.0.
     const metadata = name === "kube-system" ? { annotations: { [linkLocalDefaultAnnotation]: "closed" } } : {};
     await ensureObject(api, { ...coreV1, plural: "namespaces" }, undefined, name, { metadata });
   }
@@ -102,7 +102,7 @@ async function ensureServiceCidr(api: ApiCore, serviceCidr: string): Promise<voi
   await api.call({ ...target, verb: "patch", subresource: "status", patchType: "application/merge-patch+json", body });
 }
 
-/** Creates missing IPAddress objects. Older versions allocated ClusterIPs without them. */
+/** Creates missing IPAddress objects. Versions before 0.6.0 allocated ClusterIPs without them. */
 async function ensureIpAddressObjects(api: ApiCore): Promise<void> {
   const list = async <T extends KubeObject>(kind: Kind<T>): Promise<T[]> => {
     const { group, version, plural } = kind;

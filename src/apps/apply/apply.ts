@@ -317,7 +317,7 @@ export function requireApproved<Plan extends CheckedPlan>(checked: Plan, digest:
   if (problems.length > 0) {
     const message = { because: problems.join("\n  "), isList: problems.length > 1 };
     if (unconfirmed.length > 0) throw new HazardError(message, unconfirmed);
-    throw new DeployError(message, preview.problemKinds?.includes("forbidden") ? "Forbidden" : "Invalid");
+    throw new DeployError(message, preview.problemKinds.includes("forbidden") ? "Forbidden" : "Invalid");
   }
   if (digest !== undefined && digest !== preview.digest)
     throw new DeployError({ because: "the preview is out of date. Review the changes again" }, "Conflict");

@@ -74,13 +74,13 @@ export async function buildImage(api: RestClient, clock: Clock, request: BuildRe
   }
 }
 
-/** Returns the image that the cluster has built from these inputs. A server of an earlier release knows none. */
+/** Returns the image that the cluster has built from these inputs. */
 export async function findBuiltImage(api: RestClient, namespace: string, body: ImageQuery, signal?: AbortSignal) {
   const path = `${buildsPath}/${encodeURIComponent(namespace)}/lookup`;
   try {
     return ImageQueryResult.parse(await api.json({ method: "POST", path, body }, signal)).built;
   } catch (error) {
-    if (error instanceof StatusError && [403, 404].includes(error.code)) return undefined;
+    if (error instanceof StatusError && error.code === 403) return undefined;
     throw error;
   }
 }

@@ -52,7 +52,7 @@ export const BuildJob = z.object({
   spec: BuildSpec,
   /** The IPv4 addresses and CIDRs that the build must not reach. */
   deniedAddresses: z.array(z.union([z.ipv4(), z.cidrv4()])),
-  /** The nodes' IPv6 addresses. Absent from a server of an earlier release, whose builds get no IPv6. */
+  /** The nodes' IPv6 addresses. If absent, the build gets no IPv6. */
   deniedIpv6Addresses: z.array(z.ipv6()).optional(),
   /** Absent if no NetworkPolicy applies. */
   egress: EgressPolicy.optional(),
@@ -75,7 +75,6 @@ const Progress = z.discriminatedUnion("type", [
 ]);
 export type Progress = z.infer<typeof Progress>;
 
-/** Nodes of earlier releases report only `built`. */
 const NodeBuild = z.object({
   built: BuiltImage,
   layers: DiffIds.optional(),

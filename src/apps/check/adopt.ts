@@ -1,6 +1,6 @@
 /**
  * Creates the missing deployment record (the stored list of a deployment's objects) for a Git source that was deployed
- * by an older Wherry release. No pod is restarted.
+ * by a version before 0.2.1. No pod is restarted.
  */
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
 import { objectName } from "../compose/project/names.ts";
@@ -26,7 +26,7 @@ export async function writeRecordFromBundle(writer: Writer, bundle: Bundle, opti
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
   // Store the planned record only if the cluster already matches the plan. Otherwise store the record that was derived
-  // from the live objects. For example, older Wherry versions left generated variables empty. The planned record would
+  // from the live objects. For example, versions before 0.2.1 left generated variables empty. The planned record would
   // claim that these variables are set, so no later deploy would generate their values.
   const planMatchesCluster = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
   await annotateAndWriteRecord(writer, observed, planMatchesCluster ? plan.record : observed.record);

@@ -1,7 +1,7 @@
 /** Asks the cluster to convert an app's volumes, or only whether it could. */
 
 import { describeError } from "../../env/log.ts";
-import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { type ConversionCheck, type ConversionRequest, conversionsPath } from "../../wherry_api/deploy/failover.ts";
 import type { DeployContext } from "../model/api/context.ts";
 import type { FailoverPlan } from "../plan/facts/plan.ts";
@@ -17,12 +17,9 @@ export async function requestConversion(
   const body: ConversionRequest = { namespace, claims, needsFailover: isTurnedOn, needsSyncWrites, isDryRun };
   try {
     // Safe cast: the route's response has this type.
-    const check = (await api.json({ method: "POST", path: conversionsPath, body }, signal)) as ConversionCheck;
-    if (check.supportsSyncWrites || !needsSyncWrites || !isDryRun) return check;
-    return { problems: ["this server does not support --sync-writes. Upgrade Wherry on every node first"], notes: [] };
+    return (await api.json({ method: "POST", path: conversionsPath, body }, signal)) as ConversionCheck;
   } catch (error) {
     if (isForbidden(error)) return { problems: [describeError(error)], notes: [] };
-    if (!isNotFound(error)) throw error;
-    return { problems: ["this server cannot convert volumes or turn on failover. Upgrade Wherry first"], notes: [] };
+    throw error;
   }
 }

@@ -88,8 +88,8 @@ export async function loadOrGenerateValues(
 }
 
 /**
- * A generated name gives way to a main domain. It stays only if the last release had both, as earlier versions allowed.
- * The name remains in the Secret, for a rollback and for the removal of the main domain.
+ * A generated name gives way to a main domain. It stays only if the last release had both, as versions before 0.6.0
+ * allowed. The name remains in the Secret, for a rollback and for the removal of the main domain.
  */
 async function withoutReplacedDomain(api: RestClient, project: ProjectRef, all: readonly Variable[], stored: Values) {
   const ofHost = all.flatMap(({ name, isSetByHost }) => (isSetByHost ? name : []));

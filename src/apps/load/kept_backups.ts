@@ -96,7 +96,7 @@ function withSettingsOf({ current: live, applied }: Present, earlier: AnyObject)
   return object;
 }
 
-/** The earlier version may have other mounts, and an entry that names none of them would fail the backup. */
+/** The restored version may have other mounts, and an entry that names none of them would fail the backup. */
 function mountListFor(key: string, live: AnyObject, earlier: AnyObject): unknown {
   const mountsOf = (list: typeof hostPathMounts) => [live, earlier].map(workloadOf).map((one) => one && list(one));
   const [now = [], then = []] = mountsOf(hostPathMounts);

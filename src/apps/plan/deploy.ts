@@ -47,7 +47,6 @@ import { scaleNotes } from "./scale_notes.ts";
 import { orderedSteps, withUpgradesFirst } from "./steps.ts";
 import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./volumes/bind_mounts.ts";
 import { withExistingClaimSettings } from "./volumes/claim_settings.ts";
-import { withRunningConfigMaps } from "./volumes/copied_files.ts";
 import { planFailover } from "./volumes/failover.ts";
 import { reuseExistingVolumes } from "./volumes/reuse_volumes.ts";
 import { withStorageOfServices } from "./volumes/scheduled_commands.ts";
@@ -192,9 +191,7 @@ function fitToCluster(observed: ClusterSnapshot, original: Bundle, options: Plan
   };
   // The arguments come first, because the next steps compare the pod template with the running one.
   const archiving = withContinuousBackup(observed, original, options);
-  const fitted = withFinalTemplates(
-    withRunningConfigMaps(observed, archiving, (one) => withFinalTemplates(one).bundle),
-  );
+  const fitted = withFinalTemplates(archiving);
   const versions = planVersions(observed, fitted.bundle, options, isApplied);
   const { bundle, notes } = withKeptRestrictions(observed, withStorageOfServices(versions.bundle));
   const ports = planLocalPorts(observed, bundle, options, isApplied);

@@ -1,4 +1,4 @@
-/** Keeps the ports of an app from an earlier release closed to IPv6, also if a deploy re-creates their Service. */
+/** Keeps the ports of an app from a version before 0.3.0 closed to IPv6, also if a deploy re-creates their Service. */
 import { ipv6Annotation, isPublishedService } from "../../kinds/core/service/annotations.ts";
 import type { Bundle } from "../model/bundle.ts";
 import { findByKindAndName } from "../model/objects/workloads.ts";

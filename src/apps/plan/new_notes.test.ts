@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { parse } from "yaml";
 import { type Note, noteOf, textsOf } from "../../wherry_api/deploy/note.ts";
@@ -33,22 +32,6 @@ test("a note stays old if its wording changes, and is new if its values do", () 
   const { digests } = show(noteOf`Kept: ${"db"} is kept`);
   expect(show(noteOf`Kept: Wherry keeps ${"db"}`, digests).notes).toEqual([]);
   expect(show(noteOf`Kept: ${"web"} is kept`, digests).notes).toHaveLength(1);
-});
-
-test("a note that an earlier release remembered by its text is not repeated", async () => {
-  const version = app("ports: ['127.0.0.1:80:80'], platform: linux/amd64, cpuset: '1'");
-  const cluster = new Cluster();
-  const { notes, record } = await cluster.deploy(version);
-  const earlierTexts = [
-    "services.web.ports: a port with a host IP is published on the node that runs the pod",
-    "services.web.platform selects no image: a node prefers its own platform",
-    notes.find(({ code }) => code === "IgnoredKey")?.text ?? "",
-  ];
-  expect(notes).toHaveLength(3);
-  const shown = earlierTexts.map((text) => createHash("sha256").update(text).digest("hex").slice(0, 6));
-  // Safe cast: only the record is read.
-  const observed = { record: { ...record, notes: shown } } as ClusterSnapshot;
-  expect(newNotes(observed, await cluster.bundle(version), [])).toEqual({ notes: [], digests: record?.notes });
 });
 
 test("a rollback neither repeats nor forgets a note", async () => {

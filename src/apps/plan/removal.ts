@@ -233,7 +233,7 @@ function savedFilesSecrets(
     const record = otherRecords.find(
       ({ id }) => id.type === "manifests" && id.namespace === request.namespace && id.name === name,
     );
-    // Manifests that were applied by an older Wherry release have no record.
+    // Manifests that were applied by a version before 0.2.1 have no record.
     const keys = new Set((record?.objects ?? parseSavedObjects(object, request.namespace)).map(keyOf));
     const ownWorkloads = objects.filter((one) => podTemplateOf(one.object) && keys.has(keyOf(refOf(one))));
     return ownWorkloads.length > 0 && ownWorkloads.every((one) => workloads.includes(one));

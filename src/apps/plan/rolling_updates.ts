@@ -2,7 +2,7 @@
  * Decides which Compose services start their new pod before the old pod stops: those with a port and without a volume
  * or a host port, unless the owner has set an order. A service with a volume does if `--update-order` names it, or if
  * it is a Dockerfile app that keeps its database elsewhere (facts/sql_databases.ts). The entry point plays no part. An
- * app that an earlier release created without these rules keeps the order that each of its services has.
+ * app that a version before 0.2.1 created without these rules keeps the order that each of its services has.
  *
  * Such a service gets a TCP startup probe, so that the old pod serves until the new one listens. So does any service
  * that is built or has a domain, so that a version that never listens fails its deploy.
@@ -197,8 +197,8 @@ const hasPortProbe = (workload: AnyObject) =>
   containersOf(workload).some(({ startupProbe }) => startupProbe?.tcpSocket);
 
 /**
- * In an app of an earlier release, the rule applies to a service that already follows it, to a new service beside such
- * a one, and to the built services of a Git source.
+ * In an app of a version before 0.2.1, the rule applies to a service that already follows it, to a new service beside
+ * such a one, and to the built services of a Git source.
  */
 function followsOverlapRule(
   observed: ClusterSnapshot,
@@ -227,7 +227,7 @@ function servesNothing({ objects }: ClusterSnapshot, manifest: Manifest, live: A
     (one) => isKind(one, "Service") && selects(one.object, live) && servicePortsOf(one.object).length > 0,
   );
   const isStopFirst = strategyTypeOf(live) === "Recreate";
-  // Earlier releases did not list a built image's EXPOSE.
+  // Versions before 0.2.1 did not list a built image's EXPOSE.
   if (!hasPort && !runsBuiltImage(manifest) && isStopFirst) return true;
   const pods = objects
     .flatMap((one) => (isKind(one, "Pod") && isOwnedBy(one.object, live) ? [one.object] : []))

@@ -10,7 +10,7 @@ import type { StoredSource } from "./definition/stored_source.ts";
 
 const historyLength = 10;
 
-/** Lists the applied commits, newest first. Entries that earlier versions stored follow the releases. */
+/** Lists the applied commits, newest first. Entries that versions before 0.3.0 stored follow the releases. */
 export function historyOf(name: string, { applied, history = [] }: SourceStatus, releases: readonly Release[]) {
   const entries = appliedReleases(releases).flatMap(({ source, commit, restores, outcome, failure, at, number }) => {
     if (source !== name || commit === undefined || restores !== undefined) return [];

@@ -20,7 +20,7 @@ export interface Template {
   readonly testedWith?: string | undefined;
   /** Its authors, if it is from a public catalogue. */
   readonly credit?: string | undefined;
-  /** What a deploy will ask for besides a domain, such as "ports of the server". Absent on earlier servers. */
+  /** What a deploy will ask for besides a domain, such as "ports of the server". */
   readonly needs?: readonly string[] | undefined;
   /** Why it cannot be deployed. */
   readonly problem?: string | undefined;

@@ -142,7 +142,7 @@ class Update {
       throw new DeployError("its newest deploy has not succeeded. Deploy it again, or roll it back");
     const base = await this.#prepare(current.number);
     const requireUntouched = () => this.#requireUntouched(base);
-    // An image that an earlier release had was left on purpose.
+    // An image that a previous release had was left on purpose.
     const isUntried = (change: ImageChange) =>
       !this.#entry.tried?.includes(newImageOf(change).id) &&
       !releases.some(({ images }) =>
@@ -215,7 +215,7 @@ class Update {
     if (works && !current.isAutomatic) return { type: "updated", images: this.#running?.images ?? [], notes };
     const message = [current, ...earlier].find(({ failure }) => failure)?.failure ?? "it was interrupted";
     const failure = conclusion?.outcome === "failed" ? conclusion : { message, logLines: [] };
-    // An earlier leader knew more, but it would have skipped the update if the backup had been inconsistent.
+    // A previous leader knew more, but it would have skipped the update if the backup had been inconsistent.
     const isUndoable = this.#entry.running && !this.#entry.allowsNoUndo;
     const undo = isUndoable && current.backup ? { undoCommand: undoCommandOf(this.#id, current.backup) } : {};
     return this.#failed(works ? "rolledBack" : "failed", current, { ...failure, ...undo });

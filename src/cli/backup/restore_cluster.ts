@@ -100,7 +100,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const forks = forksOf(inventoryInput);
   const savedObjects = objectsOutside(forks, cli, backup, revision);
   const images = markRollbackImages(contents.images(imageUsagePredicate(() => savedObjects)), savedObjects);
-  // An older release rejects a later version, instead of ignoring the paths or the replays.
+  // The version rises with the features, so that no reader ignores the paths or the replays.
   const replays = [...volumes, ...paths].some(({ replay }) => replay);
   const version = replays ? 3 : paths.length === 0 ? 1 : 2;
   const at = replays ? rfc3339(typeof source.until === "number" ? source.until : env.clock.now()) : undefined;

@@ -56,7 +56,7 @@ export async function verifyVolumes(
     );
   const password = await readKeyFile(destination, backupName, decryption);
   if (password === undefined) {
-    // Archives from earlier releases do not record `hasVolumeData`.
+    // Archives from versions before 0.2.0 do not record `hasVolumeData`.
     if (hasVolumeData === undefined && !(await destination.contains(manifestFileName(backupName))))
       return reportNoVolumeData(cli, "note: there is no key file beside this backup, so it has no volume data");
     throw missingFileError(
@@ -190,7 +190,8 @@ function checkManifestItems(items: readonly ManifestItem[], snapshots: readonly 
 }
 
 /**
- * Lists the snapshots that are tagged with a backup. Used for backups from earlier releases, which have no manifest.
+ * Lists the snapshots that are tagged with a backup. Used for backups from versions before 0.6.0, which have no
+ * manifest.
  */
 function listTaggedSnapshots(snapshots: readonly LabelledSnapshot[]): Verification {
   const lines = snapshots.map(

@@ -8,7 +8,7 @@ import { realDisk } from "../../env/real/fs/disk.ts";
 import { realLocalFiles } from "../../env/real/fs/local_files.ts";
 import { realCommandRunner } from "../../env/real/host/command_runner.ts";
 import type { Cli } from "../cli.ts";
-import { localDirectories, withDeployedModes } from "../compose/files.ts";
+import { localDirectories } from "../compose/files.ts";
 import { cliWith } from "../laptop/cli.test_support.ts";
 import { onWindows } from "../laptop/windows.ts";
 import { checkoutOf } from "./checkout.ts";
@@ -114,23 +114,7 @@ test("CRLF is named once, and stays", async () => {
   expect(warnings).toEqual([expect.stringMatching(/library.sh .* #! .* CRLF/), expect.stringContaining("eol=lf")]);
 });
 
-test("an upgrade keeps the modes that the deployed release has", async () => {
-  const { cli } = on("linux");
-  const modesAfter = async (mode: number) => {
-    const mounts = {
-      "/srv/shop/bin": { kind: "directory" as const, isEditable: true, files: [{ path: "run", mode }] },
-    };
-    const origin = { root: "/srv/shop", directory: "/srv/shop", texts: {}, mounts };
-    const source = await withDeployedModes(localDirectories(cli), `${root}/002`, async () => origin).read(
-      `${root}/002/bin`,
-    );
-    return Array.isArray(source?.files) && source.files.map((file) => file.mode);
-  };
-  expect(await modesAfter(0o775)).toEqual([0o644, 0o775]);
-  expect(await modesAfter(0o755)).toEqual([0o644, 0o755]);
-});
-
-test("the server's executable keeps the modes of the umask 002, as earlier releases did", async () => {
+test("the server's executable keeps the modes of the umask 002", async () => {
   sh("umask 002; git clone -q origin on-server");
   const { cli } = cliWith({ ...effects, platform: "linux", umask: 0o002 });
   const bin = join(root, "on-server/bin");

@@ -53,11 +53,9 @@ class Checkout {
         yield { ...entry, type: "symlink", mode: 0o777, size: 0, target: await this.#targetOf(path) };
       else {
         const mode = await this.#modeOf(path, entry);
-        const modeOnDisk = this.#isLinux && mode !== entry.mode ? { modeOnDisk: entry.mode } : {};
         yield {
           ...entry,
           mode,
-          ...modeOnDisk,
           read: () => this.#readWithNotes(path, entry),
         };
       }

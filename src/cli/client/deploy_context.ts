@@ -55,7 +55,6 @@ function printEvent(cli: Cli, event: DeployEvent): Promise<void> {
     return event.isOutput || event.isEvidence
       ? showOutput(cli, event.isOutput ? "release-command" : "service", event.text)
       : cli.warn(event.text);
-  // A server of an earlier release sends no codes.
   if (event.type === "note") return showNotices(cli, { ...event, code: event.code ?? "Note" });
   if (event.type === "error")
     return cli.events?.fail(event.code ?? "Failed", event.text) ?? cli.warn(`error: ${event.text}`);

@@ -21,7 +21,10 @@ export function versionWarning(client: string, server: string): string | undefin
     : `${start("new")}. Install the client ${other}, as described in: wherry manual client`;
 }
 
-/** Checks the first response of the API at `server`. Only a server that sends no version costs another request. */
+/**
+ * Checks the first response of the API at `server`. Only a server before 0.6.0, which sends no version, costs another
+ * request.
+ */
 export function withVersionCheck(
   { httpClient, clock, version }: { httpClient: HttpClient; clock: Clock; version: string },
   server: string,

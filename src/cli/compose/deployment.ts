@@ -33,7 +33,7 @@ import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/hi
 import { buildsOf } from "./builds/selection.ts";
 import { bundleWithDebugRules } from "./debug_rules.ts";
 import { checkNotWrittenByDocker } from "./docker_project.ts";
-import { localDirectories, projectFiles, withDeployedModes } from "./files.ts";
+import { localDirectories, projectFiles } from "./files.ts";
 import { checkPreview, withAllowFlagHints } from "./hazards.ts";
 import { checkNoImportInProgress } from "./import_record.ts";
 import { composeContext } from "./progress.ts";
@@ -78,7 +78,7 @@ export async function loadServices(
   const { definition, namespace, flags, replicas = new Map<string, number>() } = target;
   const { settings, projectForImages, saved } = definition;
   const readOrigin = async () => (await readDefinition(api, { type: "compose", name: target.name, namespace }))?.origin;
-  const directories = saved?.files ?? withDeployedModes(localDirectories(cli), project.directory, readOrigin);
+  const directories = saved?.files ?? localDirectories(cli);
   const collector = new DefinitionCollector(saved?.files ?? projectFiles(cli), directories);
   const scale = Object.fromEntries(Object.entries(settings?.scale ?? {}).filter(([service]) => !replicas.has(service)));
   let history: ReturnType<typeof readBuildHistory> | undefined;

@@ -1,7 +1,5 @@
-import { posix } from "node:path";
 import type { ProjectFiles } from "../../apps/compose/project/project.ts";
 import type { LocalDirectories, LocalFile } from "../../apps/compose/service/context.ts";
-import type { HostOrigin } from "../../apps/model/settings/definition.ts";
 import { DiskError } from "../../env/disk.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { decodeFile } from "../../lib/user_files/decode.ts";
@@ -48,35 +46,9 @@ export async function readLocalFiles(
     if (size > maxBytes || found.length >= maxFiles) return "tooLarge";
     const chunks: Uint8Array[] = [];
     for await (const chunk of entry.read()) chunks.push(chunk);
-    const { mode, modeOnDisk } = entry;
-    found.push({ path: entry.path, mode, bytes: Buffer.concat(chunks), ...(modeOnDisk && { modeOnDisk }) });
+    found.push({ path: entry.path, mode: entry.mode, bytes: Buffer.concat(chunks) });
   }
   return found;
-}
-
-const withModeOnDisk = ({ modeOnDisk, ...file }: LocalFile): LocalFile => ({ ...file, mode: modeOnDisk ?? file.mode });
-
-/** Keeps a file's mode on disk if the deployed release has it, so that an upgrade of Wherry restarts nothing. */
-export function withDeployedModes(
-  directories: LocalDirectories,
-  projectDirectory: string,
-  readOrigin: () => Promise<HostOrigin | undefined>,
-): LocalDirectories {
-  let origin: ReturnType<typeof readOrigin> | undefined;
-  return {
-    nodeName: () => directories.nodeName(),
-    async read(path) {
-      const source = await directories.read(path);
-      if (source === undefined || source.files === "tooLarge" || !source.files.some(({ modeOnDisk }) => modeOnDisk))
-        return source;
-      origin ??= readOrigin();
-      const { mounts = {}, directory = "/" } = (await origin) ?? {};
-      const deployed = (mounts[posix.join(directory, posix.relative(projectDirectory, path))] ?? mounts[path])?.files;
-      const isDeployed = (file: LocalFile) =>
-        Array.isArray(deployed) && deployed.some((one) => one.path === file.path && one.mode === file.modeOnDisk);
-      return { ...source, files: source.files.map((file) => (isDeployed(file) ? withModeOnDisk(file) : file)) };
-    },
-  };
 }
 
 export function localDirectories(cli: Cli): LocalDirectories {

@@ -46,7 +46,7 @@ export function checkPreview({ problems, problemKinds, hazards }: Preview, allow
   const message = `${refusalHeading}\n  ${problems.join("\n  ")}`;
   const remaining = unconfirmedHazards(hazards, allow);
   if (remaining.length > 0) throw new HazardError(message, remaining);
-  throw new DeployError(message, problemKinds?.includes("forbidden") ? "Forbidden" : "Invalid");
+  throw new DeployError(message, problemKinds.includes("forbidden") ? "Forbidden" : "Invalid");
 }
 
 /**

@@ -130,7 +130,7 @@ export class LogPrinter {
     return isComplete;
   }
 
-  /** Names the periods among the printed lines that Docker could not write. An earlier release knows of none. */
+  /** Names the periods among the printed lines that Docker could not write. */
   async noteGaps({ follows = false } = {}): Promise<void> {
     const { clock } = this.#cli.env;
     const { api } = await this.#cli.session();

@@ -56,10 +56,9 @@ const followTrial =
       if (stream instanceof StatusError) {
         // After a revocation, the server goes on with the trial, and this command cannot.
         if (stream.code === 401) throw stream;
-        const cause = stream.code === 404 || stream.code === 400 ? "the server has an earlier release" : stream.message;
         await showNotices(
           cli,
-          noteOf`TrialInCommand: the release is watched only while this command runs, because ${cause}`,
+          noteOf`TrialInCommand: the release is watched only while this command runs, because ${stream.message}`,
         );
         break;
       }

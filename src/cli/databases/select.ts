@@ -32,7 +32,8 @@ export async function selectDatabase(cli: Cli, argument: string, database: strin
   const servers = named.filter(({ isServer }) => isServer);
   const isSql = ({ engine }: RunningDatabase) => engine !== "redis";
   const candidates = [servers.filter(isSql), named.filter(isSql)].find(({ length }) => length > 0) ?? named;
-  // These were the only ones that earlier releases knew, so a command that names no service still gets the same one.
+  // These were the only ones that versions before 0.6.0 knew, so a command that names no service still gets the same
+  // one.
   const established = candidates.filter(({ pod, service: name }) =>
     /^(postgres|mariadb|redis)$/.test(lookUpImage(pod.spec.containers.find((one) => one.name === name)?.image).name),
   );
@@ -57,8 +58,8 @@ export async function selectDatabase(cli: Cli, argument: string, database: strin
   return { ...first, id, target };
 }
 
-/** The route's own messages need no status. It has no 404, so that comes from a release without the route. */
+/** The route's own messages need no status. */
 export function rethrowPlainly(error: unknown): never {
   if (!(error instanceof StatusError) || error.code === 401 || error.code === 403) throw error;
-  throw new Error(error.code === 404 ? "this server cannot dump or import. Upgrade it: wherry upgrade" : error.message);
+  throw new Error(error.message);
 }

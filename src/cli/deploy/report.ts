@@ -12,7 +12,6 @@ import { readReleases } from "../../apps/model/releases/ledger.ts";
 import { appliedReleases, savedLogsHint } from "../../apps/model/releases/release.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { SecretMasker } from "../../lib/secret_masker.ts";
-import { legacyTextForOwner } from "../../wherry_api/deploy/legacy_text.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 import { checkPreview } from "../compose/hazards.ts";
@@ -98,17 +97,15 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
   if (conclusion.isReplaced) throw withFailure(new Error(printableLines(conclusion.message)), { code: "Replaced" });
   const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));
   const logLines = conclusion.logLines.map((line) => masker.mask(line));
-  const isLegacy = bundle.project !== undefined && conclusion.code === undefined;
-  const message = isLegacy ? legacyTextForOwner(conclusion.message) : conclusion.message;
   const isLogAbove = conclusion.isLogShown && cli.events === undefined;
   const details = failureDetails({ ...conclusion, logLines: isLogAbove ? [] : logLines });
-  const lines = [`${releaseLabel} has failed: ${message}`, ...details];
+  const lines = [`${releaseLabel} has failed: ${conclusion.message}`, ...details];
   if (isLogAbove) lines.splice(1, 0, "Its last log lines are above.");
   if (release !== undefined) lines.push(savedLogsHint({ name, namespace: bundle.namespace }, release));
   if (conclusion.rolledBackTo === undefined && release !== 1)
     lines.push(`To list the releases, run: ${appCommand("releases", { name, namespace: bundle.namespace })}`);
   cli.events?.setResult({ rolledBackTo: conclusion.rolledBackTo });
-  const cause = [masker.mask(message), ...failureDetails({ ...conclusion, logLines: [] })].join("\n");
+  const cause = [masker.mask(conclusion.message), ...failureDetails({ ...conclusion, logLines: [] })].join("\n");
   throw withFailure(new Error(printableLines(lines.join("\n"))), { code: conclusion.code, cause, logs: logLines });
 }
 

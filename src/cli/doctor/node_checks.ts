@@ -20,7 +20,7 @@ import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 export interface NodeReport extends NodeChecks {
   /** The number of servers and witnesses. */
   readonly memberCount?: number | undefined;
-  /** The nodes without a result. `mayRespondLater` is false for an earlier release, and if the user lacks the right. */
+  /** The nodes without a result. `mayRespondLater` is false if the user lacks the right. */
   readonly unchecked: readonly { readonly node: string; readonly reason: string; readonly mayRespondLater: boolean }[];
 }
 
@@ -48,7 +48,7 @@ export async function readNodeChecks(cli: Cli, { nodes, servers }: Cluster): Pro
         ...(await nodeRpc.call(node, checkNodeOperation, request, { timeoutMs: checkNodeTimeoutMs })),
       });
     } catch (error) {
-      const mayRespondLater = !(error instanceof StatusError && [403, 404, 501].includes(error.code));
+      const mayRespondLater = !(error instanceof StatusError && error.code === 403);
       unchecked.push({ node, reason: describeError(error), mayRespondLater });
     }
   };

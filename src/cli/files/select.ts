@@ -9,11 +9,10 @@ import { printable } from "../output/table.ts";
 
 export const earlierHint = ". For files from before a removal, an administrator adds --earlier";
 
-/** The route has no 404 of its own, so that comes from a release without the route. */
+/** The route's own messages need no status. */
 export function rethrowPlainly(error: unknown): never {
   if (!(error instanceof StatusError) || error.code === 401) throw error;
-  const upgrade = "this server saves no files outside volumes. Upgrade it: wherry upgrade";
-  throw new Error(error.code === 404 ? upgrade : printable(error.message));
+  throw new Error(printable(error.message));
 }
 
 export async function listFiles(cli: Cli, target: FilesTarget): Promise<FileListing> {

@@ -1,15 +1,12 @@
 import { z } from "zod";
 import { normalizeReference } from "./references.ts";
 
-/**
- * An image as reported by a node. `isRemovable` is true if the image can be pulled again from a registry. Nodes that
- * run an earlier release do not report that field.
- */
+/** An image as reported by a node. `isRemovable` is true if the image can be pulled again from a registry. */
 export const NodeImage = z.object({
   names: z.array(z.string()),
   sizeBytes: z.number(),
   id: z.string().default(""),
-  isRemovable: z.boolean().optional(),
+  isRemovable: z.boolean(),
 });
 export type NodeImage = z.infer<typeof NodeImage>;
 
@@ -28,8 +25,6 @@ export function unusedImages(images: readonly NodeImage[], { ids, names }: Image
   const namesInUse = new Set(names.map(normalizeReference));
   return images.filter(
     (image) =>
-      image.isRemovable === true &&
-      !ids.has(image.id) &&
-      !image.names.some((name) => namesInUse.has(normalizeReference(name))),
+      image.isRemovable && !ids.has(image.id) && !image.names.some((name) => namesInUse.has(normalizeReference(name))),
   );
 }

@@ -22,7 +22,7 @@ export function search(pages: Pages, query: string): Match[] {
       const text = lines.map(withoutLinks);
       // A word counts more in the heading and in the page's name.
       const words = wordsOf([heading, heading, topic, ...text].join(" "));
-      // Old releases and lists of pages or commands seldom answer a question.
+      // Upgrade notes, the changelog and lists of pages or commands seldom answer a question.
       return { topic, text, words, weight: /upgrade-notes|README|\/cli$/.test(path) ? 0.6 : 1 };
     }),
   );

@@ -1,8 +1,8 @@
 import type { Cli } from "../cli.ts";
 
 /**
- * Warns if --force-conflicts is used without --server-side. kubectl rejects this combination, but earlier Wherry
- * releases accepted it, so an error would break scripts.
+ * Warns if --force-conflicts is used without --server-side. kubectl rejects this combination, but versions before 0.2.1
+ * accepted it, so an error would break scripts.
  */
 export async function warnIfForceConflictsHasNoEffect(
   cli: Cli,

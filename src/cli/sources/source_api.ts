@@ -38,9 +38,7 @@ export const timeoutOption = new Option(
 
 export async function listSources(cli: Cli): Promise<Source[]> {
   const { api } = await cli.session();
-  const response = await api.json({ method: "GET", path: sourcesPath }).catch((error: unknown) => {
-    throw isNotFound(error) ? new Error("this server does not support Git sources. Upgrade it first") : error;
-  });
+  const response = await api.json({ method: "GET", path: sourcesPath });
   return SourceList.parse(response).items;
 }
 

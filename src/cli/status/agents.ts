@@ -20,10 +20,11 @@ const Agent = z.object({
   joinedAt: z.string(),
   // A second host that tried to connect with this agent's key, and was rejected.
   clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
+  refusedVersion: z.string().optional(),
 });
 export type Agent = z.infer<typeof Agent>;
 
-/** Lists the agents. Empty if the server's release does not support agents, or if the user may not list them. */
+/** Lists the agents. Empty if the user may not list them. */
 export async function readAgents(api: ApiConnection): Promise<Agent[]> {
   const response = await api.json({ method: "GET", path: "/wherry/v1/agents" }).catch(() => undefined);
   return z.object({ agents: z.array(Agent) }).safeParse(response).data?.agents ?? [];

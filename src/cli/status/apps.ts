@@ -31,7 +31,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { isRecord } from "../../lib/record.ts";
-import { type Forecast, legacyForecastPath } from "../../wherry_api/metrics/forecast.ts";
+import { type Forecast, forecastPath } from "../../wherry_api/metrics/forecast.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { readChecks, readIngressEvidence, readServedIngressRoutes } from "../why/route_checks.ts";
@@ -138,7 +138,7 @@ function lostAccessControlFindings(ingress: Observed<Ingress>, classes: readonly
 /** Returns the nodes' disks and memory, or nothing if the server has no forecast or the user may not read it. */
 export async function readNodeForecasts(cli: Cli): Promise<Forecast["nodes"]> {
   const { api } = await cli.session();
-  const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);
+  const forecast = await api.json({ method: "GET", path: forecastPath }).catch(() => undefined);
   // Safe cast: the server has validated each node's report.
   return isRecord(forecast) && Array.isArray(forecast.nodes) ? (forecast.nodes as Forecast["nodes"]) : [];
 }

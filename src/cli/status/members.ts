@@ -19,6 +19,7 @@ const Members = z.object({
       fullDisk: z.string().optional(),
       // A second host that tried to connect with this member's key, and was rejected.
       clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
+      refusedVersion: z.string().optional(),
     }),
   ),
   // How many more voting members may fail before writes are blocked.

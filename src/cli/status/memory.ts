@@ -57,7 +57,6 @@ export function memorySection(workloads: readonly ClusterApp[], usageOf: UsageOf
     .sort((a, b) => withSwapBytes(b) - withSwapBytes(a));
   const texts = apps.map((app) => printable(`${app.label} ${usageText(app)}`));
   const rows = [...Map.groupBy(texts, (_, index) => Math.floor(index / appsPerLine)).values()];
-  // A node of an earlier release reports no memory.
   const measured = nodes.flatMap(({ name, memory }) => (memory ? [{ name, memory }] : []));
   const problems = memoryWaitFindings(nodes);
   return {

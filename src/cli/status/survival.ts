@@ -35,7 +35,7 @@ interface SurvivalSection {
   readonly report: { readonly survival?: z.infer<typeof Report>; readonly survivalError?: string };
 }
 
-/** The section is empty if the server has an earlier release, or if the user may not read it. Never rejects. */
+/** The section is empty if the user may not read it. Never rejects. */
 export async function readSurvivalSection(api: ApiConnection, isFresh: boolean): Promise<SurvivalSection> {
   try {
     const request = { method: "GET", path: survivalPath, query: query({ fresh: isFresh || undefined }) } as const;

@@ -6,7 +6,6 @@ import {
   templateRepositoriesPath,
   templatesPath,
 } from "../../apps/templates/protocol.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { suggestionsFor } from "../suggestions.ts";
@@ -14,9 +13,7 @@ import { suggestionsFor } from "../suggestions.ts";
 export async function listTemplates(cli: Cli, wanted?: string): Promise<TemplateList> {
   const { api } = await cli.session();
   const query = wanted === undefined ? [] : [["name", wanted] as const];
-  const list = await api.json({ method: "GET", path: templatesPath, query }).catch((error: unknown) => {
-    throw isNotFound(error) ? new Error("this server has no templates. Upgrade it first") : error;
-  });
+  const list = await api.json({ method: "GET", path: templatesPath, query });
   // Safe cast: the route responds with this type.
   return list as TemplateList;
 }

@@ -22,7 +22,7 @@ export async function readUpgrade(cli: Cli): Promise<Upgrade | undefined> {
   } catch (error) {
     if (!(error instanceof StatusError) || error.code !== 404) throw error;
     throw new Error(
-      `${api.server} runs a release without wherry upgrade: upgrade each node manually once, as the upgrade guide describes`,
+      `${api.server} runs a release without wherry upgrade: install the new version on every node, and restart them together (wherry manual upgrade)`,
     );
   } finally {
     cancel();

@@ -156,8 +156,7 @@ const historyPeriodMs = 7 * 86_400_000;
 
 /**
  * Reads the event history of a namespace. Without `namespace`, reads the history of "default", which is where the
- * events of nodes are stored. Returns an empty list if the server runs an older Wherry version or has the history
- * disabled.
+ * events of nodes are stored. Returns an empty list if the server has the history disabled.
  */
 export async function readPastEvents(
   api: Session["api"],

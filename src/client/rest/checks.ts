@@ -7,7 +7,6 @@ import { DomainCheckSchema, PortCheckSchema } from "../../wherry_api/networking/
 import {
   type DomainCheck,
   domainChecksPath,
-  domainText,
   type PortCheck,
   portChecksPath,
 } from "../../wherry_api/networking/checks.ts";
@@ -29,19 +28,13 @@ export interface CheckOptions {
  * Returns a check for each host and backend of the namespace's Ingresses and Gateway routes. A route that was written a
  * moment ago may be missing, or have its previous result.
  */
-export async function readDomainChecks(
+export function readDomainChecks(
   api: RestClient,
   namespace: string | undefined,
   options: CheckOptions = {},
 ): Promise<DomainCheck[]> {
   const { pod, isFresh = pod !== undefined } = options;
-  const checks = await readChecks(api, domainChecksPath, DomainCheckSchema, namespace, { ...options, isFresh });
-  return checks.map((check) => {
-    if (check.pod === pod) return check;
-    const { route, host, path, service } = check;
-    const reason = `${domainText(check)} is not checked: a server of an earlier release cannot check a single pod`;
-    return { route, host, path, service, result: "notChecked", reason };
-  });
+  return readChecks(api, domainChecksPath, DomainCheckSchema, namespace, { ...options, isFresh });
 }
 
 /** Returns the checks of the running pods' ports. A port that cannot be checked is left out. */
@@ -53,7 +46,7 @@ export function readPortChecks(
   return readChecks(api, portChecksPath, PortCheckSchema, namespace, options);
 }
 
-/** Returns none if the server has an earlier release, or if the user may not list the pods. */
+/** Returns none if the user may not list the pods. */
 export async function readRefusedConnections(api: RestClient, namespace?: string): Promise<RefusedConnections> {
   const response = await api
     .json({ method: "GET", path: refusedConnectionsPath, query: query({ namespace }) })
@@ -61,7 +54,7 @@ export async function readRefusedConnections(api: RestClient, namespace?: string
   return RefusedConnections.safeParse(response).data ?? { items: [], unasked: [] };
 }
 
-/** Returns no checks if the server has an earlier release or cannot check now, and omits those of a later format. */
+/** Returns no checks if the server cannot check now, and omits those of a later format. */
 async function readChecks<T>(
   api: RestClient,
   path: string,

@@ -101,13 +101,14 @@ async function isDataDirectory(disk: DiskReader, dataDir: string, entries: reado
   if ((await readInstallationRecord(disk, dataDir).catch(() => undefined))?.role !== undefined) return true;
   const exists = (path: string) => disk.exists(`${dataDir}/${path}`).catch(() => false);
   for (const paths of identifyingPathGroups) if ((await Promise.all(paths.map(exists))).every(Boolean)) return true;
-  // Recognize a leftover store by its files. Older releases did not remove store copies on uninstall, and an
+  // Recognize a leftover store by its files. Versions before 0.2.1 did not remove store copies on uninstall, and an
   // interrupted uninstall could leave the store itself.
   for (const store of entries.filter((name) => name === "store" || storeCopyPattern.test(name))) {
     const segments = await disk.list(`${dataDir}/${store}/wal`).catch(() => []);
     if (segments.some((name) => /^\d{12}\.wal$/.test(name)) && (await exists(`${store}/snapshot`))) return true;
   }
-  // Recognize a directory that contains only the node's keys, which older releases left behind after a failed join.
+  // Recognize a directory that contains only the node's keys, which versions before 0.2.1 left behind after a failed
+  // join.
   const keys = await disk.list(`${dataDir}/pki`).catch(() => []);
   return (
     keys.length > 0 &&

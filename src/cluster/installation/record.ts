@@ -8,7 +8,7 @@ export const installationRecordFile = "installation.json";
 
 const EarlierVersion = z.looseObject({
   version: z.string(),
-  /** The version that the node was upgraded to. Absent in entries that older releases wrote. */
+  /** The version that the node was upgraded to. Absent in entries that versions before 0.2.0 wrote. */
   replacedBy: z.string().optional(),
   /**
    * The path of this version's executable, saved for a rollback. Only the newest entry has this field, and a rollback
@@ -21,8 +21,8 @@ const EarlierVersion = z.looseObject({
 export type EarlierVersion = z.infer<typeof EarlierVersion>;
 
 /**
- * The schema allows unknown fields. After a rollback, the older release can then rewrite the record without losing the
- * newer release's fields.
+ * The schema allows unknown fields. After a rollback, Wherry can then rewrite the record without losing the fields of
+ * its successor.
  */
 const InstallationRecord = z.looseObject({
   role: z.enum(["server", "agent", "witness"]).optional(),
@@ -47,7 +47,9 @@ const InstallationRecord = z.looseObject({
 });
 export type InstallationRecord = z.infer<typeof InstallationRecord>;
 
-/** Reads the record. Returns undefined if there is no usable record, as in the data directory of an earlier release. */
+/**
+ * Reads the record. Returns undefined if there is no usable record, as in the data directory of a version before 0.2.1.
+ */
 export async function readInstallationRecord(
   disk: DiskReader,
   dataDir: string,

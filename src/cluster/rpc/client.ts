@@ -101,15 +101,7 @@ async function sendRequest(
       timer.cancel();
     }
   };
-  const body = await withIdleTimeout(() => transport({ ...call, signal: requestController.signal })).catch(
-    (error: unknown) => {
-      // An HTTP 404 means that the node, or the server that forwards the call, is too old to have the RPC route. A
-      // handler cannot cause this status, because handlers report errors in the response body.
-      if (!(error instanceof StatusError) || error.code !== 404) throw error;
-      const problem = `node "${call.nodeName}" or the server in use runs a release without volume operations`;
-      throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry there`);
-    },
-  );
+  const body = await withIdleTimeout(() => transport({ ...call, signal: requestController.signal }));
   const source = body[Symbol.asyncIterator]();
   return (async function* () {
     try {

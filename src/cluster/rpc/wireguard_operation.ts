@@ -22,6 +22,7 @@ export async function checkWireguardOn(
   try {
     return await nodeRpc.call(node, checkWireguardOperation, request, options);
   } catch (error) {
+    // A node of 0.6.0 lacks the operation.
     if (error instanceof StatusError && error.code === 501)
       return { problem: "runs an earlier version of Wherry, and must be upgraded first" };
     return { problem: `could not be checked (${describeError(error)})` };

@@ -10,15 +10,19 @@ import type { NodeRequest, NodeStatus } from "./node_protocol.ts";
 import { upgradeService } from "./service.ts";
 import { isUpgradeRunning, type Upgrade, UpgradeRequest } from "./status.ts";
 
-const oldVersion = "0.2.0";
-const newVersion = "0.3.0";
+const oldVersion = "8.2.0";
+const newVersion = "8.3.0";
 const archive = { sha256: "a".repeat(64), size: 10, node: "s1" };
 const armArchive = { ...archive, sha256: "b".repeat(64) };
 const laterReleaseArchive = { ...archive, sha256: "c".repeat(64) };
-const archiveContents = {
+const skippingArchive = { ...archive, sha256: "d".repeat(64) };
+const ancientArchive = { ...archive, sha256: "e".repeat(64) };
+const archiveContents: Record<string, { version: string; architecture: string; oldestPeer?: string }> = {
   [archive.sha256]: { version: newVersion, architecture: "amd64" },
   [armArchive.sha256]: { version: newVersion, architecture: "arm64" },
-  [laterReleaseArchive.sha256]: { version: "0.4.0", architecture: "amd64" },
+  [laterReleaseArchive.sha256]: { version: "8.4.0", architecture: "amd64" },
+  [skippingArchive.sha256]: { version: "8.5.0", architecture: "amd64", oldestPeer: "8.4.0" },
+  [ancientArchive.sha256]: { version: "0.5.0", architecture: "amd64" },
 };
 
 interface FakeNode extends UpgradeNode {
@@ -116,9 +120,10 @@ class FakeCluster {
     if (request.type === "inspect") return { ...status, data: archiveContents[request.sha256]?.architecture };
     if (request.type === "stage") {
       const content = request.archive && archiveContents[request.archive.sha256];
-      if (content !== undefined && content.architecture !== (status.architecture ?? "amd64"))
+      if (content !== undefined && content.architecture !== status.architecture)
         throw new StatusError(422, "", "wrong architecture");
       status.staged = content?.version ?? status.previous;
+      if (content?.oldestPeer !== undefined) return { ...status, data: content.oldestPeer };
     }
     if (request.type === "confirm") this.#restart(node, { attempt: { id: request.id, phase: "installed" } });
     if (request.type === "try") {
@@ -182,7 +187,7 @@ scenario(
 
 scenario("a failed upgrade stops, and can be continued", ["s1", "s2", "s3"], async (cluster) => {
   cluster.node("s3").fault = "crashes";
-  expect((await cluster.run({ archive })).error).toBe('node "s3": rolled back to 0.2.0: it exited');
+  expect((await cluster.run({ archive })).error).toBe('node "s3": rolled back to 8.2.0: it exited');
   expect(cluster.versions()).toEqual([oldVersion, newVersion, oldVersion]);
   cluster.node("s3").fault = undefined;
   expect((await cluster.run({ archive })).phase).toBe("succeeded");
@@ -233,7 +238,7 @@ for (const names of [["s1"], ["s1", "s2"], ["a1", "s1"]])
     names,
     async (cluster) => {
       for (const node of cluster.nodes) node.fault = "crashes after 15 s";
-      expect((await cluster.run({ archive })).error).toContain("rolled back to 0.2.0: it was killed");
+      expect((await cluster.run({ archive })).error).toContain("rolled back to 8.2.0: it was killed");
       expect([cluster.restartedNodes.length, cluster.versions()]).toEqual([1, names.map(() => oldVersion)]);
     },
   );
@@ -256,7 +261,7 @@ scenario(
 
 scenario("the upgrade stops if a node crashes after its soak time", ["s1", "s2", "s3"], async (cluster, sim) => {
   sim.clock.schedule(35_000, () => Object.assign(cluster.node("s2").status, { crashes: 1 }));
-  expect((await cluster.run({ archive })).error).toContain('node "s2": version 0.3.0 crashed after it was installed');
+  expect((await cluster.run({ archive })).error).toContain('node "s2": version 8.3.0 crashed after it was installed');
   expect(cluster.restartedNodes).toEqual(["s2", "s3"]);
 });
 
@@ -268,7 +273,7 @@ scenario("the overview reports a node that rolled itself back after the upgrade"
   });
   expect(await cluster.overview()).toMatchObject({
     phase: "failed",
-    error: 'node "s2": rolled back to 0.2.0: it crashed',
+    error: 'node "s2": rolled back to 8.2.0: it crashed',
   });
 });
 
@@ -307,10 +312,10 @@ scenario("a rollback skips a node that goes down before its executable is staged
 
 scenario("a rollback does not change a node that was upgraded manually", ["s1", "s2"], async (cluster) => {
   await cluster.run({ archive });
-  cluster.node("s2").status.version = "0.4.0";
+  cluster.node("s2").status.version = "8.4.0";
   await cluster.run({ archive: laterReleaseArchive });
   await cluster.run({ rollback: true });
-  expect(cluster.versions()).toEqual([newVersion, "0.4.0"]);
+  expect(cluster.versions()).toEqual([newVersion, "8.4.0"]);
 });
 
 scenario(
@@ -336,14 +341,32 @@ scenario(
   },
 );
 
+scenario(
+  "nothing changes if a node is older than the archive's oldest permitted peer",
+  ["s1", "w1", "a1"],
+  async (cluster) => {
+    cluster.node("s1").status.version = "8.4.0";
+    const message = await errorMessageOf(cluster.run({ archive: skippingArchive }));
+    expect(message).toContain("needs 8.4.0 or later on the other nodes: w1 runs 8.2.0, a1 runs 8.2.0");
+    expect(message).toContain("restart them together");
+    expect(await errorMessageOf(cluster.run({ archive: ancientArchive }))).toContain("refuse a peer before");
+    expect(cluster.upgrade).toBeUndefined();
+  },
+);
+
+scenario("a single server may skip releases in either direction", ["s1"], async (cluster) => {
+  await cluster.run({ archive: skippingArchive });
+  expect(cluster.versions()).toEqual(["8.5.0"]);
+  await cluster.run({ archive: ancientArchive });
+  expect(cluster.versions()).toEqual(["0.5.0"]);
+});
+
 for (const armNode of ["s1", "s2", "a1"])
   scenario(
     `each node gets the archive for its architecture (${armNode} is arm64)`,
     ["a1", "s1", "s2"],
     async (cluster) => {
-      // A node that runs an older Wherry release reports no architecture, and is assumed to be amd64.
-      for (const { name, status } of cluster.nodes)
-        status.architecture = name === armNode ? "arm64" : name === "s1" ? "amd64" : undefined;
+      for (const { name, status } of cluster.nodes) status.architecture = name === armNode ? "arm64" : "amd64";
       expect(await errorMessageOf(cluster.run({ archive }))).toContain(
         `${armNode}: it needs an archive for arm64, but got only amd64`,
       );

@@ -10,7 +10,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isOlderRelease } from "../../lib/version.ts";
 import type { UpgradeCluster } from "./cluster.ts";
 import type { NodeStatus } from "./node_protocol.ts";
-import { chunkBytes, isUpgradeRunning, legacySoakTimeMs, type NodeProgress, type Upgrade } from "./status.ts";
+import { chunkBytes, impliedSoakMs, isUpgradeRunning, type NodeProgress, type Upgrade } from "./status.ts";
 
 const pollMs = 500;
 /**
@@ -74,7 +74,7 @@ function soakMsOf(node: NodeProgress, { archive, nodes, soakSeconds, timeoutSeco
   const isSimilarNodeUpgraded = nodes.some(
     ({ state, role, architecture }) => state === "done" && role === node.role && architecture === node.architecture,
   );
-  const soakMs = soakSeconds === undefined ? legacySoakTimeMs(timeoutSeconds * 1000) : soakSeconds * 1000;
+  const soakMs = soakSeconds === undefined ? impliedSoakMs(timeoutSeconds * 1000) : soakSeconds * 1000;
   return isLast && isSimilarNodeUpgraded ? Math.min(soakMs, shortSoakMs) : soakMs;
 }
 

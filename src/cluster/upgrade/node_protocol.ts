@@ -13,9 +13,7 @@ export const NodeRequest = z.discriminatedUnion("type", [
   // "write" and "read" transfer one chunk of a release archive to or from the node.
   ArchiveChunk.extend({ type: z.literal("write") }),
   z.object({ type: z.literal("read"), sha256: Sha256, offset: z.int().min(0) }),
-  /**
-   * Reads the architecture of an archive. Only nodes that report `architecture` in their status support this request.
-   */
+  /** Reads the architecture of an archive. */
   z.object({ type: z.literal("inspect"), sha256: Sha256 }),
   /**
    * Verifies the archive and unpacks its executable, ready for a trial run. Without an archive, prepares the previous
@@ -28,8 +26,8 @@ export const NodeRequest = z.discriminatedUnion("type", [
    * Tells the node to install the version that it is running on trial. The node must first have stayed ready for a
    * minimum period, called the soak time. The leader sets `isSoaked` to report that this period has passed.
    *
-   * A leader that runs an older release does not wait, and omits `isSoaked`. The node then measures the soak time
-   * itself, and ignores the request until that time has passed.
+   * An upgrade that 0.2.0 leads does not wait, and omits `isSoaked`. The node then measures the soak time itself, and
+   * ignores the request until that time has passed.
    */
   z.object({
     type: z.literal("confirm"),
@@ -48,8 +46,8 @@ export const timeoutMsOf = ({ type }: NodeRequest): number =>
 export const NodeStatus = z.object({
   version: z.string(),
   isReady: z.boolean(),
-  /** The node's CPU architecture. Earlier releases omit it, and were built only for amd64. */
-  architecture: z.string().optional(),
+  /** The node's CPU architecture. 0.2.0 omits it, and was built only for amd64. */
+  architecture: z.string().default("amd64"),
   /** Why this node's executable cannot be replaced, and what to do. */
   blocker: z.string().optional(),
   /**
@@ -76,7 +74,10 @@ export const NodeStatus = z.object({
       isUntried: z.boolean().optional(),
     })
     .optional(),
-  /** For a "read" request, the chunk in base64. For an "inspect" request, the archive's architecture. */
+  /**
+   * For "read", the chunk in base64. For "inspect", the archive's architecture. For "stage", the oldest peer that the
+   * staged executable permits, if it and the node are 0.7.0 or later.
+   */
   data: z.string().optional(),
 });
 export type NodeStatus = z.infer<typeof NodeStatus>;

@@ -3,10 +3,12 @@
  * a node's plan, `from` is the current version, `to` is the target version, and `origin` is the version that a later
  * rollback would restore.
  */
+
 import { checkVersionSupportsFormats } from "../../client/stored_formats.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { UpgradeCluster, UpgradeNode } from "./cluster.ts";
+import { whyNodesAreTooOld, whyTargetIsTooOld } from "./mixing.ts";
 import type { NodeStatus } from "./node_protocol.ts";
 import type { ArchiveInfo, NodeProgress, Upgrade } from "./status.ts";
 
@@ -30,8 +32,6 @@ async function collectStatuses(cluster: UpgradeCluster): Promise<NodeStatusResul
   return Promise.all((await cluster.nodes()).map(fetchStatus));
 }
 
-const architectureOf = (status: NodeStatus) => status.architecture ?? "amd64";
-
 /** Plans an upgrade. `archiveNodeName` is the node that stores the uploaded archives. */
 export async function planUpgrade(
   cluster: UpgradeCluster,
@@ -43,11 +43,10 @@ export async function planUpgrade(
   const archiveNodeStatus = await cluster.call(archiveNode, { type: "status" });
   const archivesByArchitecture = new Map<string, ArchiveInfo>();
   for (const { sha256, size } of uploadedArchives) {
-    const inspectedArchitecture =
-      archiveNodeStatus.architecture && (await cluster.call(archiveNode, { type: "inspect", sha256 })).data;
+    const inspectedArchitecture = (await cluster.call(archiveNode, { type: "inspect", sha256 })).data;
     // If the archive's architecture is unknown, assume that it is the architecture of `archiveNode`. A wrong guess is
     // detected later: the executable fails to run, so the node rejects it.
-    const architecture = inspectedArchitecture ?? architectureOf(archiveNodeStatus);
+    const architecture = inspectedArchitecture ?? archiveNodeStatus.architecture;
     if (archivesByArchitecture.has(architecture))
       throw conflictError(
         `nothing was changed, because two of the archives are for ${architecture}; specify one of them`,
@@ -57,20 +56,25 @@ export async function planUpgrade(
   const describeMissingArchive = (architecture: string) =>
     `it needs an archive for ${architecture}, but got only ${[...archivesByArchitecture.keys()].join(" and ")}; specify wherry-VERSION-linux-${architecture}.tar.xz`;
   const statusResults = await collectStatuses(cluster);
-  const archive = archivesByArchitecture.get(architectureOf(archiveNodeStatus));
+  const archive = archivesByArchitecture.get(archiveNodeStatus.architecture);
   // The only way to learn the new version is to run the executable. A "stage" request makes `archiveNode` unpack the
   // executable and report its version.
-  const version = archive && (await cluster.call(archiveNode, { type: "stage", archive })).staged;
+  const stageResult = archive && (await cluster.call(archiveNode, { type: "stage", archive }));
+  const version = stageResult?.staged;
+  const runningNodes = statusResults.map(({ node, status }) => ({ name: node.name, version: status?.version }));
+  const mixingProblem =
+    whyNodesAreTooOld(runningNodes, stageResult?.data) ?? whyTargetIsTooOld(runningNodes.length, version ?? "");
+  if (mixingProblem !== undefined) throw conflictError(mixingProblem);
 
   const problems: string[] = [];
   const nodes: NodeProgress[] = [];
   for (const { node, status, error } of statusResults) {
     if (status === undefined) {
-      problems.push(`${node.name}: ${describeStatusError(error)}`);
+      problems.push(`${node.name}: ${describeError(error)}; start the node, or remove it from the cluster`);
       continue;
     }
     const from = status.version;
-    const architecture = architectureOf(status);
+    const architecture = status.architecture;
     if (from === version) {
       // The node already runs the new version, perhaps because an earlier attempt at this upgrade installed it. In that
       // case, keep the `origin` from that attempt, so that the node can still be rolled back.
@@ -96,7 +100,8 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
     throw conflictError("there is nothing to roll back: wherry upgrade has not run in this cluster");
   const { version } = lastUpgrade;
   const problems: string[] = [];
-  const nodes = (await collectStatuses(cluster)).flatMap(({ node, status, error }): NodeProgress[] => {
+  const statusResults = await collectStatuses(cluster);
+  const nodes = statusResults.flatMap(({ node, status, error }): NodeProgress[] => {
     const originalVersion = versionBeforeUpgrade(lastUpgrade, node.name, status);
     const from = status?.version ?? version;
     const unchanged = { ...node, from, to: from, state: "unchanged", origin: originalVersion } as const;
@@ -125,7 +130,11 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
     if (skipped.length > 0) throw blockedNodesError("rolled back", skipped);
     throw conflictError(`there is nothing to roll back: no node runs ${version} as a result of the last upgrade`);
   }
-  for (const target of targetVersions) await checkVersionSupportsFormats(cluster.client, target);
+  for (const target of targetVersions) {
+    const mixingProblem = whyTargetIsTooOld(statusResults.length, target);
+    if (mixingProblem !== undefined) throw conflictError(mixingProblem);
+    await checkVersionSupportsFormats(cluster.client, target);
+  }
   return { version, nodes };
 }
 
@@ -133,8 +142,7 @@ export async function planRollback(cluster: UpgradeCluster, lastUpgrade: Upgrade
 function versionBeforeUpgrade(lastUpgrade: Upgrade, name: string, status: NodeStatus | undefined): string | null {
   const node = lastUpgrade.nodes.find((entry) => entry.name === name);
   if (node === undefined) return null;
-  // Earlier releases do not record the original version (`origin`). In that case, use the previous version that the
-  // node reports.
+  // An upgrade that 0.2.0 has stored lacks `origin`. In that case, use the previous version that the node reports.
   if (node.state === "unchanged") return node.origin === undefined ? (status?.previous ?? null) : node.origin;
   // If `lastUpgrade` has no archive, it was a rollback, and `to` is the node's original version. A node that finished
   // the rollback already runs that version.
@@ -147,9 +155,3 @@ const blockerOf = ({ blocker, replacement }: NodeStatus, to: string) => (replace
 
 const blockedNodesError = (verb: string, problems: string[]) =>
   conflictError(`nothing was changed, because these nodes cannot be ${verb}:\n  ${problems.sort().join("\n  ")}`);
-
-function describeStatusError(error: unknown): string {
-  if (error instanceof StatusError && error.code === 501)
-    return "its release does not support wherry upgrade; upgrade it manually once, as the upgrade guide describes";
-  return `${describeError(error)}; start the node, or remove it from the cluster`;
-}

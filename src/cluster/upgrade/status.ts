@@ -39,10 +39,10 @@ const UploadedArchive = ArchiveInfo.extend({ node: z.string() });
 export const defaultSoakSeconds = 20;
 
 /**
- * Returns the soak time for an upgrade that an older Wherry release started. In such an upgrade, `timeoutMs` has to
- * cover both becoming ready and the soak, so the soak is limited to a third of it.
+ * Returns the soak time for an upgrade that 0.2.0 started. In such an upgrade, `timeoutMs` has to cover both becoming
+ * ready and the soak, so the soak is limited to a third of it.
  */
-export const legacySoakTimeMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
+export const impliedSoakMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
 
 export const UpgradeBackup = z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() });
 
@@ -79,13 +79,12 @@ const NodeProgress = z.looseObject({
   /** The archive for this node, if it differs from `Upgrade.archive`. */
   archive: ArchiveInfo.optional(),
   /**
-   * The version that a rollback restores on this node, or null if the node was not upgraded. Older releases omit this
-   * field.
+   * The version that a rollback restores on this node, or null if the node was not upgraded. 0.2.0 did not store it.
    */
   origin: z.string().nullable().optional(),
   /**
    * The reason why a rollback skipped this node. A skipped node has the state "unchanged". There is no "skipped" state,
-   * because older releases would reject it.
+   * because 0.6.0 would reject it.
    */
   skipped: z.string().optional(),
 });

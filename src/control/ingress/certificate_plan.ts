@@ -77,7 +77,7 @@ export function retryTokens({ ingresses }: CertificateSpec): string[] {
 /** The label on Secrets that Wherry manages. Its value is the TLS mode. */
 export const managedLabel = tlsAnnotation;
 /**
- * The annotation that records the CA's directory URL on Secrets issued through ACME. Older Wherry versions did not set
+ * The annotation that records the CA's directory URL on Secrets issued through ACME. Versions before 0.2.0 did not set
  * it.
  */
 export const directoryAnnotation = "wherry.io/acme-directory";

@@ -44,7 +44,7 @@ export async function storeCertificate(
 
 /**
  * Adds the ACME directory annotation to a Secret, so that a later change of CA can be detected. Needed for Secrets from
- * older Wherry releases, which did not set the annotation.
+ * versions before 0.2.0, which did not set the annotation.
  */
 export async function recordAcmeDirectory(
   client: Client,

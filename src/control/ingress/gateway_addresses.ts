@@ -74,8 +74,6 @@ function gatewayService({ gateway, ports }: GatewayReport): Service {
       type: "LoadBalancer",
       // The node that announces the address serves the clients itself, which preserves their source IPs.
       externalTrafficPolicy: "Local",
-      // Sort TCP before UDP, because nodes on an older Wherry release ignore the protocol and use the first port with a
-      // matching number.
       ports: [...portsByName.values()].sort((a, b) => a.port - b.port || (a.protocol < b.protocol ? -1 : 1)),
     },
   };

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { unavailablePortsAnnotation } from "../../ingress/node_condition.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
@@ -27,7 +28,10 @@ test("a listener is Programmed only if its port is not already in use", () =>
     await client.create(nodeKind, {
       metadata: {
         name: "a",
-        annotations: hostReportAnnotations({ ports: ["22/TCP", "53/UDP", "8080/TCP"], networks: [] }),
+        annotations: {
+          ...hostReportAnnotations({ ports: ["22/TCP", "53/UDP", "8080/TCP"], networks: [] }),
+          [unavailablePortsAnnotation]: JSON.stringify({ message, ports: [[8080, message]] }),
+        },
       },
       status: {
         addresses: [{ type: "InternalIP", address: "192.0.2.1" }],

@@ -85,8 +85,8 @@ export class GatewayPorts {
     const cause = "without --load-balancer-pool, spec.addresses cannot restrict a port to some of the nodes' addresses";
     if (port.proxyPort === undefined)
       return unavailableProblem(`${cause}: remove spec.addresses to open the port on all`);
-    // Earlier Wherry releases ignored spec.addresses and served such HTTP listeners. For compatibility, keep serving
-    // them and only report the problem.
+    // Versions before 0.1.1 ignored spec.addresses and served such HTTP listeners. For compatibility, keep serving them
+    // and only report the problem.
     return this.#portProblem(port) ?? { state: "partial", message: `${cause}, so this port is open on all` };
   }
 

@@ -29,7 +29,7 @@ import { writeGatewayStatuses } from "./gateway_status_writer.ts";
 import { HostReleaseTimers, writeHostRecords } from "./host_records.ts";
 import type { HttpPorts } from "./http_ports.ts";
 import { IngressStatusWriter } from "./ingress_status_writer.ts";
-import { outdatedNodes, servingAddresses, takenIngressPorts } from "./serving_nodes.ts";
+import { servingAddresses, takenIngressPorts } from "./serving_nodes.ts";
 
 /** The only queue key. All objects are reconciled together, because they can conflict with each other. */
 const singletonKey = "all";
@@ -75,7 +75,6 @@ export async function runIngressController(context: IngressContext, signal: Abor
       services,
       slices,
       portProblem: (port) => latestGatewayPorts?.reachabilityProblem(port),
-      outdatedNodes: () => outdatedNodes(nodes.list()),
     },
     enqueueBoth,
     signal,
@@ -198,7 +197,6 @@ export async function runIngressController(context: IngressContext, signal: Abor
 const servingStateOf = (node: Observed<Node>) => [
   servingAddresses([node]),
   portProblem(node),
-  outdatedNodes([node]),
   node.status.conditions
     ?.filter(({ type }) => type === "Ready" || type === ingressReadyCondition)
     .map(({ status }) => status),

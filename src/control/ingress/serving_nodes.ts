@@ -2,7 +2,6 @@ import { ingressReadyCondition, unavailablePorts } from "../../ingress/node_cond
 import type { Node } from "../../kinds/core/node.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isOlderRelease } from "../../lib/version.ts";
 import {
   formatPort,
   heldPortsOf,
@@ -30,19 +29,6 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
     return addressOfType("ExternalIP") ?? addressOfType("InternalIP") ?? [];
   });
   return [...new Set(addresses)].sort();
-}
-
-/**
- * Returns the sorted names of the ingress nodes whose Wherry version is too old for TCP, UDP and TLS listeners, client
- * certificates and BackendTLSPolicies. Wherry added those features when it moved to Kubernetes 1.37, so a node is
- * outdated if it reports an older kubelet version. The check uses the kubelet version because Wherry's own version does
- * not show whether a development build has the features.
- */
-export function outdatedNodes(nodes: readonly Observed<Node>[]): string[] {
-  const isOutdated = ({ status: { nodeInfo, conditions } }: Observed<Node>) =>
-    conditions?.some(({ type }) => type === ingressReadyCondition) &&
-    isOlderRelease(nodeInfo?.kubeletVersion?.replace(/^v/, "") ?? "", "1.37.0");
-  return nodes.flatMap((node) => (isOutdated(node) ? node.metadata.name : [])).sort();
 }
 
 /** A port of a node whose traffic does not reach the ingress proxy. */

@@ -42,7 +42,7 @@ export class ClusterState {
     this.#sortedViews = undefined;
   }
 
-  /** Adds the pod to the node's view, replacing any earlier version of the pod. */
+  /** Adds the pod to the node's view, replacing any previous state of the pod. */
   setPod(pod: ObservedPod, nodeName: string): void {
     this.removePod(pod.metadata.uid);
     this.#placements.set(pod.metadata.uid, { pod, nodeName });

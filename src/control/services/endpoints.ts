@@ -30,7 +30,7 @@ import {
 const managedByLabel = "endpoints.kubernetes.io/managed-by";
 const managedBy = "endpoint-controller";
 
-/** The desired content of a Service's legacy Endpoints object: pods grouped by their set of ports. */
+/** The desired content of a Service's Endpoints object: pods grouped by their set of ports. */
 function endpointsOf(service: ObservedService, pods: readonly ObservedPod[]): Endpoints {
   const publishesNotReady = service.spec.publishNotReadyAddresses === true;
   const groups = new Map<string, { readonly ports: EndpointPort[]; readonly pods: ObservedPod[] }>();

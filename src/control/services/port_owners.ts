@@ -86,7 +86,7 @@ export class PortOwners {
     }
     for (const service of oldestFirst)
       for (const port of nodePortsOf(service)) this.#add(port, { service, address: undefined, isNodePort: true });
-    // A Service with a load balancer IP but no PortsHeld condition got that IP from an older Wherry version. Grant it
+    // A Service with a load balancer IP but no PortsHeld condition got that IP from a version before 0.2.1. Grant it
     // each of its ports that is free.
     for (const service of oldestFirst)
       if (heldPortsOf(service) === undefined && loadBalancerIpsOf(service).length > 0)

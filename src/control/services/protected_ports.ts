@@ -93,7 +93,7 @@ export function runProtectedPortsController(
     if (ports.length === 0) return;
     const exposed = ports.filter(isExposed);
     const stored = entriesOf(publisher, bypassedProtectionsAnnotation);
-    // Only an earlier release leaves a publisher without the list. What it has opened stays open.
+    // Only a version before 0.7.0 leaves a publisher without the list. What it has opened stays open.
     const bypassed = stored ?? exposed.flatMap(bypassEntriesOf);
     const toClose = exposed.filter((port) => bypassEntriesOf(port).some((entry) => !bypassed.includes(entry)));
     if (stored !== undefined && toClose.length === 0) return;

@@ -13,8 +13,8 @@ import { type LoadedSnapshot, SnapshotDecoder, type SnapshotState } from "../../
 import { BackupError } from "./backup_error.ts";
 
 /**
- * The archive format's version. Increment it if older releases could not restore the new format. All earlier versions
- * must stay readable.
+ * The archive format's version. Increment it if existing readers could not restore the new format. Every version must
+ * stay readable.
  */
 const formatVersion = 1;
 
@@ -34,7 +34,7 @@ export const Manifest = z.object({
   settings: z.record(z.string(), z.string()),
   /**
    * True if the backup includes volume data. A key file and a volume manifest are then stored next to the archive.
-   * False if the backup contains only Kubernetes objects. Absent if an older client or server took the backup.
+   * False if the backup contains only Kubernetes objects. Absent if a client before 0.2.0 or server took the backup.
    */
   hasVolumeData: z.boolean().optional(),
 });

@@ -17,7 +17,7 @@ export interface Owner {
 export interface BackupName {
   /** When the backup was taken, in RFC 3339 format. */
   readonly created: string;
-  /** Absent for manual backups, and for scheduled backups that an older release took. */
+  /** Absent for manual backups, and for scheduled backups that a version before 0.2.0 took. */
   readonly owner?: Owner;
   /** Set if the backup was taken for a fork or a rehearsal. It then has the data of only one app. */
   readonly fork?: ForkOwner;

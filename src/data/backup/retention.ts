@@ -10,7 +10,7 @@ export const policyOf = ({ keep, retention }: RetentionFields): RetentionPolicy 
 
 /**
  * Converts a policy to the schedule's `keep` and `retention` fields. If the policy retains daily, weekly or monthly
- * backups, `keep` is set very high. This protects those backups from a leader on an older Wherry release, which ignores
+ * backups, `keep` is set very high. This protects those backups from a leader on a version before 0.2.0, which ignores
  * `retention` and deletes all but the newest `keep` backups.
  */
 export function retentionFields(policy: RetentionPolicy): RetentionFields {

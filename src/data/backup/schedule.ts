@@ -22,8 +22,8 @@ export const scheduleKey = "schedule.json";
 export const VolumeSettings = z.object({
   memoryLimitBytes: z.int().positive().optional(),
   /**
-   * Whether the bind mounts of Compose projects are backed up. The default is false. Schedules written by earlier
-   * Wherry releases do not have this field.
+   * Whether the bind mounts of Compose projects are backed up. The default is false. Schedules written by versions
+   * before 0.2.1 do not have this field.
    */
   bindMounts: z.boolean().optional(),
   /** False leaves out the images that were pulled without credentials. */
@@ -74,7 +74,7 @@ export const BackupSchedule = z.object({
     .optional(),
   /**
    * The settings for backing up volume data. If this field is false or absent, only Kubernetes objects are backed up.
-   * It is false after --no-volumes, and absent if an earlier Wherry release wrote the schedule.
+   * It is false after --no-volumes, and absent if a version before 0.1.1 wrote the schedule.
    */
   volumes: z.union([z.literal(false), VolumeSettings]).optional(),
   /** The volume settings that --no-volumes turned off. They are kept so that --volumes can restore them. */
@@ -159,9 +159,9 @@ export const BackupState = z.object({
   unadopted: z.string().optional(),
   /** A heartbeat timestamp, updated every ten minutes while a long backup is in progress. */
   active: z.string().optional(),
-  /** Whether the schedule saves volume data. Absent for a schedule of an earlier release. */
+  /** Whether the schedule saves volume data. Absent for a schedule of a version before 0.1.1. */
   volumes: z.enum(["on", "off"]).optional(),
-  /** Whether the schedule also saves bind mounts. Absent for a schedule of an earlier release. */
+  /** Whether the schedule also saves bind mounts. Absent for a schedule of a version before 0.2.1. */
   bindMounts: z.enum(["on", "off"]).optional(),
   /** A copy of `BackupSchedule.drill`. */
   drill: z.string().optional(),
@@ -210,7 +210,7 @@ const KeptBackup = z.object({
 export type KeptBackup = z.infer<typeof KeptBackup>;
 
 export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
-  return (tryParseJsonAs(z.array(KeptBackup), state?.kept) ?? []).map((one) => ({ code: legacyCodeOf(one), ...one }));
+  return (tryParseJsonAs(z.array(KeptBackup), state?.kept) ?? []).map((one) => ({ code: codeFromReason(one), ...one }));
 }
 
 /** How far back each namespace can go, in RFC 3339 format. */
@@ -219,8 +219,8 @@ export type Reach = z.infer<typeof Reach>;
 
 export const reachOf = (state: BackupState | undefined): Reach => tryParseJsonAs(Reach, state?.reach) ?? {};
 
-/** Earlier releases stored no code. */
-const legacyCodeOf = ({ reason }: KeptBackup) => (reason.includes("it is a base for ") ? "LogBase" : undefined);
+/** Versions before 0.6.0 stored no code. */
+const codeFromReason = ({ reason }: KeptBackup) => (reason.includes("it is a base for ") ? "LogBase" : undefined);
 
 /** Those that are shown with a way to delete them. A database has dozens of bases, which expire by themselves. */
 export const releasableBackupsOf = (state: BackupState | undefined): KeptBackup[] =>
@@ -242,9 +242,7 @@ export function publicSettingsOf({ configuredAt, to, volumes, drill, builtIn }: 
   };
 }
 
-/**
- * Maps field names to the older JSON keys under which they are stored, so that earlier releases can read the schedule.
- */
+/** Maps field names to the older JSON keys under which they are stored, so that 0.6.0 can read the schedule. */
 const scheduleJson = jsonWithStoredKeys({ configuredAt: "set", encryption: "seal", clusterId: "incarnation" });
 
 export const serializeSchedule = (schedule: BackupSchedule): string => scheduleJson.stringify(schedule);

@@ -115,7 +115,7 @@ export async function startShop(image: string, exec: (command: readonly string[]
       disk,
       random: realRandom,
       files: realLocalFiles,
-      version: "0.1.0",
+      version: "9.0.0",
       httpClient: clusterHttpClient(),
       commandRunner: realCommandRunner,
       workingDirectory: "/",

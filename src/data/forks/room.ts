@@ -7,12 +7,12 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
-import { legacyForecastPath } from "../../wherry_api/metrics/forecast.ts";
+import { forecastPath } from "../../wherry_api/metrics/forecast.ts";
 import { volumeSizesOperation } from "../volumes/listing/volume_sizes.ts";
 import { readyNodes } from "../volumes/restore/group_node.ts";
 import { prepareForFork } from "../volumes/restore/operations.ts";
 import { spaceNeeded } from "../volumes/restore/space.ts";
-import { type ForkContext, ForkObstacle, NoRoomForFork, withAdvice } from "./context.ts";
+import { type ForkContext, NoRoomForFork, withAdvice } from "./context.ts";
 
 const measureTimeoutMs = 10 * 60_000;
 /** A node evicts pods once its free space is below the smaller of these. */
@@ -54,14 +54,7 @@ export async function measure(
 export async function checkDiskSpace(context: ForkContext, needs: readonly { node: string; bytes: number }[]) {
   const { client, nodeRpc, signal } = context;
   for (const [name, own] of Map.groupBy(needs, ({ node }) => node)) {
-    const { freeBytes } = await nodeRpc
-      .call(name, prepareForFork, {}, { signal, timeoutMs: measureTimeoutMs })
-      .catch((error) => {
-        if (fieldOf(error, "code") !== 501) throw error;
-        throw new ForkObstacle(
-          `node ${name} runs an earlier release, which has no forks: upgrade it with wherry upgrade`,
-        );
-      });
+    const { freeBytes } = await nodeRpc.call(name, prepareForFork, {}, { signal, timeoutMs: measureTimeoutMs });
     const capacity = bytesOf((await client.get(nodeKind, { name })).status.capacity?.["ephemeral-storage"]);
     const needed = spaceNeeded(sum(own.map(({ bytes }) => bytes)));
     const reserved = Math.min(reservedBytes, capacity * reservedFraction);
@@ -102,7 +95,7 @@ export async function checkMemory(
   };
   const nodeUsage = await usageOf("nodes");
   const podUsage = await usageOf(`namespaces/${namespace}/pods`);
-  const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);
+  const forecast = await api.json({ method: "GET", path: forecastPath }).catch(() => undefined);
   const swapRoom = new Map(
     listAt(forecast, "nodes").map((one) => [
       fieldOf(one, "name"),

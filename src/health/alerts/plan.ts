@@ -40,8 +40,8 @@ function shouldAlert(finding: Finding, { minSeverity, ignore }: AlertSettings): 
 }
 
 /**
- * Earlier releases sent RequestsFail as AppUnreachable. It keeps that key, unless another alert of its app has it, or
- * has yet to be resolved.
+ * Versions before 0.3.0 sent RequestsFail as AppUnreachable. It keeps that key, unless another alert of its app has it,
+ * or has yet to be resolved.
  */
 function alertsByKey(
   findings: readonly Finding[],

@@ -32,7 +32,7 @@ export interface AlertReport {
 
 /**
  * Maps the field names in the code (left) to the older keys in the stored JSON (right). The older keys are still used
- * so that earlier releases can read the report.
+ * so that 0.6.0 can read the report.
  */
 const reportJson = jsonWithStoredKeys({
   severity: "gravity",

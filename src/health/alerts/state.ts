@@ -7,7 +7,7 @@ import { z } from "zod";
 export const Alert = z.object({
   /** The type of problem and the affected object, such as "NodeNotReady n2". */
   key: z.string(),
-  /** The finding's ID, which the key does not always tell. Absent if an earlier release stored the alert. */
+  /** The finding's ID, which the key does not always tell. Absent if a version before 0.3.0 stored the alert. */
   id: z.string().optional(),
   severity: z.enum(["high", "medium", "low"]),
   // A description of the problem.

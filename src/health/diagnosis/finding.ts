@@ -14,7 +14,7 @@ export const severities: readonly Severity[] = ["high", "medium", "low"];
 export interface Finding {
   /** A stable ID that scripts can match, such as "DiskFull". */
   readonly id: FindingId;
-  /** A more exact ID than `id`, which must stay as earlier releases reported it. */
+  /** A more exact ID than `id`, which must not change, because scripts read it. */
   readonly cause?: FindingId;
   /**
    * The name of the affected object, such as the node "n2" or the app "shop/web". It distinguishes findings that have

@@ -50,7 +50,7 @@ export async function readNewLines(
   return { ...newLinesOf(during?.lines ?? [], before?.lines ?? [], period, exitsMs), gaps };
 }
 
-/** Merges the nodes' answers, and counts for those of an earlier release. */
+/** Merges the nodes' answers. */
 function patternsByService(lines: readonly LogLine[]): Map<string, ReadonlyMap<string, CountedLine>> {
   const services = [...Map.groupBy(lines, ({ service }) => service)].map(([service, own]) => {
     const patterns = new LinePatterns();

@@ -78,7 +78,7 @@ export function eventSteps(
     const [atMs] = times;
     if (atMs === undefined) return [];
     const step = { atMs, count: times.length > 1 ? count : 1 };
-    // An incident tells the crash, unless an earlier release saw it, or Docker's restart caused it.
+    // An incident tells the crash, unless a version before 0.5.0 saw it, or Docker's restart caused it.
     if (reason === crashReason && incidents.some((one) => isExit(one) && one.name === workload)) return [];
     if (reason === crashReason || reason === "Evicted")
       return [

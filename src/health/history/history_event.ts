@@ -17,7 +17,7 @@ export const HistoryEvent = z.object({
   namespace: z.string(),
   /**
    * The UID of the event's namespace, or "" if that namespace has been deleted. The field keeps the event from being
-   * attributed to a new namespace of the same name. It is absent in entries written by older Wherry releases.
+   * attributed to a new namespace of the same name. It is absent in entries written by versions before 0.2.1.
    */
   namespaceUid: z.string().optional(),
   /** The involved object's kind, such as "Pod". */
@@ -41,7 +41,7 @@ export const HistoryEvent = z.object({
   before: z.number(),
   /** The last log lines of a container that exited. */
   lastLines: z.array(z.string()).optional(),
-  /** Whether `run` started that container. Absent in the entries of earlier releases. */
+  /** Whether `run` started that container. Absent in the entries of versions before 0.6.0. */
   isRun: z.boolean().optional(),
   change: z.optional(Change),
 });

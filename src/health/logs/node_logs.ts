@@ -3,7 +3,7 @@ import type { LogGap, LogLine, LogQuery, RequestGroup } from "../../wherry_api/m
 
 /** Whose lines a block holds. */
 export interface LineOrigin extends Pick<LogLine, "app" | "service" | "pod" | "container"> {
-  /** Whether `run` started the container. Absent if an earlier release kept the lines, or the pod was gone. */
+  /** Whether `run` started the container. Absent if a version before 0.6.0 kept the lines, or the pod was gone. */
   readonly isRun?: boolean | undefined;
 }
 

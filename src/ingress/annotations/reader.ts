@@ -55,8 +55,7 @@ export class Annotations {
     const nginxFirst = (a: string, b: string) => Number(b.startsWith(nginxPrefix)) - Number(a.startsWith(nginxPrefix));
     for (const key of Object.keys(annotations).sort().sort(nginxFirst)) {
       const classification = classify(key);
-      // Many charts set each ingress-nginx annotation twice, under the current and the legacy prefix. Skip the legacy
-      // copy.
+      // Many charts set each ingress-nginx annotation twice, under the current and the old prefix. Skip the old copy.
       const isRepeated = key.startsWith(legacyPrefix) && annotations[`nginx.${key}`] === annotations[key];
       if (classification === undefined || isRepeated) continue;
       const name = classification.sameAs ?? canonicalName(key).replace(nginxPrefix, "");

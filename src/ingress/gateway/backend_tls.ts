@@ -8,7 +8,6 @@ import {
   type GatewayCondition,
   type GatewayObjects,
   olderFirst,
-  outdatedNodesMessage,
   trueCondition,
   withAppendedMessage,
 } from "./gateway_objects.ts";
@@ -94,9 +93,6 @@ export class BackendTlsPolicies {
    * from their status.
    */
   reports(): PolicyReport[] {
-    const outdatedMessage = outdatedNodesMessage(this.#objects, "connects to the backend without this policy");
-    const outdatedCondition =
-      outdatedMessage === undefined ? undefined : falseCondition("Accepted", "Pending", outdatedMessage);
     return this.#policies.map((policy) => {
       const uses = [...(this.#uses.get(policy) ?? [])].sort(([a], [b]) => olderFirst(a, b)).slice(0, maxAncestors);
       const ancestors = uses.map(([gateway, isAppliedValues]) => {
@@ -104,7 +100,7 @@ export class BackendTlsPolicies {
         const remark = "the policy does not apply to TCPRoutes, UDPRoutes and TLS passthrough";
         const acceptedCondition = isAppliedValues.has(true)
           ? withAppendedMessage(
-              this.#targetFailureCondition(policy) ?? outdatedCondition ?? accepted,
+              this.#targetFailureCondition(policy) ?? accepted,
               isAppliedValues.has(false) ? remark : undefined,
             )
           : falseCondition("Accepted", "Invalid", remark);

@@ -36,11 +36,6 @@ export interface GatewayObjects extends ServiceObjects {
    */
   portProblem?(port: GatewayPort): PortProblem | undefined;
   /**
-   * The nodes that run an older release, which serves only HTTP and HTTPS listeners and ignores their TLS settings.
-   * This affects only statuses.
-   */
-  readonly outdatedNodes?: readonly string[];
-  /**
    * True if the cluster has a pool of load balancer addresses. Each Gateway is then reached through its own
    * LoadBalancer Service, and the listeners' ports are not opened on the nodes.
    */
@@ -67,15 +62,6 @@ export interface PortProblem {
   /** "partial" means that only some nodes serve the port. */
   readonly state: "pending" | "unavailable" | "partial";
   readonly message: string;
-}
-
-/**
- * Returns a status message that lists the nodes that run an earlier release, or undefined if there are none. `effect`
- * says what that release does, such as "does not serve this listener".
- */
-export function outdatedNodesMessage({ outdatedNodes = [] }: GatewayObjects, effect: string): string | undefined {
-  if (outdatedNodes.length === 0) return undefined;
-  return `these nodes run an earlier release, which ${effect}: ${outdatedNodes.join(", ")}. Upgrade them`;
 }
 
 /** A status condition without its transition time, which the status writer adds. */

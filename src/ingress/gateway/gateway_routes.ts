@@ -9,12 +9,7 @@ import { sourceKeyOf } from "../owners/namespace_limits.ts";
 import type { OfferedCertificate } from "../owners/owned_certificates.ts";
 import { attachRoutes, type ServedGateway, servedGateways } from "./attachment.ts";
 import type { PolicyReport } from "./backend_tls.ts";
-import {
-  type GatewayCondition,
-  type GatewayObjects,
-  outdatedNodesMessage,
-  type PortProblem,
-} from "./gateway_objects.ts";
+import type { GatewayCondition, GatewayObjects, PortProblem } from "./gateway_objects.ts";
 import { gatewayServiceName, portServiceName } from "./gateway_service.ts";
 import { protocolFamily, type ResolvedListener } from "./listeners.ts";
 import { gatewayHosts, tlsRoutesOf } from "./port_table.ts";
@@ -89,7 +84,7 @@ export function gatewayRoutes(
     gateways: gateways.map((served) =>
       gatewayReport(served, {
         attachedRoutes: (listener) => assignments.attachedRouteCount(listener),
-        portProblem: (listener) => rejected.get(listener) ?? portProblem(listener, objects),
+        portProblem: (listener) => rejected.get(listener) ?? objects.portProblem?.(listener),
         clientCertificateProblem: clientCertificates.problems.get(served.gateway),
       }),
     ),
@@ -104,23 +99,6 @@ export function gatewayRoutes(
 
 const parentKind = ({ parent, gateway }: Pick<ResolvedListener, "parent" | "gateway">) =>
   parent === gateway ? "Gateway" : "ListenerSet";
-
-function portProblem(listener: ResolvedListener, objects: GatewayObjects): PortProblem | undefined {
-  const problem = objects.portProblem?.(listener);
-  if (problem !== undefined && problem.state !== "partial") return problem;
-  const { clientValidation, parent, gateway, spec } = listener;
-  const cannotVerifyMessage = clientValidation && outdatedNodesMessage(objects, "does not verify client certificates");
-  if (cannotVerifyMessage !== undefined) return { state: "pending", message: cannotVerifyMessage };
-  const needsNewerRelease = parent !== gateway || !spec.protocol.startsWith("HTTP");
-  const cannotServeMessage = needsNewerRelease
-    ? outdatedNodesMessage(objects, "does not serve this listener")
-    : undefined;
-  if (cannotServeMessage === undefined) return problem;
-  return {
-    state: "partial",
-    message: problem === undefined ? cannotServeMessage : `${problem.message}; ${cannotServeMessage}`,
-  };
-}
 
 function proxyListener(
   port: number,

@@ -11,7 +11,7 @@ import { ObservedGateways } from "./observed_gateways.ts";
 const newerResources = ["tlsroutes", "tcproutes", "udproutes", "listenersets", "backendtlspolicies"];
 
 test.each([403, 404])(
-  "the informers sync even if an older server rejects the newer kinds with %i, and load those kinds after an upgrade",
+  "the informers sync even if the API rejects the newer kinds with %i, and load those kinds once they are served",
   (code) =>
     simulate(1, async (sim) => {
       const cluster = testCluster(sim);

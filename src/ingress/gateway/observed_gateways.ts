@@ -41,8 +41,8 @@ export class ObservedGateways {
     this.#httpRoutes = watch(httpRouteKind);
     this.#grpcRoutes = watch(grpcRouteKind);
     this.#grants = watch(referenceGrantKind);
-    // Make these informers optional, so that `synced` resolves even if their kinds are not served. Earlier Wherry
-    // releases lack these kinds, and older Gateway API CRDs have no v1 version of them.
+    // Make these informers optional, so that `synced` resolves even if their kinds are not served. Older Gateway API
+    // CRDs have no v1 version of them.
     this.#tlsRoutes = watch(tlsRouteKind).makeOptional();
     this.#tcpRoutes = watch(tcpRouteKind).makeOptional();
     this.#udpRoutes = watch(udpRouteKind).makeOptional();

@@ -251,28 +251,6 @@ test("a ListenerSet's wildcard does not hide the routes of another namespace's h
   expect(responses).toEqual(["shop", "team"]);
 });
 
-test("statuses list the nodes that run a release too old for a feature", () => {
-  const frontend = { default: { validation: { caCertificateRefs: caRef("ca") } } };
-  const spec = {
-    targetRefs: [{ group: "", kind: "Service", name: "web" }],
-    validation: { hostname: "pod.internal", caCertificateRefs: caRef("ca") },
-  };
-  const result = translate({
-    gateways: [gatewayOf("shop", [{}, https, { port: 5432, protocol: "TCP" }], { tls: { frontend } })],
-    httpRoutes: [routeOf("shop", "web")],
-    backendTlsPolicies: [stored<BackendTLSPolicy>({ metadata: { name: "web" }, spec })],
-    outdatedNodes: ["old-node"],
-  });
-  const reports = [...(result.gateways[0]?.listeners ?? []), ...(result.policies[0]?.ancestors ?? [])];
-  expect(reports.map(failureReasons)).toEqual(["", "Pending", "", "Pending"]);
-  expect(reports.map((item) => JSON.stringify(item.conditions).includes("old-node"))).toEqual([
-    false,
-    true,
-    true,
-    true,
-  ]);
-});
-
 test.each([true, false])(
   "a node port that two Gateways could use serves only one of them (address pool: %p)",
   (hasAddressPool) => {

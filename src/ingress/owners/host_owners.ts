@@ -47,7 +47,7 @@ const claimKinds = ["console", "route", "secondary", "certificate"] as const;
 export const defaultBackendPseudoHost = "(default backend)";
 
 /**
- * The namespace whose ownership record shows that host ownership is in effect. Older Wherry releases had no such
+ * The namespace whose ownership record shows that host ownership is in effect. Versions before 0.2.1 had no such
  * records, and let namespaces share any host. After an upgrade, the leader writes this namespace's record last. Until
  * that record exists, hosts are shared as before.
  */

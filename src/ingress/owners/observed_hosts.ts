@@ -35,7 +35,7 @@ export class ObservedHosts {
       onChange();
     };
     this.#ingresses = informers.of(ingressKind);
-    // A server of an earlier release lacks the kind.
+    // Traefik's CRD may lack this version.
     this.#ingressRoutes = informers.of(ingressRouteKind).makeOptional();
     this.classes = informers.of(ingressClassKind);
     this.namespaces = informers.of(namespaceKind);

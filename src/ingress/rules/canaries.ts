@@ -10,7 +10,7 @@ export interface CanaryRule extends CanarySettings {
 
 /** The annotations that a canary sets for itself. It inherits all others from the main Ingress. */
 const nonInheritedAnnotation = /^(?:canary|affinity-canary-behavior$|load-balance$|upstream-hash-by$)/;
-/** The affinity annotations, which a canary inherits unless affinity-canary-behavior is "legacy". */
+/** The affinity annotations, which a canary inherits unless affinity-canary-behavior is `legacy`. */
 const affinityAnnotation = /^(?:affinity|session-cookie-)/;
 
 /**

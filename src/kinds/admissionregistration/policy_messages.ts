@@ -80,7 +80,7 @@ export const policyMessages = (version: PolicyVersion): Messages => messages[ver
 
 /**
  * Returns the version conversion for a mutating policy or its binding. v1 and v1beta1 have the same fields. Objects are
- * stored as v1beta1, so that older releases can still read them during an upgrade and after a rollback.
+ * stored as v1beta1, as 0.6.0 stores them.
  */
 export function mutatingPolicyVersions(plural: string): Versions {
   const group = "admissionregistration.k8s.io";

@@ -71,7 +71,7 @@ export const controllerUidLabel = "batch.kubernetes.io/controller-uid";
 
 /**
  * Returns the labels that link pods to a Job. Each label has a "batch.kubernetes.io/" form, and an unprefixed form for
- * older clients.
+ * older Kubernetes clients.
  */
 export function generatedLabels(name: string, uid: string): Record<string, string> {
   return {

@@ -115,7 +115,7 @@ export const eventKind = defineKind<typeof Event>({
     "involvedObject.fieldPath": (event) => event.involvedObject.fieldPath ?? "",
     reason: (event) => event.reason ?? "",
     reportingComponent: (event) => event.reportingComponent ?? "",
-    // Older clients select the component by this field name.
+    // Older Kubernetes clients select the component by this field name.
     source: (event) => event.source?.component || event.reportingComponent || "",
     type: (event) => event.type ?? "",
   },

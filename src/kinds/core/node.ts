@@ -306,7 +306,7 @@ export const nodeKind = defineKind<typeof Node>({
   ],
   selectableFields: { "spec.unschedulable": (node) => String(node.spec.unschedulable ?? false) },
   defaults({ spec, status }) {
-    // Older clients set only podCIDR, so it takes precedence over podCIDRs.
+    // Older Kubernetes clients set only podCIDR, so it takes precedence over podCIDRs.
     if (spec?.podCIDR && spec.podCIDR !== spec.podCIDRs?.[0]) spec.podCIDRs = [spec.podCIDR];
     else if (spec?.podCIDRs?.[0] !== undefined) spec.podCIDR = spec.podCIDRs[0];
     if (status === undefined) return;

@@ -72,7 +72,7 @@ export const PersistentVolumeClaim = message("io.k8s.api.core.v1.PersistentVolum
 });
 export type PersistentVolumeClaim = Infer<typeof PersistentVolumeClaim>;
 
-/** The legacy annotation for the StorageClass name. It takes precedence over `spec.storageClassName`. */
+/** Kubernetes' legacy annotation for the StorageClass name. It takes precedence over `spec.storageClassName`. */
 export const storageClassAnnotation = "volume.beta.kubernetes.io/storage-class";
 
 export const accessModes: readonly string[] = ["ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod"];

@@ -20,7 +20,7 @@ export function checkValueProblem(value: string): string | undefined {
 
 type Annotated = { readonly annotations?: Readonly<Record<string, string>> | undefined } | undefined;
 
-/** An unchanged value is accepted, so that an object from an earlier release can still be updated. */
+/** An unchanged value is accepted, so that an object from a version before 0.3.0 can still be updated. */
 export function validateCheckAnnotation(metadata: Annotated, oldMetadata: Annotated): Errors {
   const value = metadata?.annotations?.[checkAnnotation];
   if (value === undefined || value === oldMetadata?.annotations?.[checkAnnotation]) return [];

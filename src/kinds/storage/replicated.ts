@@ -149,10 +149,7 @@ const ReplicaRecord = z.object({
    * The sorted names of all volumes in this volume's group, including this volume. Absent if the volume is used alone.
    */
   group: z.optional(z.array(z.string())),
-  /**
-   * True once the standby has copies of all the group's volumes that were taken at the same instant. It is never set if
-   * the standby runs an older Wherry version that does not keep such copies together.
-   */
+  /** True once the standby has copies of all the group's volumes that were taken at the same instant. */
   copiedTogether: z.optional(z.boolean()),
   /**
    * The name of the last copied snapshot, if the holder has written nothing since that snapshot. A failover to it loses

@@ -23,8 +23,8 @@ export function appliedSettingsLabel(settings: AppliedSettings): Record<string, 
 }
 
 /**
- * Reads the settings from the container's label. Returns undefined if the container was removed, or was created by an
- * older Wherry version.
+ * Reads the settings from the container's label. Returns undefined if the container was removed, or was created by a
+ * version before 0.2.0.
  */
 export function appliedSettings(container: ObservedContainer | undefined): AppliedSettings | undefined {
   const text = container?.labels[appliedSettingsLabelKey];

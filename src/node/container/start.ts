@@ -205,9 +205,7 @@ export class ContainerStarter {
       seccompProfileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: composeSettings?.user ?? pullResult.image.user,
-      // Omit the digest for Docker Compose services, so that the status reports Docker's image ID as `imageID`. An
-      // older CLI's `wherry compose up` compares `imageID` with Docker's image ID, so a digest would make it replace
-      // the container needlessly.
+      // Omit the digest for Docker Compose services, so that the status reports Docker's image ID as `imageID`.
       imageDigest: composeSettings ? undefined : await puller.digestOf(container.image ?? "", pullResult.image),
       overrides: composeSettings,
       accounts,

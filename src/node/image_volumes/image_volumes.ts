@@ -126,8 +126,8 @@ export class ImageVolumes {
   }
 
   /**
-   * Adopts the volumes of existing containers by recording them as PersistentVolumes. An earlier Wherry version may
-   * have started those containers without such records. Call this method once, at startup.
+   * Adopts the volumes of existing containers by recording them as PersistentVolumes. A version before 0.2.0 may have
+   * started those containers without such records. Call this method once, at startup.
    */
   async adoptExisting(signal: AbortSignal): Promise<void> {
     const { pods, clock, log } = this.#options;

@@ -10,7 +10,7 @@ type Runtime = Pick<ContainerRuntime, "imageStatus" | "tagImage">;
 /** An image without layers has only its ID. */
 export const contentOf = ({ content, id }: ObservedImage): string => content ?? id.replace("sha256:", "");
 
-/** Earlier releases named an image by its ID if Docker's inspection of it was empty. */
+/** Versions before 0.2.1 named an image by its ID if Docker's inspection of it was empty. */
 const hasContent = (image: ObservedImage, content: string) =>
   contentOf(image) === content || image.id === `sha256:${content}`;
 
@@ -18,7 +18,7 @@ const hasContent = (image: ObservedImage, content: string) =>
 export async function identifyImage(origins: ImageOrigins, image: string, found: ObservedImage): Promise<ExactImage> {
   const { digest, isPublic } = await origins.originOf(found, image);
   const { architecture } = found;
-  // A client of an earlier release would drop any other field from a pod template, and so restart the service.
+  // A client of 0.6.0 would drop any other field from a pod template, and so restart the service.
   const postgres = found.postgres && { major: found.postgres.major, distribution: found.postgres.distribution };
   return { image, content: contentOf(found), digest, isPublic, architecture, ...(postgres && { postgres }) };
 }

@@ -20,8 +20,8 @@ export interface PullRecord {
    */
   readonly content?: string | undefined;
   /**
-   * The normalized image name. Absent if a later pull of that name returned a different image, or if an earlier Wherry
-   * release did not record the name.
+   * The normalized image name. Absent if a later pull of that name returned a different image, or if a version before
+   * 0.2.1 did not record the name.
    */
   readonly name?: string | undefined;
   /** REPOSITORY@DIGEST in the registry. */

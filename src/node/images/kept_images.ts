@@ -1,7 +1,7 @@
 import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock, sleep } from "../../env/clock.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { keptImagesConfigMap, keptImagesKey } from "../../wherry_api/deploy/kept_images.ts";
 
 /** The timeout is short, because eviction waits for the result. */
@@ -24,8 +24,7 @@ export function createKeptImagesReader(
     client.get(configMapKind, keptImagesConfigMap).then(
       ({ data }) => (data?.[keptImagesKey] ?? "").split("\n").filter(Boolean),
       (error: unknown) => {
-        // Treat Forbidden like a missing ConfigMap, because servers with an older Wherry version deny this request.
-        if (isNotFound(error) || isForbidden(error)) return [];
+        if (isNotFound(error)) return [];
         throw error;
       },
     );

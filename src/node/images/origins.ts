@@ -12,7 +12,7 @@ import { repositoryOf } from "./pull_secrets.ts";
 import { normalizedName } from "./reference.ts";
 
 const optionalString = z.string().optional();
-/** The format of pulled-images.json. Earlier releases read and write only `version` and `images`. */
+/** The format of pulled-images.json. Versions before 0.2.1 wrote only `version` and `images`. */
 const PulledImagesFile = z.object({
   version: z.literal(1),
   /** The IDs of the images that a pull added to the node. Garbage collection considers only these images. */
@@ -31,10 +31,10 @@ const PulledImagesFile = z.object({
     .optional(),
   settled: z.record(z.string(), z.string()).optional(),
 });
-/** The format of public-images.json, in which earlier releases mapped the name of each public image to its ID. */
+/** The format of public-images.json, in which versions before 0.2.1 mapped the name of each public image to its ID. */
 const LegacyPublicImagesFile = z.object({ version: z.literal(1), images: z.record(z.string(), z.string()) });
 
-/** The maximum number of recorded pulls. It keeps the file below 1 MiB, the most that earlier releases can read. */
+/** The maximum number of recorded pulls. It keeps the file below 1 MiB, the most that 0.6.0 can read. */
 const maxPulls = 1500;
 const maxFileBytes = 4 << 20;
 

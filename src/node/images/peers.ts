@@ -12,14 +12,13 @@ export interface ImageOffer {
   readonly id: string;
   /**
    * A digest of the image's layers and config. Unlike `id`, it is the same in Docker's classic and containerd image
-   * stores. Nodes with an earlier Wherry version do not send it.
+   * stores.
    */
   readonly content?: string | undefined;
   /** True if the image was pulled under this name without credentials. */
   readonly isPublic: boolean;
-  /** The image's architecture. Absent if the node runs an earlier, amd64-only Wherry version. */
   readonly architecture?: string | undefined;
-  /** REPOSITORY@DIGEST of a public image. Nodes with an earlier Wherry version do not send it. */
+  /** REPOSITORY@DIGEST of a public image. */
   readonly digest?: string | undefined;
   /** The layers of an image that the cluster has built. A node requests only those that it lacks. */
   readonly layers?: readonly string[] | undefined;

@@ -122,7 +122,7 @@ export interface ChainChange {
   /** The accept rules that the chain needs but does not have yet. A chain that cannot drop packets needs none. */
   readonly missing: readonly string[];
   /**
-   * The nft handles of Wherry's rules that are no longer wanted, such as the broader rules of earlier Wherry versions.
+   * The nft handles of Wherry's rules that are no longer wanted, such as the broader rules of versions before 0.2.1.
    */
   readonly outdatedHandles: readonly string[];
 }

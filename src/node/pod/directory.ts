@@ -310,7 +310,7 @@ export class PodDirectory {
    */
   async refresh(pod: Observed<Pod>, podIp: string): Promise<number | undefined> {
     const { context, podDirectory, log, terminationSignal } = this.#podContext;
-    // An earlier version may have started the pod. This is not awaited, because a share can hang.
+    // A version before 0.7.0 may have started the pod. This is not awaited, because a share can hang.
     if (!this.#hasRecordedMounts) void this.#recordMounts(pod);
     const apiVolumes = mountedVolumes(pod).filter(hasContentFromApi);
     const storageVolumes = mountedVolumes(pod).filter((volume) => context.storage.handles(volume));

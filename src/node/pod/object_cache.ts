@@ -36,7 +36,7 @@ export class ObjectCache {
   }
 
   /**
-   * Reads an object from the API and replaces its cache entry, so that `getCached` never returns an older version
+   * Reads an object from the API and replaces its cache entry, so that `getCached` never returns an older copy
    * afterwards.
    */
   getFresh<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T> | undefined> {

@@ -16,7 +16,7 @@ export class PostgresImages {
     return this.#byReference.size === 0 ? undefined : JSON.stringify(Object.fromEntries(this.#byReference));
   }
 
-  /** It asks the runtime, because a container may have been created by an earlier release. */
+  /** It asks the runtime, because a container may have been created by a version before 0.6.0. */
   async read(): Promise<void> {
     for (const { image, imageId } of this.#podContext.observation().containers) {
       const key = `${image} ${imageId}`;

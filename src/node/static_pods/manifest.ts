@@ -75,8 +75,8 @@ function staticPod(value: unknown, origin: string, nodeName: string, nowMs: numb
     ...validateMetadata(podKind, { ...metadata, name, namespace }),
     ...(podKind.validate?.({ ...pod, spec }, { nowMs }) ?? []),
   ];
-  // Ignore the errors from "ratcheted" validation rules, which earlier releases did not enforce. Otherwise an upgrade
-  // could make an existing manifest invalid and stop its pod.
+  // Ignore the errors from "ratcheted" validation rules, which versions before 0.2.1 did not enforce. Otherwise an
+  // upgrade could make an existing manifest invalid and stop its pod.
   const [error] = withoutRatcheted(errors);
   if (error !== undefined) throw new Error(`${error.field}: ${error.message}`);
   const { secrets, configMaps, claims } = podReferences(spec, name);

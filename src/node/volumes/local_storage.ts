@@ -14,7 +14,7 @@ import { ClaimError, VolumeError } from "./volume_error.ts";
  */
 export const markersDir = (podDirectory: string) => `${podDirectory}/local-volumes`;
 /**
- * The directory in which local volumes are bind-mounted. Backup agents look for the volumes here. Older Wherry versions
+ * The directory in which local volumes are bind-mounted. Backup agents look for the volumes here. Versions before 0.2.0
  * also used this directory for the in-use markers.
  */
 const mountsDir = (podDirectory: string) => `${podDirectory}/volumes/kubernetes.io~local-volume`;
@@ -118,7 +118,7 @@ export function localStorage(files: PodFiles): StoragePlugin {
       return `${mountsDir(request.podDirectory)}/${request.name}`;
     },
     /**
-     * Creates the bind mount if it is missing. That happens if an earlier attempt failed, or if an older Wherry version
+     * Creates the bind mount if it is missing. That happens if an earlier attempt failed, or if a version before 0.2.0
      * started the pod.
      */
     async refresh(request) {

@@ -49,9 +49,7 @@ export async function readPathHolds(client: Client, nodeName: string): Promise<P
   try {
     return [...parsePathHolds((await client.get(configMapKind, pathHoldsConfigMapRef(nodeName))).data).values()];
   } catch (error) {
-    // Treat 403 as "no holds" too. A server that runs an earlier Wherry release does not let agents (worker nodes) read
-    // the ConfigMap. That release also cannot restore a backup onto an agent, so there cannot be any holds.
-    if (error instanceof StatusError && (error.code === 404 || error.code === 403)) return [];
+    if (error instanceof StatusError && error.code === 404) return [];
     throw error;
   }
 }

@@ -308,7 +308,7 @@ export async function setUpVolume(
       for (const { path } of content)
         if (path.startsWith("/") || path.split("/").includes(".."))
           throw new VolumeError(volume.name, `the path "${path}" is outside the volume`);
-      // If an earlier Wherry version started the pod, its containers still mount the volume's old location.
+      // If a version before 0.6.0 started the pod, its containers still mount the volume's old location.
       const legacyPath = `${podDirectory}/volumes/kubernetes.io~projected/${volume.name}`;
       const usesLegacyPath = (await files.kindOf(legacyPath)) !== undefined;
       const path = usesLegacyPath

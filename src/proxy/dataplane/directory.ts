@@ -185,7 +185,7 @@ export class ProxyDirectory {
     if (holderPid === undefined) return false;
     const [, , directoryId] = this.#readPidFile();
     if (directoryId !== undefined) return directoryId !== directoryIdOf(this.path);
-    // Earlier versions did not write the directory ID.
+    // Versions before 0.2.0 did not write the directory ID.
     const holderDirectory = proxyDirectoryOf(holderPid);
     return holderDirectory !== undefined && directoryIdOf(holderDirectory) !== directoryIdOf(this.path);
   }

@@ -57,7 +57,7 @@ export function namedByVariables(
   objects: readonly LiveObject[],
   clusterDomain: string,
 ): (Closed & { readonly evidence: string })[] {
-  // The others repeat their owner's variables, or have those of an earlier release.
+  // The others repeat their owner's variables, or have those of one of the app's past releases.
   const current = objects.filter(
     ({ kind, object }) =>
       listAt(object, "metadata", "ownerReferences").length === 0 && !(kind.kind === "Pod" && isFinished(object)),

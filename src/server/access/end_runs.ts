@@ -39,7 +39,7 @@ export async function endRuns(
   return ending.map(runOf);
 }
 
-/** The runs that the user may have started, such as under an earlier release, which recorded nobody. */
+/** The runs that the user may have started, such as under a version before 0.6.0, which recorded nobody. */
 export async function findUnknownRuns(client: Client, { grants }: Account): Promise<EndedRun[]> {
   return (await client.listAll(podKind)).items
     .filter((pod) => isRunPod(pod.metadata) && starterOf(pod) === undefined && !hasExited(pod) && mayRun(grants, pod))

@@ -165,8 +165,6 @@ function createNodeAccess(pool: ServerPool, cache: OfflineCache, settings: Agent
       const init = { method: "POST", body: JSON.stringify({ images }), signal };
       const response = await fetchViaTunnel(tunnel, "api", agentPaths.images, init);
       const text = await response.text();
-      // A server of an earlier release does not know the route.
-      if (response.status === 403 || response.status === 404) return [];
       return AgentImages.parse(JSON.parse(text)).images;
     },
     localServer: undefined,

@@ -1,4 +1,5 @@
 /** Maintains the agent's tunnels to all servers, and chooses the server that receives the agent's API requests. */
+
 import { abortAfter, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { type ClientTls, type RawConnection, readBodyText } from "../../env/http.ts";
@@ -6,8 +7,10 @@ import { describeError } from "../../env/log.ts";
 import { parseStatusError } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
+import { versionHeader } from "../../lib/version.ts";
 import { Tunnel, type TunnelOptions } from "../../protocols/tunnel/tunnel.ts";
 import { agentPaths, clonedReason, hostIdHeader, removedReason, tunnelProtocol } from "../tunnel/agent_protocol.ts";
+import { version } from "../version.ts";
 
 export interface ServerPoolOptions extends Pick<Env, "clock" | "random" | "log" | "httpRelay"> {
   /** The agent's current credentials. */
@@ -202,7 +205,12 @@ export class ServerPool {
       const { status, body, upgradedConnection } = await httpRelay.send({
         url: url + agentPaths.tunnel,
         method: "GET",
-        headers: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol, [hostIdHeader]: hostId }),
+        headers: new Headers({
+          connection: "Upgrade",
+          upgrade: tunnelProtocol,
+          [hostIdHeader]: hostId,
+          [versionHeader]: version,
+        }),
         body: null,
         tls: tls(),
         signal: attempt.signal,

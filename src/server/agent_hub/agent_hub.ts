@@ -26,6 +26,7 @@ import { RouteReferences } from "./route_references.ts";
 import { RouteSecrets } from "./route_secrets.ts";
 import { withAgentRoutes } from "./routes.ts";
 import { AgentTunnels } from "./tunnels.ts";
+import { VersionGate } from "./version_gate.ts";
 import { AgentVolumeCallAuthorizer } from "./volume_calls.ts";
 
 /**
@@ -132,6 +133,7 @@ export async function openAgentHub(
         config,
       });
       const hostGate = new HostGate({ ...env, registry, tunnels });
+      const versionGate = new VersionGate(env);
       // Resolves to true if an agent was removed. Skips `enrollment.remove` if the name is known to be a server or a
       // witness, because that call would fail while the cluster has no quorum.
       const removeIfAgent = async (name: string) =>
@@ -151,6 +153,7 @@ export async function openAgentHub(
         registry,
         tunnels,
         hostGate,
+        versionGate,
         volumeCalls,
         runNodeOperation,
         client: admin,
@@ -170,10 +173,11 @@ export async function openAgentHub(
               ingress,
               joinedAt,
               servers: tunnels.serversOf(name),
+              refusedVersion: versionGate.refusedVersionOf(name),
               ...(clone && { clone: { address: clone.address, refusedAt: clone.refusedAt } }),
             })),
-          // Try to remove an agent first. Earlier releases allowed a server or a witness to have the same name as an
-          // agent, and in that case only the agent is removed.
+          // Try to remove an agent first. Versions before 0.1.1 allowed a server or a witness to have the same name as
+          // an agent, and in that case only the agent is removed.
           async remove(name) {
             if (!(await withStatusErrors(removeIfAgent(name)))) await clusterService.remove(name);
           },

@@ -74,8 +74,7 @@ export class Enrollment {
       claimName(datastore, { name, role: "agent", publicKey }, () => this.#register(request)),
     );
     const { podCidr } = record;
-    // Create the Node right away to reserve its pod CIDR. A server of an earlier release may reassign any CIDR that no
-    // Node uses.
+    // Create the Node right away, so that it is listed with its pod CIDR.
     await client
       .create(nodeKind, { metadata: { name }, spec: { podCIDR: podCidr, podCIDRs: [podCidr] } })
       .catch(ignoreAlreadyExists);
@@ -89,8 +88,7 @@ export class Enrollment {
     const stored = await registry.read(name);
     if (stored !== undefined) {
       const record = { ...stored.record, ingress };
-      // If the keys differ, another agent has just taken this name. This is possible only if that agent joined through
-      // a server of an earlier release, because such a server ignores the lock that `claimName` holds.
+      // If the keys differ, another agent has just taken this name.
       if (record.publicKeyPem !== publicKeyPem) throw busyError();
       if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) throw busyError();
       return record;

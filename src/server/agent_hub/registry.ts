@@ -20,8 +20,7 @@ const tunnelsPrefix = `${prefix}tunnels/`;
 const agentClaimsPrefix = `${prefix}cidrs/`;
 /**
  * The key prefix for the pod CIDR claims of nodes that are not agents. These claims cannot go under
- * `agentClaimsPrefix`, because an older release would never free them there: it deletes such a key only when it removes
- * the agent that owns it.
+ * `agentClaimsPrefix`, because 0.6.0 looks for them here.
  */
 const nonAgentClaimsPrefix = `${prefix}claims/`;
 const retryMs = 1000;

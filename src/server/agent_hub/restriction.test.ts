@@ -110,7 +110,7 @@ describe("an agent's write to the group or promotion field of its own volume", (
     async (fields) => expect(await updateOwnVolume(old, { ...old, ...fields })).toContain("cannot"),
   );
 
-  test("can finish a promotion, even if the agent runs an earlier release that omits the group field", async () => {
+  test("can finish a promotion, even if the agent omits the group field", async () => {
     const promoting = { ...old, state: "Promoting" };
     expect(await updateOwnVolume(promoting, { ...promoting, reason: "no copy" })).toBe("allowed");
     expect(await updateOwnVolume(promoting, { ...old, state: "Copying" })).toBe("allowed");

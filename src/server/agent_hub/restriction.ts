@@ -143,8 +143,7 @@ export class AgentRestriction implements AdmissionPlugin {
       return `can only use the pod CIDR ${podCidr}`;
     const problem = await this.#addressesProblem(agent, node, old);
     if (problem !== undefined || old !== undefined) return problem;
-    // The Node is being created, so check that its pod CIDR is still free. A server that runs an earlier Wherry release
-    // may have taken the CIDR while the Node did not exist.
+    // The Node is being created, so check that no other Node has taken its pod CIDR meanwhile.
     const { items } = await this.#options.client().list(nodeKind);
     const conflictingNode = items.find(({ metadata, spec }) => metadata.name !== agent && spec.podCIDR === podCidr)
       ?.metadata.name;
@@ -223,7 +222,7 @@ export class AgentRestriction implements AdmissionPlugin {
     const before = replicaRecordOf(old);
     const after = volume && replicaRecordOf(volume);
     if (before === undefined || after === undefined) return undefined;
-    // Allow the group and the followers to be missing, because agents of an earlier release drop those fields.
+    // The group and the followers may be dropped, because that gives the agent no other volume.
     if (after.group !== undefined && !equalJson(after.group, before.group))
       return "cannot choose the group of a replicated volume";
     const followers = after.promotion?.followers;

@@ -10,6 +10,7 @@ import type { Client } from "../../client/client.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpHandler, Peer, ProtocolSwitch } from "../../env/http.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { versionHeader } from "../../lib/version.ts";
 import { imagesNamedByWorkloads } from "../../node/images/workload_images.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import { StoreError } from "../../store/store.ts";
@@ -31,6 +32,7 @@ import { servePolicyPods } from "./policy_pods.ts";
 import type { AgentRecord, AgentRegistry } from "./registry.ts";
 import type { RouteSecrets } from "./route_secrets.ts";
 import type { AgentTunnels } from "./tunnels.ts";
+import type { VersionGate } from "./version_gate.ts";
 import type { AgentVolumeCallAuthorizer } from "./volume_calls.ts";
 
 export interface AgentRoutesOptions {
@@ -41,6 +43,7 @@ export interface AgentRoutesOptions {
   readonly routeSecrets: RouteSecrets;
   readonly tunnels: AgentTunnels;
   readonly hostGate: HostGate;
+  readonly versionGate: VersionGate;
   readonly volumeCalls: AgentVolumeCallAuthorizer;
   readonly runNodeOperation: RunNodeOperation;
   /** A client with administrator rights. */
@@ -56,7 +59,8 @@ const imagesBodyOptions: JsonBodyOptions = {
 
 /** Wraps the `api` handler with the routes for agents. The requests of all other clients pass through unchanged. */
 export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): HttpHandler {
-  const { enrollment, registry, tunnels, hostGate, volumeCalls, runNodeOperation, client, clock } = options;
+  const { enrollment, registry, tunnels, hostGate, versionGate, volumeCalls, runNodeOperation, client, clock } =
+    options;
 
   const join = async (request: Request) => {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1] ?? "";
@@ -136,19 +140,26 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     if (pathname !== agentPaths.tunnel || request.headers.get("upgrade") !== tunnelProtocol)
       throw badRequest(`an agent can upgrade a connection only to ${tunnelProtocol}, at ${agentPaths.tunnel}`);
     const host = { id: request.headers.get(hostIdHeader)?.slice(0, 64) ?? "", address: peer.address };
+    const version = request.headers.get(versionHeader)?.slice(0, 64);
+    versionGate.admit(agent.name, version);
     await hostGate.admit(agent, host);
     return {
       upgradeHeaders: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
       async serveRaw(connection) {
+        const isPermitted = Promise.withResolvers<boolean>();
         const tunnel = new Tunnel({
           connection,
           clock,
           isDialer: false,
-          serve: async (header, stream) =>
-            serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (tunneledRequest) =>
+          async serve(header, stream) {
+            if (!(await isPermitted.promise)) return;
+            await serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (tunneledRequest) =>
               serve(tunneledRequest, peer).catch(toErrorResponse),
-            ),
+            );
+          },
         });
+        isPermitted.resolve(version !== undefined || versionGate.check(agent.name, tunnel));
+        if (version === undefined && !(await isPermitted.promise)) return;
         const unsubscribe = onRevoked(agent, () => tunnel.close("its rights were revoked"));
         const unsubscribeHost = onHostReplaced(agent, host.id, () => tunnel.close("another host has taken its place"));
         await tunnels.registerUntilClosed(agent.name, host, tunnel).finally(unsubscribe).finally(unsubscribeHost);

@@ -270,7 +270,6 @@ const diskTimeoutMs = 5000;
 async function nodeDiskFindings(node: string, { kubelets, clock }: FindingSources): Promise<Finding[]> {
   const timeout = abortAfter(clock, diskTimeoutMs);
   try {
-    // An older node ignores the parameter, and returns the whole summary.
     const response = await kubelets(node)?.serve("GET", "/stats/summary?only_file_systems=true", timeout.signal);
     const { fs: nodeFs, runtime } = Summary.parse(await response?.json()).node;
     const [fs] = [nodeFs, runtime?.imageFs]

@@ -160,7 +160,7 @@ function payloadOf(message: Message, cluster: string, nowMs: number, timeZone: s
   const active = [...firing, ...reminders];
   const payloadEntry = (status: "firing" | "resolved") => (alert: Message["resolved"][number]) => {
     const { key, severity, finding, risk, command, sinceMs } = alert;
-    // `gravity` is the legacy name of `severity`. The payload contains both fields.
+    // `gravity` is the deprecated name of `severity`. The payload contains both fields.
     return { status, key, severity, gravity: severity, finding, risk, command, since: rfc3339(sinceMs) };
   };
   return {

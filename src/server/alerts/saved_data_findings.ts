@@ -24,7 +24,7 @@ function stoppedOf({ deployments = [], daemonSets = [] }: Workloads): StoppedWor
     }));
 }
 
-/** Leaves out a node that does not answer, or that runs an earlier release. */
+/** Leaves out a node that does not answer, or that runs 0.6.0. */
 export async function collectSavedDataFindings(
   client: Client,
   nodeRpc: NodeRpcClient,

@@ -10,8 +10,8 @@ import { abortAfter, sleepUntilNextTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Servers } from "../members/membership.ts";
-import type { ApiUser } from "../rpc/legacy_servers.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
+import type { ApiUser } from "../rpc/server_links.ts";
 
 export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
   readonly servers: Pick<Servers, "failoverUrl" | "otherUrls">;

@@ -118,7 +118,6 @@ export async function openApiServer(
     authentication: {
       ...authentication,
       verifiers: [accountTokens(() => accounts), ...(authentication.verifiers ?? [])],
-      runsEarlierRelease: rpc.runsEarlierRelease,
     },
     loadBuiltInCrds: async () => [...(await loadGatewayDefinitions()), ...traefikDefinitions()],
     onUpdated: config.history.maxDays === 0 ? undefined : createChangeRecorder(store, env),

@@ -13,10 +13,10 @@ import { largestAppsIfVisitorsWait } from "../../health/series/memory_waits.ts";
 import { findClosedRoutes } from "../../ingress/closed_routes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import {
+  deprecatedForecastPath,
+  deprecatedTimeSeriesPath,
   type Forecast,
   formatTimeSeriesQuery,
-  legacyForecastPath,
-  legacyTimeSeriesPath,
 } from "../../wherry_api/metrics/forecast.ts";
 import { UsageReport, usageReportPath } from "../../wherry_api/metrics/usage_report.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
@@ -79,10 +79,9 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
   return {
     async forecast(maySeeSecrets) {
       const startMs = options.clock.now();
-      // Use the legacy path, because nodes of earlier releases do not serve the new path. `silent` lists the nodes that
-      // returned no report.
+      // A kubelet of 0.6.0 serves only the deprecated path. `silent` lists the nodes that returned no report.
       const [{ reports, silent }, certificates] = await Promise.all([
-        queryNodes(options, legacyForecastPath, NodeForecastResponse),
+        queryNodes(options, deprecatedForecastPath, NodeForecastResponse),
         readClusterCertificates(options, { ...fromCache, isVisible: maySeeSecrets }),
       ]);
       const endMs = options.clock.now();
@@ -97,7 +96,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
     async timeSeries(query) {
       const { reports, silent } = await queryNodes(
         options,
-        `${legacyTimeSeriesPath}?${formatTimeSeriesQuery(query)}`,
+        `${deprecatedTimeSeriesPath}?${formatTimeSeriesQuery(query)}`,
         NodeTimeSeriesResponse,
       );
       return { nodes: reports.map(({ report }) => report), silent };

@@ -14,13 +14,15 @@ import { hostMemory } from "../../node/metrics/host_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import { MemoryStalls } from "../../node/metrics/memory_stalls.ts";
 import {
+  deprecatedForecastPath,
+  deprecatedTimeSeriesPath,
+  forecastPath,
   formatTimeSeriesQuery,
-  legacyForecastPath,
-  legacyTimeSeriesPath,
   type NodeForecast,
   type NodeTimeSeries,
   parseTimeSeriesQuery,
   type TimeSeriesQuery,
+  timeSeriesPath,
 } from "../../wherry_api/metrics/forecast.ts";
 import type { NodeMemory } from "../../wherry_api/metrics/node_memory.ts";
 import { type UsageTimeSeries, usageTimeSeriesPath } from "../../wherry_api/metrics/usage_report.ts";
@@ -88,8 +90,9 @@ export class NodeStatsRecorder {
       portForward: (...args) => kubelet.portForward(...args),
       serve: async (method, pathAndQuery, signal) => {
         const [path, query] = method === "GET" ? pathAndQuery.split("?") : [];
-        if (path === legacyForecastPath) return Response.json(await this.forecast());
-        const range = path === legacyTimeSeriesPath ? parseTimeSeriesQuery(new URLSearchParams(query)) : undefined;
+        if (path === forecastPath || path === deprecatedForecastPath) return Response.json(await this.forecast());
+        const isTimeSeries = path === timeSeriesPath || path === deprecatedTimeSeriesPath;
+        const range = isTimeSeries ? parseTimeSeriesQuery(new URLSearchParams(query)) : undefined;
         if (range !== undefined) return Response.json(await this.timeSeries(range, signal));
         return kubelet.serve(method, pathAndQuery, signal);
       },

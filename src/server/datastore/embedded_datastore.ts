@@ -8,6 +8,7 @@ import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { HostRoute } from "../../env/host_inspector.ts";
 import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
+import type { ClusterStore } from "../../store/cluster.ts";
 import type { EmbeddedStoreOptions } from "../../store/embedded_store.ts";
 import type { RenameGuard } from "../../store/membership/peer_discovery.ts";
 import { containsStore, recoveryDirectory } from "../../store/recovery/recovery.ts";
@@ -15,6 +16,7 @@ import { StoreError } from "../../store/store.ts";
 import type { Config } from "../config/config.ts";
 import { ConfigError } from "../config/settings.ts";
 import { faultToleranceNotice, joinAsServer, membershipOf, ownMemberDetails } from "../members/join.ts";
+import { askMemberVersion } from "../members/member_version.ts";
 import { type Datastore, logLeaderChanges, maintainMembership, memberServers } from "../members/membership.ts";
 import { errorIfHostIsClone, serverRemovedError, untilRemoved } from "../members/removal.ts";
 import { serveUntilStoreReady } from "../members/startup_listener.ts";
@@ -71,6 +73,7 @@ export async function openEmbeddedDatastore(
     if (nameSources === undefined) throw new StoreError("Unavailable", "This server is starting");
     return claimName(nameSources, { name, role: role === "witness" ? role : "server", publicKey }, write);
   };
+  const openedStore = Promise.withResolvers<ClusterStore>();
   const options: EmbeddedStoreOptions = {
     disk,
     clock,
@@ -85,6 +88,8 @@ export async function openEmbeddedDatastore(
       publicKey: peerIdentity.publicKeySha256,
       self: ownMemberDetails(config),
       guardRename,
+      build: env.version,
+      askVersion: async (member) => askMemberVersion(env, config.dataDir, await openedStore.promise, member),
     },
     // `slot` is the membership that the cluster assigned to this server: its IDs and the member list. Without it, an
     // empty store bootstraps a new cluster.
@@ -100,6 +105,7 @@ export async function openEmbeddedDatastore(
     { ...config, isRequested: config.recover === "majority" },
     stopSignal,
   );
+  openedStore.resolve(clusterStore);
   // The cluster rejects this server if it was removed, or if another host runs with a copy of its data directory (a
   // clone).
   const rejectionError = () =>

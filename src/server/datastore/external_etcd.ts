@@ -349,7 +349,6 @@ export function externalEtcdClusterService(ca: KeyPair): ClusterService {
       throw rejection("back it up with etcdctl snapshot save");
     },
     rotateEncryptionKey: () => fail("the encryption key comes from the cluster's CA key, which is also stored in etcd"),
-    adoptEncryptionKeys: () => fail("the encryption key comes from the cluster's CA key"),
     remove: () => fail("remove its members with etcdctl member remove"),
   };
 }

@@ -44,8 +44,8 @@ export const rejectBackupSchedules: AdmissionPlugin = {
 
 /**
  * Marks an existing backup schedule as failed, so that `wherry status`, `wherry doctor`, the alerts and the console
- * show the problem. Such a schedule can exist because earlier releases accepted it. Runs on the leader until `signal`
- * is aborted.
+ * show the problem. Such a schedule can exist because versions before 0.2.1 accepted it. Runs on the leader until
+ * `signal` is aborted.
  */
 export async function reportUnsupportedSchedule(
   { client, clock, log }: Pick<Env, "clock" | "log"> & { readonly client: Client },

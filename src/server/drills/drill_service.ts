@@ -23,7 +23,7 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
-import { type DrillEvent, drillTitle, encodeDrill } from "../../wherry_api/storage/drills.ts";
+import { type DrillEvent, drillTitle } from "../../wherry_api/storage/drills.ts";
 import { forkOf, isFork } from "../../wherry_api/storage/fork.ts";
 import { egressProblem } from "../../wherry_api/storage/fork_egress.ts";
 import type { Caller } from "../api/caller_routes.ts";
@@ -81,7 +81,7 @@ export class DrillService {
       const print = (text: string) => send({ type: "line", text });
       const context = { ...this.#context(api, signal), print, allowEgress, ...(timeoutMs && { timeoutMs }) };
       try {
-        for (const target of targets) send({ type: "result", drill: encodeDrill(await this.#drill(context, target)) });
+        for (const target of targets) send({ type: "result", drill: await this.#drill(context, target) });
         send({ type: "end" });
       } catch (error) {
         if (!signal.aborted) send({ type: "end", error: `the drill was interrupted: ${describeError(error)}` });

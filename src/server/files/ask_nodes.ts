@@ -2,7 +2,6 @@
 import { type ListRequest, listFilesOperation } from "../../data/files/operations.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import type { FileSet } from "../../wherry_api/storage/app_files.ts";
 import type { FileListing, SilentNode } from "../../wherry_api/storage/app_files_api.ts";
@@ -32,11 +31,8 @@ export async function askNodes(
         const answer = await nodeRpc.call(node, listFilesOperation, request, limits);
         sets.push(...answer.sets.map((set) => ({ ...set, node })));
       } catch (error) {
-        const isEarlierRelease = error instanceof StatusError && error.code === 501;
-        const message = isEarlierRelease
-          ? `${node} runs an earlier release, which saves no files`
-          : `the files on ${node} are missing, because it has not answered: ${describeError(error)}`;
-        silentNodes.push({ node, isEarlierRelease, message });
+        const message = `the files on ${node} are missing, because it has not answered: ${describeError(error)}`;
+        silentNodes.push({ node, isEarlierRelease: false, message });
       }
     }),
   );

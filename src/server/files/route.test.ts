@@ -140,7 +140,7 @@ async function start(...sets: FileSet[]) {
       clock: realClock,
       disk: realDisk,
       random: realRandom,
-      version: "0.1.0",
+      version: "9.0.0",
       workingDirectory: directory,
       httpClient: { fetch },
       environment: { KUBECONFIG: kubeconfig },
@@ -162,10 +162,8 @@ test("a long list stays short, has the data first, and shows hostile names as te
   expect(JSON.parse((await files("shop", "-o", "json")).text).sets[0].files).toHaveLength(10_001);
 });
 
-test("a node that does not answer fails the command, and one of an earlier release is only named", async () => {
+test("a node that does not answer fails the command", async () => {
   const { files, state, directory, summary } = await start(set([file("/a.png", "picture")]));
-  state.errorOfN2 = new StatusError(501, "NotImplemented", "unknown operation");
-  expect(await files("shop")).toMatchObject({ code: 0, text: expect.stringContaining("n2 runs an earlier release") });
   state.errorOfN2 = new StatusError(503, "ServiceUnavailable", "unreachable");
   expect(await files("shop", "--to", "out")).toMatchObject({
     code: 1,

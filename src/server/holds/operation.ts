@@ -32,7 +32,7 @@ export const callOptions = { timeoutMs: 3000 };
 
 const drainPollMs = 20;
 
-/** A node that is unreachable, or has an earlier release, does not stop the deploy. */
+/** A node that is unreachable does not stop the deploy. */
 export async function callHolds(
   nodeRpc: NodeRpcClient,
   node: string,

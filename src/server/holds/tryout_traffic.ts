@@ -23,7 +23,6 @@ export function tryoutTraffic(
         await Promise.all(nodes.map((node) => callHolds(nodeRpc, node, hold, "cancel")));
       }
     },
-    /** A node with an earlier release leaves them open. */
     async closeConnections({ metadata: { uid }, spec }, clients) {
       const request = { uid, clients: [...clients] };
       await nodeRpc.call(spec.nodeName ?? "", closeConnectionsOperation, request, callOptions).catch(() => undefined);

@@ -54,7 +54,7 @@ export async function spreadImages({ client, nodeRpc, log, serverNames }: Spread
       );
       const [source] = holders;
       if (source === undefined || holders.some(({ node }) => node === server) || signal.aborted) continue;
-      // Earlier releases named an image by its ID if its inspection was empty. Only a server may say what it has.
+      // Versions before 0.2.1 named an image by its ID if its inspection was empty. Only a server may say what it has.
       const content = exact && !exact.architecture && isServer(source.node) ? source.content : undefined;
       const request = { image, from: source.node, layers: source.layers, content };
       const copy = async (limits = { timeoutMs: copyTimeoutMs, signal }) => {

@@ -53,14 +53,12 @@ test.each(["oldest", "newest"] as const)("pages from the %s line merge the nodes
   expect((order === "oldest" ? pages : pages.toReversed()).flat()).toEqual(numbers(0, 30));
 });
 
-test("a node that does not answer or runs an earlier release is named, and a follower catches up", async () => {
+test("a node that does not answer is named, and a follower catches up", async () => {
   using stack = new DisposableStack();
   const { nodes, search, restartSecond } = await cluster(stack);
   nodes.stop("n2");
   const page = await search({ order: "oldest", follows: true });
   expect(page).toMatchObject({ lines: { length: 20 }, gaps: [{ reason: "unreadable", node: "n2" }] });
-  nodes.node("n2");
-  expect((await search()).gaps[0]?.message).toContain("on n2: it runs an earlier release");
   restartSecond();
   const next = await search({ order: "oldest", follows: true, cursor: page.followCursor });
   expect(textsOf(next)).toEqual(numbers(0, 30).filter((n) => Number(n) % 3 === 0));
@@ -82,44 +80,37 @@ test("a new namespace or app has none of the lines of an earlier one with its na
     expect(textsOf(await search(query))).toEqual(numbers(25, 30));
 });
 
-test.each([
-  ["this", "oldest"],
-  ["an earlier", "oldest"],
-  ["an earlier", "newest"],
-] as const)(
-  "a viewer's search on a node of %s release shows no sign of runs, from the %s line",
-  async (release, order) => {
-    using stack = new DisposableStack();
-    const { nodes, options } = await cluster(stack);
-    const node = stack.use(new TestNode());
-    for (const name of ["n1", "n2"]) nodes.stop(name);
-    nodes.node("n1").handle(searchLogsOperation, (query) => node.search({ ...query, hidesRuns: release === "this" }));
-    const hidden = [
-      { pod: "web-5d9c7b6f84-bbbbb", isRun: true },
-      ...["web-run-x2x2x2x2x2x2", "web-1", "test-https", "debug"].map((pod) => ({ pod })),
-      ...["debugger", "debugger-2"].map((container) => ({ pod: "web-5d9c7b6f84-ccccc", container })),
-      { app: "", service: "shell", pod: "shell" },
-    ];
-    const shown = [
-      { pod: "bare", isRun: false },
-      ...["web-5d9c7b6f84-x2x2x", "web-tidy-29971234-x2x2x"].map((pod) => ({ pod })),
-      { service: "release", pod: "release-x2x2x" },
-      { app: "", service: "db", pod: "db-0" },
-    ];
-    for (const [at, origin] of [...hidden, ...shown, ...hidden].entries()) {
-      (await node.container(`c${at}`, origin)).write([[(startMs + at) * 1000, `${origin.pod}\n`]]);
-      if (at === hidden.length + 2) node.archive();
-    }
-    const search = (query: Partial<LogQuery>) =>
-      searchCluster(options, { namespace: "shop", order, hidesRuns: true, ...query }, new AbortController().signal);
-    const pods = shown.map(({ pod }) => pod);
-    expect(textsOf(await search({}))).toEqual(pods);
-    const first = await search({ limit: 3 });
-    const pages = [first, await search({ limit: 3, cursor: first.cursor })];
-    expect((order === "oldest" ? pages : pages.toReversed()).flatMap(textsOf)).toEqual(pods);
-    expect(await search({ regex: "bare|debug", limit: 1 })).toMatchObject({ lines: { length: 1 }, cursor: undefined });
-  },
-);
+test.each(["oldest", "newest"] as const)("a viewer's search shows no sign of runs, from the %s line", async (order) => {
+  using stack = new DisposableStack();
+  const { nodes, options } = await cluster(stack);
+  const node = stack.use(new TestNode());
+  for (const name of ["n1", "n2"]) nodes.stop(name);
+  nodes.node("n1").handle(searchLogsOperation, (query) => node.search(query));
+  const hidden = [
+    { pod: "web-5d9c7b6f84-bbbbb", isRun: true },
+    ...["web-run-x2x2x2x2x2x2", "web-1", "test-https", "debug"].map((pod) => ({ pod })),
+    ...["debugger", "debugger-2"].map((container) => ({ pod: "web-5d9c7b6f84-ccccc", container })),
+    { app: "", service: "shell", pod: "shell" },
+  ];
+  const shown = [
+    { pod: "bare", isRun: false },
+    ...["web-5d9c7b6f84-x2x2x", "web-tidy-29971234-x2x2x"].map((pod) => ({ pod })),
+    { service: "release", pod: "release-x2x2x" },
+    { app: "", service: "db", pod: "db-0" },
+  ];
+  for (const [at, origin] of [...hidden, ...shown, ...hidden].entries()) {
+    (await node.container(`c${at}`, origin)).write([[(startMs + at) * 1000, `${origin.pod}\n`]]);
+    if (at === hidden.length + 2) node.archive();
+  }
+  const search = (query: Partial<LogQuery>) =>
+    searchCluster(options, { namespace: "shop", order, hidesRuns: true, ...query }, new AbortController().signal);
+  const pods = shown.map(({ pod }) => pod);
+  expect(textsOf(await search({}))).toEqual(pods);
+  const first = await search({ limit: 3 });
+  const pages = [first, await search({ limit: 3, cursor: first.cursor })];
+  expect((order === "oldest" ? pages : pages.toReversed()).flatMap(textsOf)).toEqual(pods);
+  expect(await search({ regex: "bare|debug", limit: 1 })).toMatchObject({ lines: { length: 1 }, cursor: undefined });
+});
 
 test.each([
   ["../x", "", "namespace"],

@@ -10,11 +10,10 @@ import { describeError } from "../../env/log.ts";
 import { compileRegex, statusesPattern } from "../../health/logs/matcher.ts";
 import type { AppStart, NodePage, NodeQuery } from "../../health/logs/node_logs.ts";
 import { cutPage, RequestGroups } from "../../health/logs/page.ts";
-import { searchWithoutRuns } from "../../health/logs/run_output.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { badRequest } from "../../kinds/meta/status_error.ts";
 import {
   type LogGap,
   type LogPage,
@@ -108,9 +107,7 @@ async function readStarts(client: Client, namespace: string) {
 }
 
 function unreadable(node: string, error: unknown): LogGap {
-  const isEarlierRelease = error instanceof StatusError && error.code === 501;
-  const cause = isEarlierRelease ? "it runs an earlier release, which keeps none" : describeError(error);
-  return { reason: "unreadable", node, message: `cannot search the logs on ${node}: ${cause}` };
+  return { reason: "unreadable", node, message: `cannot search the logs on ${node}: ${describeError(error)}` };
 }
 
 export async function searchCluster(
@@ -138,12 +135,8 @@ export async function searchCluster(
     nodes.items.map(async (node) => {
       const { name } = node.metadata;
       const query = { ...filters, limit, starts, sinceUs: sinceOf(name), untilUs };
-      const deadlineMs = clock.monotonicMs() + timeoutsMs[isNodeReady(node) ? "ready" : "notReady"];
-      const search = (part: NodeQuery) => {
-        const timeoutMs = Math.max(1, Math.round(deadlineMs - clock.monotonicMs()));
-        return nodeRpc.call(name, searchLogsOperation, part, { timeoutMs, signal });
-      };
-      await (query.hidesRuns ? searchWithoutRuns(search, query) : search(query)).then(
+      const timeoutMs = timeoutsMs[isNodeReady(node) ? "ready" : "notReady"];
+      await nodeRpc.call(name, searchLogsOperation, query, { timeoutMs, signal }).then(
         (page) => pages.set(name, page),
         (error: unknown) => gaps.push(unreadable(name, error)),
       );

@@ -133,8 +133,8 @@ export async function requestJoin<T>(
 }
 
 /**
- * Checks the token without joining, and returns how this host must start. Undefined if the server cannot say. An
- * earlier release checks the token, and then rejects the request's body. Throws as `requestJoin` does.
+ * Checks the token without joining, and returns how this host must start. Undefined if the server cannot say, as with
+ * an external etcd. Throws as `requestJoin` does.
  */
 export function requestJoinSettings(
   { server, token, ...joiningNode }: Pick<JoinRequest<unknown>, "server" | "token"> & PrepareJoinRequest,
@@ -143,7 +143,7 @@ export function requestJoinSettings(
 ): Promise<JoinSettings | undefined> {
   const request = { server, token, role: joiningNode.role, joiningNode, responseSchema: JoinSettings };
   return requestJoin({ ...request, path: "/wherry/v1/join?prepare" }, env, signal).catch((error: unknown) => {
-    if (error instanceof JoinError && (error.status === 400 || error.status === 404)) return undefined;
+    if (error instanceof JoinError && error.status === 404) return undefined;
     throw error;
   });
 }

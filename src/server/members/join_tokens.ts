@@ -30,8 +30,7 @@ export async function createJoinToken(
   { client, clock, random, ca }: TokenOptions & Pick<Env, "random"> & { readonly ca: KeyPair },
   { ttlSeconds, description, role }: JoinTokenRequest,
 ): Promise<GrantedToken> {
-  // Older releases do not understand tokens that are bound to a role, so first record that the cluster uses this
-  // format. This throws if a node runs such a release.
+  // Record the format first, so that no server goes back to a version that would ignore the role.
   if (role !== undefined) await markFormatInUse(client, "role-bound-tokens");
   const characters = (length: number) => randomTokenCharacters(length, (count) => random.bytes(count));
   const id = characters(6);

@@ -14,7 +14,8 @@ export function listMembers(
   const members = store.members().map((member) => {
     // `missing` describes how long the member has been disconnected. `clone` is another host that was rejected for
     // using the member's key.
-    const { address, roundTripMs, missing, connected, clone } = connections.find(({ id }) => id === member.id) ?? {};
+    const connection = connections.find(({ id }) => id === member.id);
+    const { address, roundTripMs, missing, connected, clone, refusedVersion } = connection ?? {};
     const fullDiskDirectory = fullDisks.get(member.id);
     return {
       ...memberToJson(member),
@@ -25,6 +26,7 @@ export function listMembers(
       ...(missing === undefined ? {} : { missingSince: rfc3339(clock.now() - missing.forMs) }),
       ...(missing?.wasEverConnected === false ? { missingSinceStart: true } : {}),
       ...(fullDiskDirectory === undefined ? {} : { fullDisk: fullDiskDirectory }),
+      ...(refusedVersion && { refusedVersion }),
       ...(clone && { clone: { address: clone.address, refusedAt: rfc3339(clock.now() - clone.agoMs) } }),
     };
   });

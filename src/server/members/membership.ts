@@ -10,6 +10,7 @@ import { sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isTooOldPeer, tooOldPeerReason } from "../../lib/peers/oldest_peer.ts";
 import { apiUrlOf, type ClusterStore, type Member } from "../../store/cluster.ts";
 import { formatHexId, memberToJson } from "../../store/membership/members_file.ts";
 import { type Store, StoreError } from "../../store/store.ts";
@@ -41,6 +42,8 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       const token = await checkJoinToken(options, tokenText);
       const joiningNode = await readJoiningNode();
       token.requireRole(joiningNode.role);
+      if (isTooOldPeer(joiningNode.version))
+        throw new StatusError(409, "VersionTooOld", tooOldPeerReason(joiningNode.version));
       if (joiningNode.role !== "witness") await checkVersionSupportsFormats(options.client, joiningNode.version);
       const { nodeName: name, publicKey, peerAddresses, clientUrls } = joiningNode;
       const role = joiningNode.role === "witness" ? "witness" : "learner";
@@ -77,7 +80,6 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
 
     backup: (hasVolumeData) => streamBackupArchive(options, hasVolumeData),
     rotateEncryptionKey: () => encryption.rotate(),
-    adoptEncryptionKeys: (keys) => encryption.adopt(keys),
 
     async remove(name) {
       const matches = store

@@ -37,8 +37,8 @@ export function rejectJoinTokenWithoutServer({ token }: Pick<TokenFlags, "token"
 
 /**
  * Checks `--token` on a node that has already joined. If the token is unsuitable and will be ignored, returns a warning
- * and saves it for `wherry doctor`. Even a token for another cluster causes only a warning, because earlier releases
- * tolerated such a token, and the node must still start after an upgrade.
+ * and saves it for `wherry doctor`. Even a token for another cluster causes only a warning, because versions before
+ * 0.2.1 tolerated such a token, and the node must still start after an upgrade.
  */
 export async function checkTokenAfterJoin(flags: TokenFlags, disk: Disk): Promise<string | undefined> {
   const warning = await tokenWarning(flags, disk);

@@ -34,7 +34,7 @@ async function readCertificate({ disk, pki }: Pick<Env, "disk" | "pki">, dataDir
   return pem === undefined ? undefined : pki.inspect(pem);
 }
 
-/** Earlier releases did not record a server's name, but they put it in the API's certificate. */
+/** Versions before 0.3.0 did not record a server's name, but they put it in the API's certificate. */
 async function nameInApiCertificate(env: Pick<Env, "disk" | "pki">, dataDir: string, hostNodeName: string) {
   const dnsNames = (await readCertificate(env, dataDir, "apiserver"))?.dnsNames;
   // A certificate that has the hostname was not issued again when the server took that name.

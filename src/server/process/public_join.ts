@@ -42,7 +42,7 @@ export async function findPublicJoinProblem(config: Config, host: PublicJoinHost
   );
 }
 
-/** A server of an earlier version reports no peers, and does not follow this host's choice of WireGuard. */
+/** A server of 0.6.0 reports no peers, and does not follow this host's choice of WireGuard. */
 function peersOfEarlierServer({ nodeIp, settings }: JoinSettings): NonNullable<JoinSettings["wireguard"]> {
   const isPeer = isRoutableIpv4(nodeIp) && (settings["pod-network"] ?? "auto") === "auto";
   return {
@@ -52,8 +52,8 @@ function peersOfEarlierServer({ nodeIp, settings }: JoinSettings): NonNullable<J
 }
 
 /**
- * Records a public join before it happens, and reads that record at every later start. A node that an earlier version
- * has joined has none, so its paths stay as they are. `config` must have the final node IP.
+ * Records a public join before it happens, and reads that record at every later start. A node that a version before
+ * 0.7.0 has joined has none, so its paths stay as they are. `config` must have the final node IP.
  */
 export async function openPublicJoin(config: Config, disk: Disk): Promise<PublicJoin | undefined> {
   const { dataDir } = config;

@@ -341,8 +341,8 @@ function clusterUidOf(dataDir: string): string | undefined {
 }
 
 /**
- * Removes the node's containers and sandboxes, and returns their number. Anonymous volumes are kept, because earlier
- * Wherry releases stored the data of Compose services in them.
+ * Removes the node's containers and sandboxes, and returns their number. Anonymous volumes are kept, because versions
+ * before 0.2.0 stored the data of Compose services in them.
  */
 async function removeContainers(runtime: ContainerRuntime, docker: DockerVolumes): Promise<number> {
   const { sandboxes, containers } = await runtime.list();

@@ -133,6 +133,7 @@ export async function runWitness(argv: readonly string[], version: string): Prom
       directory,
       cluster: {
         link: linkWithFallbackAddresses(env.peers, config),
+        build: version,
         listen: { address: config.bindAddress, port: config.peerPort },
         identity,
         publicKey,

@@ -34,7 +34,7 @@ async function tryJoin(
   };
   const client = { get: async () => ({ ...tokenSecret, data }) };
   const options = { store, client, clock, config: {}, ca: {} } as unknown as ClusterServiceOptions;
-  const joiningNode = { nodeName, publicKey: "key", peerAddresses: [], clientUrls: [], version: "0.2.0" };
+  const joiningNode = { nodeName, publicKey: "key", peerAddresses: [], clientUrls: [], version: "9.0.0" };
   const result = createClusterService(options)
     .admit(token, async () => ({ ...joiningNode, role: "witness" }))
     .then(() => "admitted", String);

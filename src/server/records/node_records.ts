@@ -44,8 +44,8 @@ export class NodeRecords {
   }
 
   /**
-   * Finds a node by name. Earlier releases allowed several nodes to share a name. In that case, prefers an agent, then
-   * a server, then a witness.
+   * Finds a node by name. Versions before 0.1.1 allowed several nodes to share a name. In that case, prefers an agent,
+   * then a server, then a witness.
    */
   get(name: string): NodeRecord | undefined {
     const agent = this.#registry.get(name);

@@ -53,7 +53,7 @@ export class PodCidrs {
       const { items } = await client().list(nodeKind);
       const cidrsByNodeName = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
       // Ignore stale claims. An agent's claim is never stale. Any other claim is stale in two cases:
-      // - The Node has a different CIDR. A Node's CIDR cannot change, so the claim belongs to an earlier Node with the
+      // - The Node has a different CIDR. A Node's CIDR cannot change, so the claim belongs to a former Node with the
       //   same name.
       // - The claim's name matches neither a Node nor a server.
       const liveClaims = claims.filter(({ name: claimant, podCidr, isAgent }) => {
@@ -76,8 +76,8 @@ export class PodCidrs {
       }
       const staleClaim = claims.find((existing) => existing.podCidr === podCidr && !existing.isAgent);
       if (nodeCidr) {
-        // An earlier release assigned this CIDR without writing a claim. Write the claim now, but let the node start
-        // even if that fails.
+        // A version before 0.2.1 assigned this CIDR without writing a claim. Write the claim now, but let the node
+        // start even if that fails.
         if (!takenCidrs.has(nodeCidr)) await writeClaim(nodeCidr, staleClaim).catch(() => false);
         return nodeCidr;
       }

@@ -1,10 +1,9 @@
 /**
  * An in-memory test cluster with every kind of node, connected by the real router, transports and routes. Calls start
- * at the server "n1". "n2" is another server, and "old" is a server of an earlier release. The agents "a1", "a2" and
- * "a3" are connected to "n1", "n2" and "old" respectively. "w" is a witness.
+ * at the server "n1". "n2" and "n3" are other servers. The agents "a1", "a2" and "a3" are connected to the server with
+ * their number. "w" is a witness.
  */
 
-import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import { testServer } from "../../api/http/http.test_support.ts";
 import { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
 import type { NodeUpgradeHandler } from "../../cluster/upgrade/node_protocol.ts";
@@ -25,16 +24,14 @@ import { serveWitnessCall } from "./witness_link.ts";
 export const bytesOf = (text: string) => new TextEncoder().encode(text);
 export const neverAborted = new AbortController().signal;
 const rejectUnexpectedCall = () => Promise.reject(new Error("not used in this test"));
-const agentByServer: Readonly<Record<string, string>> = { n1: "a1", n2: "a2", old: "a3" };
+const agentByServer: Readonly<Record<string, string>> = { n1: "a1", n2: "a2", n3: "a3" };
 const port = 443;
 
 export class TestNodes {
   readonly clock = new VirtualClock();
   /** Every request that a server has sent to another. */
   readonly sentRequests: { readonly url: string; readonly init: RequestInit }[] = [];
-  /** The servers that run an earlier release. */
-  readonly serversOnEarlierRelease = new Set(["old"]);
-  readonly urls = new Map(["n1", "n2", "old"].map((name) => [name, `https://${name}`]));
+  readonly urls = new Map(["n1", "n2", "n3"].map((name) => [name, `https://${name}`]));
   /** The handler that every node uses for the RPC operation that upgrades Wherry. Tests replace it. */
   handleUpgrade: NodeUpgradeHandler["handle"] = rejectUnexpectedCall;
   /** The number of upgraded connections (HTTP 101) that are still open on the server side. */
@@ -110,16 +107,7 @@ export class TestNodes {
     const agent = agentByServer[nodeName] ?? "";
     const tunnel = this.#startAgent(agent);
     const shutdown = new AbortController();
-    const env: RpcEnv = {
-      clock,
-      httpClient,
-      httpRelay,
-      pki: {
-        issue: async (_, { organizations = [] }) => ({ certificatePem: organizations.join(), privateKeyPem: "" }),
-      },
-      dialer: { connect: rejectUnexpectedCall },
-      webSocketClient: { connect: rejectUnexpectedCall },
-    };
+    const env: RpcEnv = { clock, httpClient, httpRelay };
     const otherNames = () => [...this.urls.keys()].filter((name) => name !== nodeName);
     const rpc = openRpc(
       {
@@ -139,18 +127,14 @@ export class TestNodes {
       env,
     );
     const http = new SimulatedHttp();
-    void http.listen({ address: "0.0.0.0", port }, this.#handlerOf(nodeName, rpc));
+    void http.listen({ address: "0.0.0.0", port }, this.#handlerOf(rpc));
     this.#servers.set(nodeName, rpc);
     this.#handlers.set(nodeName, rpc.handlers);
     this.#listeners.set(nodeName, http);
     this.#stopFunctions.set(nodeName, () => (nodeName === "n1" ? shutdown.abort() : http.closeAll()));
   }
 
-  /**
-   * Returns a server's HTTP handler. If the server is in `serversOnEarlierRelease`, the handler serves only the API,
-   * without the RPC route.
-   */
-  #handlerOf(name: string, rpc: Rpc): HttpHandler {
+  #handlerOf(rpc: Rpc): HttpHandler {
     const { handler: api } = testServer({
       clock: this.clock,
       runVolumeOperation: rpc.route,
@@ -158,15 +142,7 @@ export class TestNodes {
       // In these tests, a pod has the same name as its node.
       readPod: async (_, nodeName) => ({ metadata: {}, spec: { nodeName, containers: [{ name: "c" }] } }),
     });
-    const handlerWithRpc = rpc.withRpcRoute(api, api);
-    const activeHandler = () => (this.serversOnEarlierRelease.has(name) ? api : handlerWithRpc);
-    return {
-      fetch: async (request, peer) =>
-        request.url.endsWith("/cacerts")
-          ? new Response("CA", { headers: this.serversOnEarlierRelease.has(name) ? {} : { [rpcVersionHeader]: "1" } })
-          : activeHandler().fetch(request, peer),
-      upgrade: (request, peer) => activeHandler().upgrade(request, peer),
-    };
+    return rpc.withRpcRoute(api, api);
   }
 
   /** Starts an agent, and returns the server's end of its tunnel. */

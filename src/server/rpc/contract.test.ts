@@ -16,11 +16,6 @@ import { confirmQuorumOperation } from "./server_operations.ts";
  */
 type Feature = "operations" | "kubelet" | "remote kubelet" | "processes";
 const allFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet", "processes"];
-/**
- * The features to test on a server that runs an earlier release. Such a server runs exec over WebSockets, so the
- * "processes" feature is tested in legacy_kubelet.test.ts instead.
- */
-const earlierReleaseFeatures: readonly Feature[] = ["operations", "kubelet", "remote kubelet"];
 
 /**
  * The transports under test. All calls start at the server "n1". `node` is the node to call, and `nodeToStop` is
@@ -32,13 +27,6 @@ const transports: readonly { title: string; node: string; nodeToStop: string; fe
   { title: "another server", node: "n2", nodeToStop: "n2", features: allFeatures },
   { title: "another server's agent", node: "a2", nodeToStop: "a2", features: allFeatures },
   { title: "an agent whose server fails", node: "a2", nodeToStop: "n2", features: allFeatures },
-  { title: "a server of an earlier release", node: "old", nodeToStop: "old", features: earlierReleaseFeatures },
-  {
-    title: "an agent whose server runs an earlier release",
-    node: "a3",
-    nodeToStop: "a3",
-    features: earlierReleaseFeatures,
-  },
   { title: "a witness", node: "w", nodeToStop: "w", features: [] },
 ];
 
@@ -74,8 +62,8 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
 
   test("returns the result, or the handler's error", async () => {
     const { nodes, run, errorOf, callStatus } = start();
-    nodes.handleUpgrade = async () => ({ version: "1", isReady: true });
-    expect(await run(callStatus())).toEqual({ version: "1", isReady: true });
+    nodes.handleUpgrade = async () => ({ version: "1", isReady: true, architecture: "amd64" });
+    expect(await run(callStatus())).toEqual({ version: "1", isReady: true, architecture: "amd64" });
     nodes.handleUpgrade = () => Promise.reject(new StatusError(422, "UpgradeRejected", "the disk is read-only"));
     expect(await errorOf(callStatus())).toMatchObject({ code: 422, message: expect.stringContaining("read-only") });
   });
@@ -85,7 +73,7 @@ describe.each([...transports])("$title", ({ node, nodeToStop, features }) => {
     nodes.stop(nodeToStop);
     expect(await errorOf(callStatus())).toMatchObject({
       code: 503,
-      message: expect.stringMatching(/"(n\d|a\d|old|w)"/),
+      message: expect.stringMatching(/"(n\d|a\d|w)"/),
     });
   });
 
@@ -204,10 +192,11 @@ test("a call to all servers is not blocked by a dead or silent server", async ()
   const nodes = new TestNodes();
   nodes.urls.set("dead", "https://dead");
   nodes.handlers("n2").handle(confirmQuorumOperation, neverResolve);
+  nodes.handlers("n3").handle(confirmQuorumOperation, async () => ({}));
   const outcomes = Array.fromAsync(nodes.server().callServers(confirmQuorumOperation, {}, 2000));
   expect(await nodes.clock.complete(outcomes, 2100)).toMatchObject([
     { nodeName: "dead", ok: false, error: { code: 503 } },
-    { nodeName: "old", ok: true },
+    { nodeName: "n3", ok: true },
     { nodeName: "n2", ok: false, error: { code: 503 } },
   ]);
 });

@@ -9,7 +9,6 @@ import { NodeRpcServer } from "../../cluster/rpc/handlers.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Env } from "../../env/env.ts";
 import type { HttpClient, HttpHandler } from "../../env/http.ts";
-import { describeError } from "../../env/log.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import type { KubeletLink, KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import type { AgentTunnels } from "../agent_hub/tunnels.ts";
@@ -17,15 +16,13 @@ import type { AgentVolumeCallAuthorizer } from "../agent_hub/volume_calls.ts";
 import type { Servers } from "../members/membership.ts";
 import { kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
 import { callOperationViaTunnel } from "../tunnel/operation_stream.ts";
-import { type ApiUser, LegacyServerClient, type LegacyServerOptions } from "./legacy_servers.ts";
-import { nodeUnreachableError, type ServerAddress } from "./node_link.ts";
+import type { ServerAddress } from "./node_link.ts";
 import { NodeRouter } from "./router.ts";
-import { ServerLinks } from "./server_links.ts";
+import { type ApiUser, ServerLinks } from "./server_links.ts";
 import { withServerRoutes } from "./server_routes.ts";
 import { witnessLink } from "./witness_link.ts";
 
-export type RpcEnv = Pick<Env, "clock" | "httpClient" | "httpRelay"> &
-  Pick<LegacyServerOptions, "pki" | "dialer" | "webSocketClient">;
+export type RpcEnv = Pick<Env, "clock" | "httpClient" | "httpRelay">;
 
 export interface RpcOptions {
   readonly nodeName: string;
@@ -56,8 +53,6 @@ export interface Rpc {
   readonly kubelets: KubeletLookup;
   /** Returns an HTTP client that sends API requests as `user` to the server at `url`. */
   apiClientFor(url: string, user: ApiUser): HttpClient;
-  /** Whether the named server currently runs an earlier release. Throws 503 if that server does not respond. */
-  runsEarlierRelease(name: string): Promise<boolean>;
   /** Wraps the `inner` handler with the route that serves RPC calls from other servers. */
   withRpcRoute(inner: HttpHandler, api: Pick<ApiHandler, "fetchAs">): HttpHandler;
 }
@@ -67,8 +62,7 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
   const { clock } = env;
   const handlers = new NodeRpcServer(nodeName, clock, stopSignal);
   const credentials = new CallCredentials(ca.privateKeyPem, clock);
-  const legacyServerClient = new LegacyServerClient({ ...env, nodeName, ca, stopSignal });
-  const links = new ServerLinks({ ...env, caPem: ca.certificatePem, credentials, legacy: legacyServerClient });
+  const links = new ServerLinks({ ...env, caPem: ca.certificatePem, credentials });
   const serverNamed = (name: string): ServerAddress | undefined => {
     const url = servers.otherNames().includes(name) ? servers.urlOf(name) : undefined;
     return url === undefined ? undefined : { name, url };
@@ -109,13 +103,6 @@ export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
       const server = serverAt(url);
       if (server !== undefined) return links.api(server, user);
       return { fetch: () => Promise.reject(new Error("it is no longer a server of this cluster")) };
-    },
-    async runsEarlierRelease(name) {
-      const server = serverNamed(name);
-      if (server === undefined) return false;
-      return links.runsEarlierRelease(server).catch((error: unknown) => {
-        throw nodeUnreachableError(name, describeError(error));
-      });
     },
     withRpcRoute: (inner, api) => withServerRoutes(inner, api, { nodeName, router, credentials, clock, stopSignal }),
   };

@@ -3,7 +3,6 @@
  * receives the calls.
  */
 
-import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import type { CallCredentials } from "../../cluster/rpc/credentials.ts";
 import type { Env } from "../../env/env.ts";
 import { type HttpClient, readBodyText } from "../../env/http.ts";
@@ -15,15 +14,18 @@ import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { type KubeletStreamHeader, kubeletViaTunnel } from "../tunnel/kubelet_stream.ts";
 import { operationResponseBody } from "../tunnel/operation_stream.ts";
-import type { ApiUser, LegacyServerClient } from "./legacy_servers.ts";
 import { type NodeLink, nodeUnreachableError, type ServerAddress } from "./node_link.ts";
 import { type ServerCall, urlOfCall } from "./server_protocol.ts";
 
 export interface ServerLinksOptions extends Pick<Env, "clock" | "httpClient" | "httpRelay"> {
   readonly caPem: string;
   readonly credentials: CallCredentials;
-  /** The legacy transport, for servers that run an earlier release. */
-  readonly legacy: Pick<LegacyServerClient, "link" | "impersonatingHttpClient">;
+}
+
+/** The identity of a forwarded API request. */
+export interface ApiUser {
+  readonly name: string;
+  readonly group: string | undefined;
 }
 
 type Signal = AbortSignal | null | undefined;
@@ -34,11 +36,6 @@ const noBody = new Uint8Array();
 
 export class ServerLinks {
   readonly #options: ServerLinksOptions;
-  /**
-   * The URLs of servers that are known to serve the RPC route. If a call to a server fails, its URL is removed, because
-   * the server may have been rolled back to a release without that route.
-   */
-  readonly #urlsWithRpcRoute = new Set<string>();
 
   constructor(options: ServerLinksOptions) {
     this.#options = options;
@@ -46,20 +43,17 @@ export class ServerLinks {
 
   /** Returns a link to `node`, which is either `server` itself or an agent that has a tunnel to `server`. */
   link(server: ServerAddress, node: string): NodeLink {
-    const legacyLink = () => this.#options.legacy.link(server, node);
     const stream = <T>(purpose: KubeletStreamHeader["type"], use: (kubelet: KubeletLink) => Promise<T>) =>
-      this.#send(server, node, undefined, {
-        current: async () => use(kubeletViaTunnel(await this.#dial(server, { purpose, node }), node)),
-        legacy: () => use(legacyLink().kubelet),
-      });
+      this.#send(server, node, undefined, async () =>
+        use(kubeletViaTunnel(await this.#dial(server, { purpose, node }), node)),
+      );
     return {
       open: (request) => {
         const { operation, access, body, signal } = request;
         const init = { method: "POST", body: JSON.stringify(body), signal };
-        return this.#send(server, node, signal, {
-          current: () =>
-            operationResponseBody(node, this.#fetch(server, { purpose: "operation", node, operation, access }, init)),
-          legacy: () => legacyLink().open(request),
+        return this.#send(server, node, signal, async () => {
+          const response = await this.#fetch(server, { purpose: "operation", node, operation, access }, init);
+          return operationResponseBody(node, Promise.resolve(response));
         });
       },
       kubelet: {
@@ -68,10 +62,9 @@ export class ServerLinks {
         attach: (request) => stream("attach", (kubelet) => kubelet.attach(request)),
         portForward: (pod, port) => stream("portForward", (kubelet) => kubelet.portForward(pod, port)),
         serve: (method, path, signal) =>
-          this.#send(server, node, signal, {
-            current: () => this.#fetch(server, { purpose: "kubelet", node, path }, { method, signal }),
-            legacy: () => legacyLink().kubelet.serve(method, path, signal),
-          }),
+          this.#send(server, node, signal, () =>
+            this.#fetch(server, { purpose: "kubelet", node, path }, { method, signal }),
+          ),
       },
     };
   }
@@ -82,49 +75,22 @@ export class ServerLinks {
       fetch: (url, init = {}) => {
         const { pathname, search } = new URL(url);
         const identity = { user: user.name, ...(user.group === undefined ? {} : { group: user.group }) };
-        return this.#send(server, server.name, init.signal, {
-          current: () => this.#fetch(server, { purpose: "api", ...identity, path: pathname + search }, init),
-          legacy: () => this.#options.legacy.impersonatingHttpClient(user).fetch(url, init),
-        });
+        return this.#send(server, server.name, init.signal, () =>
+          this.#fetch(server, { purpose: "api", ...identity, path: pathname + search }, init),
+        );
       },
     };
   }
 
-  /**
-   * Whether the server runs an earlier release, which lacks the RPC route. The check sends no credential, and throws if
-   * it fails.
-   */
-  async runsEarlierRelease({ url }: ServerAddress, signal?: Signal): Promise<boolean> {
-    const { httpClient, caPem } = this.#options;
-    const response = await this.#withConnectTimeout(signal, async (signal) => {
-      const response = await httpClient.fetch(`${url}/cacerts`, { tls: { caPem }, signal });
-      await readBodyText(response.body, maxStatusBytes);
-      return response;
-    });
-    if (!response.ok) throw new Error(`it is not ready (HTTP status ${response.status})`);
-    const hasRpcRoute = response.headers.has(rpcVersionHeader);
-    if (hasRpcRoute) this.#urlsWithRpcRoute.add(url);
-    else this.#urlsWithRpcRoute.delete(url);
-    return !hasRpcRoute;
-  }
-
-  /** Sends a call with `senders.current` or `senders.legacy`, depending on the server's release. */
-  async #send<T>(
-    server: ServerAddress,
-    node: string,
-    signal: Signal,
-    senders: { current(): Promise<T>; legacy(): Promise<T> },
-  ): Promise<T> {
+  async #send<T>(server: ServerAddress, node: string, signal: Signal, send: () => Promise<T>): Promise<T> {
     if (!server.url.startsWith("https://"))
       throw nodeUnreachableError(node, `the URL of server "${server.name}" is not HTTPS`);
     for (let isRetry = false; ; isRetry = true)
       try {
-        const needsLegacy = !this.#urlsWithRpcRoute.has(server.url) && (await this.runsEarlierRelease(server, signal));
-        return await (needsLegacy ? senders.legacy() : senders.current());
+        return await send();
       } catch (error) {
         if (signal?.aborted) throw error;
         const code = error instanceof StatusError ? error.code : undefined;
-        if (code === undefined || code === 401 || code === 503) this.#urlsWithRpcRoute.delete(server.url);
         if (code === undefined) throw nodeUnreachableError(node, this.#describeFailure(error));
         if (code !== 401) throw error;
         // Retry once after a 401. This is safe, because the call was not executed. If the retry gets a 401 too, throw a

@@ -20,13 +20,10 @@ const operationAllowedFor = (allowed: "admins" | "servers"): Operation<object, s
 const pod = { namespace: "default", name: "n2", uid: "" };
 const logRequest = { pod, container: "c", follow: false, previous: false, timestamps: false };
 
-/**
- * Starts a test cluster of three servers. "n1" makes the calls, "n2" runs the same release, and "old" runs an earlier
- * release. Each server responds to the test operations with its own name.
- */
+/** Starts a test cluster of three servers. "n1" makes the calls. Each server responds with its own name. */
 function start() {
   const nodes = new TestNodes();
-  for (const name of ["n1", "n2", "old"])
+  for (const name of ["n1", "n2", "n3"])
     for (const allowed of ["admins", "servers"] as const)
       nodes.handlers(name).handle(operationAllowedFor(allowed), async () => name);
   const run = <T>(work: Promise<T>) => nodes.clock.complete(work, 60_000);
@@ -49,11 +46,9 @@ test("an operation that arrives through the API runs with the rights of its orig
       run(caller.call(nodeName, operationAllowedFor(allowed), {}).catch((error: { code: number }) => error.code));
   };
   const callAsAdmin = callerWith({ headers: { authorization: `Bearer ${adminToken}` } });
-  const callAsServer = callerWith({ tls: { certificatePem: "system:wherry:servers" } });
   const callAsUser = callerWith({ tls: { certificatePem: "users" } });
   const callUnauthenticated = callerWith({ headers: { authorization: "Bearer wrong" } });
-  for (const node of ["n1", "n2", "old"]) {
-    expect([await callAsServer(node, "admins"), await callAsServer(node, "servers")]).toEqual([node, node]);
+  for (const node of ["n1", "n2", "n3"]) {
     expect([await callAsAdmin(node, "admins"), await callAsAdmin(node, "servers")]).toEqual([node, 403]);
     expect([await callAsUser(node, "admins"), await callUnauthenticated(node, "admins")]).toEqual([403, 401]);
   }
@@ -61,7 +56,6 @@ test("an operation that arrives through the API runs with the rights of its orig
 
 test("a credential is valid only for one request to one server, and expires", async () => {
   const { nodes, run, call, lastSent } = start();
-  nodes.serversOnEarlierRelease.clear();
   expect(await call("n2")).toBe("n2");
   const { url, init } = lastSent();
   const replayStatus = async (to: string, change: RequestInit = {}) =>
@@ -69,7 +63,7 @@ test("a credential is valid only for one request to one server, and expires", as
   expect(await replayStatus(url)).toBe(200);
   const credential = new Headers(init.headers).get("authorization")?.split(" ")[1];
   const statuses = [
-    await replayStatus(url.replace("//n2", "//old")),
+    await replayStatus(url.replace("//n2", "//n3")),
     await replayStatus(url.replace("node=n2", "node=a2")),
     await replayStatus(url.replace("operation=servers", "operation=upgrade")),
     await replayStatus(`${url}&purpose=api&user=admin&path=/api`),
@@ -116,27 +110,12 @@ test("a credential for logs cannot be used for exec", async () => {
   expect(await run(kubelet.exec(exec).catch(String))).toContain("only one stream of the type logs");
 });
 
-test("calls keep working while a server is upgraded and rolled back", async () => {
-  const { nodes, call, lastSent } = start();
-  for (const runsEarlierRelease of [true, false, true, false]) {
-    if (runsEarlierRelease) nodes.serversOnEarlierRelease.add("old");
-    else nodes.serversOnEarlierRelease.delete("old");
-    expect(await call("old")).toBe("old");
-    expect(lastSent().url.includes("/wherry/v1/rpc")).toBe(!runsEarlierRelease);
-    expect(await nodes.server().runsEarlierRelease("old")).toBe(runsEarlierRelease);
-  }
-  const schemes = nodes.sentRequests.map(({ init }) => new Headers(init.headers).get("authorization")?.split(" ")[0]);
-  expect(new Set(schemes)).toEqual(new Set([undefined, "Wherry-RPC"]));
-  for (const name of ["n1", "n2", "a3", "w", "removed"])
-    expect(await nodes.server().runsEarlierRelease(name)).toBe(false);
-});
-
 test("a call fails if the target's URL is not HTTPS or belongs to a different server", async () => {
   const { nodes, call } = start();
   nodes.urls.set("plain", "http://n2");
   expect(await call("plain")).toContain("is not HTTPS");
   expect(nodes.sentRequests).toEqual([]);
-  for (const actualServer of ["n2", "old"]) {
+  for (const actualServer of ["n2", "n3"]) {
     nodes.urls.set("gone", `https://${actualServer}`);
     expect(await call("gone")).toContain('cannot reach node "gone"');
   }
@@ -144,7 +123,7 @@ test("a call fails if the target's URL is not HTTPS or belongs to a different se
 
 test("a forwarded API request has only the permissions of the specified user and group", async () => {
   const { nodes, run } = start();
-  for (const server of ["https://n2", "https://old"]) {
+  for (const server of ["https://n2", "https://n3"]) {
     const status = async (group: string | undefined, headers = {}) => {
       const api = nodes.server().apiClientFor(server, { name: "system:kube-proxy", group });
       return (await run(api.fetch(`${server}/metrics`, { headers }))).status;

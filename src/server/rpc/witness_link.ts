@@ -41,9 +41,8 @@ export function witnessLink(
   operations.handle(upgradeOperation, async (request) => {
     const timeoutMs = timeoutMsOf(request) - timeoutMarginMs;
     const bytes = await store.callWitness(id, encode(request), timeoutMs).catch((error: unknown) => {
-      // A witness that is connected but does not respond may be running an older release, which ignores the request.
       const isConnected = store.connections().some((member) => member.id === id && member.connected);
-      const why = isConnected ? "does not respond, and may need one manual upgrade" : "is unreachable";
+      const why = isConnected ? "does not respond" : "is unreachable";
       throw new StatusError(503, "ServiceUnavailable", `the witness "${name}" ${why} (${describeError(error)})`);
     });
     const response = WitnessResponse.parse(decode(bytes));
@@ -52,6 +51,15 @@ export function witnessLink(
   });
   operations.start();
   return { open: async (request) => operations.open(request), kubelet: undefined };
+}
+
+export async function askWitnessVersion(
+  store: Pick<ClusterStore, "callWitness">,
+  id: bigint,
+  timeoutMs: number,
+): Promise<string | undefined> {
+  const response = WitnessResponse.parse(decode(await store.callWitness(id, encode({ type: "status" }), timeoutMs)));
+  return "status" in response ? response.status.version : undefined;
 }
 
 /** Handles an upgrade request from a server. Runs on the witness. */

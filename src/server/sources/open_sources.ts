@@ -143,7 +143,6 @@ export function openSources(
     "/wherry/v1/sources",
     "/wherry/v1/sources/:name",
     "/wherry/v1/sources/:name/:action",
-    "/wherry/v1/source-checks",
     "/wherry/v1/source-inspection",
   ];
   return {

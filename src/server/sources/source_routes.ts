@@ -4,8 +4,7 @@
  */
 
 import type { z } from "zod";
-import { authorize } from "../../api/authorization.ts";
-import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
+import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import { describeIssues, type JsonBodyOptions, readJson } from "../../api/http/wherry/json_body.ts";
 import { withHiddenQuotes } from "../../api/rbac/hidden_messages.ts";
 import { hidesValuesFrom } from "../../api/rbac/hidden_values.ts";
@@ -46,11 +45,6 @@ export interface SourceRouteOptions extends Pick<Env, "clock"> {
   localPoller(): Pick<Poller, "lastPollTimes" | "buildLog"> | undefined;
 }
 
-/**
- * The route that returns when each source was last polled. Only servers on an earlier release call it; current servers
- * use RPC.
- */
-const legacyPollTimesPath = "/wherry/v1/source-checks";
 export const bodyOptions: JsonBodyOptions = {
   maxBytes: 512 * 1024,
   createError: (issues) => new SourceError("Invalid", describeIssues(issues.slice(0, 10))),
@@ -64,12 +58,6 @@ const checkTimeoutMs = 55_000;
 export async function serveSources(options: SourceRouteOptions, request: Request, caller: Caller): Promise<Response> {
   const { identity } = caller;
   const { pathname, searchParams } = new URL(request.url);
-  if (pathname.startsWith(legacyPollTimesPath)) {
-    authorize(options.api.core.authorizer, { identity, verb: "list", group: "wherry", resource: "sources" });
-    if (request.method !== "GET") throw methodNotAllowed();
-    const pollTimes = options.localPoller()?.lastPollTimes();
-    return pollTimes === undefined ? pathNotFound() : jsonResponse(200, pollTimes);
-  }
   const service = new SourceService(options.context, { ...identity, groups: [...identity.groups] });
   const [name = "", action = ""] = pathname.split("/").slice(4);
   const shownOf = (stored: StoredSource, pollTimes: PollTimes) => {

@@ -1,9 +1,7 @@
 /** Registers this node's RPC handlers for volume backups. Their code is loaded on the first request. */
 
-import { legacyBackupOperation } from "../../data/volumes/backup/legacy_rpc.ts";
 import type { NodeBackup } from "../../data/volumes/backup/node_backup.ts";
 import {
-  backupNamesOperation,
   forgetOperation,
   maintenanceOperation,
   preflightOperation,
@@ -63,13 +61,7 @@ export function registerBackupHandlers(context: VolumeContext, { beginBase, with
     if (!request.watchesRoom) return save(context.signal);
     return (await loadRoom()).whileRoomLasts(roomSources, request.repository.to, context.signal, save);
   });
-  handlers.handle(legacyBackupOperation, async (request, context) =>
-    (await loadNodeBackup()).saveLegacyRequest(request, context),
-  );
   handlers.handle(forgetOperation, async (request, { signal }) => (await loadNodeBackup()).forget(request, signal));
-  handlers.handle(backupNamesOperation, async ({ repository }, { signal }) =>
-    (await loadNodeBackup()).backupNames(repository, signal),
-  );
   handlers.handle(maintenanceOperation, async (request, { signal }) =>
     (await loadNodeBackup()).maintain(request, signal),
   );

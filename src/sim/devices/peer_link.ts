@@ -54,6 +54,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #handler: PeerHandler;
   readonly #onShutDown: () => void;
   readonly #hasPrivateKey: boolean;
+  readonly #instance: string;
   readonly #targets = new Map<string, PeerTarget>();
   readonly #dials = new Map<string, DialState>();
   readonly #connections = new Map<
@@ -74,6 +75,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
     this.publicKey = info.publicKeySha256;
     this.#hasPrivateKey = options.identity.privateKeyPem === this.publicKey;
     this.build = options.build;
+    this.#instance = String(fabric.clock.monotonicMs());
     this.#fabric = fabric;
     this.peerHost = peerHost;
     this.port = port;
@@ -86,10 +88,11 @@ export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
     if (this.#isClosed) return;
     this.#targets.clear();
     for (const peer of peers) if (peer.publicKey !== this.publicKey) this.#targets.set(peer.publicKey, peer);
-    for (const [key, { end }] of [...this.#connections]) {
-      if (this.#handler.admits(key)) continue;
+    for (const [key, { end, peer }] of [...this.#connections]) {
+      const reason = this.#handler.admits(key) ? this.#refusalOf(peer) : "no longer admitted";
+      if (reason === undefined) continue;
       end.close("reset");
-      this.onConnectionLost(end, "no longer admitted");
+      this.onConnectionLost(end, reason);
     }
     for (const [key, dial] of [...this.#dials]) {
       if (this.#targets.has(key)) continue;
@@ -236,7 +239,11 @@ export class SimulatedPeerNetwork implements PeerNetwork, ConnectionOwner {
     const theirs = peer.#options.clusterId();
     if (ours !== undefined && theirs !== undefined && ours !== theirs)
       return `it belongs to cluster ${theirs}, not ${ours}`;
-    return undefined;
+    return this.#refusalOf(peer) ?? peer.#refusalOf(this);
+  }
+
+  #refusalOf(peer: SimulatedPeerNetwork): string | undefined {
+    return this.#handler.refusesProcess?.(peer.publicKey, { instance: peer.#instance, build: peer.build ?? "" });
   }
 
   #connect(peer: SimulatedPeerNetwork, address: string): void {

@@ -50,6 +50,6 @@ test("calls between nodes use no bearer tokens, and a server outage breaks only 
     const unavailableResponse = { code: 503, text: expect.stringContaining("n2") };
     expect(await send("/api/v1/namespaces/default/pods/n2/log")).toEqual(unavailableResponse);
     expect(await send("/wherry/v1/encryption-keys", "POST")).toEqual(unavailableResponse);
-    expect([...authSchemes].sort()).toEqual(["Wherry-RPC", "none"]);
+    expect([...authSchemes].sort()).toEqual(["Wherry-RPC"]);
   });
 });

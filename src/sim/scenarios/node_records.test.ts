@@ -262,7 +262,7 @@ describe("node names", () => {
       await startAgent(1);
       await complete(admin.create(nodeKind, { metadata: { name: "retired" } }));
       const join = async (nodeName: string, clientUrls: string[] = []) => {
-        const identity = { publicKey: `${"A".repeat(43)}=`, peerAddresses: ["192.0.2.66:2380"], version: "0.2.0" };
+        const identity = { publicKey: `${"A".repeat(43)}=`, peerAddresses: ["192.0.2.66:2380"], version: "9.0.0" };
         const body = JSON.stringify({ ...identity, role: "witness", nodeName, clientUrls });
         return (await http("/wherry/v1/join", { method: "POST", body }, joinToken)).status;
       };
@@ -311,7 +311,7 @@ describe("node names", () => {
         publicKey,
         peerAddresses,
         clientUrls: [],
-        version: "0.2.0",
+        version: "9.0.0",
       };
       const response = await http("/wherry/v1/join", { method: "POST", body: JSON.stringify(joinRequest) }, joinToken);
       expect(

@@ -5,8 +5,6 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { httpConnection } from "../../cli/client/http_connection.ts";
 import { createNodeRpcClient } from "../../cluster/rpc/client.ts";
-import { takeHold } from "../../data/volumes/hold/hold.ts";
-import { rollbackOperation } from "../../data/volumes/pool/snapshot_operations.ts";
 import { rollBack } from "../../data/volumes/pool/snapshot_rollback.ts";
 import { createSnapshot, deleteSnapshot, listSnapshots } from "../../data/volumes/pool/snapshots.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -162,14 +160,6 @@ test("the volumes of a deleted workload are rolled back together or not at all",
     await expect(complete(rollBack(cluster, dataClaim, "good")).catch(String)).resolves.toContain(
       'together with claim "log"',
     );
-
-    // Simulate an older Wherry client, which asks the node to roll back a single volume and omits the `keepAs`
-    // argument.
-    await deletePods("repair");
-    await complete(takeHold(cluster, volumeName, { operation: "rollback", reason: "of a test", finish: "none" }));
-    const legacyRollback = cluster.nodeRpc.call(node.name, rollbackOperation, { volumeName, name: "good" });
-    await expect(complete(legacyRollback).catch(String)).resolves.toContain("covers several volumes");
-    expect(read()).toEqual(["three", "three"]);
   }));
 
 test("a provisioning failure is reported as an event with the cause", () =>

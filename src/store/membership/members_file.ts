@@ -35,8 +35,8 @@ export function parseHexId(text: string): bigint {
 }
 
 export function memberToJson({ id, peerAddresses, clientUrls, ...rest }: Member): MemberJson {
-  // An earlier release stored client URLs for witnesses (voters without data). Drop them, because a witness serves no
-  // clients.
+  // A version before 0.2.1 stored client URLs for witnesses (voters without data). Drop them, because a witness serves
+  // no clients.
   const urls = rest.role === "witness" ? [] : [...clientUrls];
   return { id: formatHexId(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: urls };
 }

@@ -4,6 +4,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { PeerLink } from "../../env/peer_link.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import type { Member, MemberDetails } from "../cluster.ts";
+import type { AskVersion } from "../replication/peers.ts";
 import { type PeerInbox, Peers } from "../replication/peers.ts";
 import { StoreError } from "../store.ts";
 import { writeMembersFile } from "./members_file.ts";
@@ -18,6 +19,10 @@ export interface ClusterOptions {
   readonly self: MemberDetails;
   /** Checks whether a member may be renamed. If absent, any name is allowed. */
   readonly guardRename?: RenameGuard;
+  /** This member's Wherry version, for the handshake. */
+  readonly build?: string;
+  /** Called for a peer of 0.6.0 or earlier, whose handshake has no version. If absent, such a peer is accepted. */
+  readonly askVersion?: AskVersion;
 }
 
 /** Calls `write` if the member is allowed to use the name in `renamed`. Otherwise throws InvalidArgument. */
@@ -94,7 +99,8 @@ export class PeerDiscovery {
       clock,
       log,
       link: cluster.link,
-      network: { listen: cluster.listen, identity: cluster.identity, clusterId: () => clusterId },
+      network: { listen: cluster.listen, identity: cluster.identity, clusterId: () => clusterId, build: cluster.build },
+      askVersion: cluster.askVersion,
       publicKey: cluster.publicKey,
       inbox,
     });

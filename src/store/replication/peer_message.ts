@@ -35,11 +35,8 @@ export type PeerFrame =
       /** The term of the rejected offer. The proposal may have been offered to another leader since. */
       readonly term: number;
       readonly error: StoreError | undefined;
-      /**
-       * Identifies the process that made the offer, because the member may have restarted since. Undefined if the
-       * leader runs an older release that does not send this field.
-       */
-      readonly session: bigint | undefined;
+      /** Identifies the process that made the offer, because the member may have restarted since. */
+      readonly session: bigint;
     }
   /**
    * Reports the sender's version, which determines the kinds of log entry that it supports (see versions.ts). If
@@ -183,8 +180,7 @@ export function encodeFrame(frame: PeerFrame): Uint8Array {
       writer.varint(frame.term);
       writer.u8(frame.error === undefined ? 0 : 1);
       if (frame.error !== undefined) writeError(writer, frame.error);
-      // Written last, so that older releases ignore it.
-      if (frame.session !== undefined) writer.u64(frame.session);
+      writer.u64(frame.session);
       break;
     case "version":
       writer.varint(frame.version);
@@ -250,7 +246,7 @@ export function decodeFrame(bytes: Uint8Array): PeerFrame {
       const number = reader.varint();
       const term = reader.varint();
       const error = reader.u8() === 0 ? undefined : readError(reader);
-      return { kind, number, term, error, session: reader.remaining === 0 ? undefined : reader.u64() };
+      return { kind, number, term, error, session: reader.u64() };
     }
     case "version":
       return { kind, version: reader.varint(), wantsReply: reader.u8() !== 0 };

@@ -5,6 +5,7 @@ import type { Message } from "../../raft/types.ts";
 import type { Member, MemberConnection } from "../cluster.ts";
 import { StoreError } from "../store.ts";
 import { decodeFrame, encodeFrame, type PeerFrame, type PeerRequest, type PeerResponse } from "./peer_message.ts";
+import { PeerReleases } from "./peer_releases.ts";
 
 /** Receives frames and connection events from peers. Each method is called synchronously. */
 export interface PeerInbox {
@@ -17,6 +18,9 @@ export interface PeerInbox {
   /** A member has connected or reconnected. */
   onConnected(id: bigint): void;
 }
+
+/** Resolves to the Wherry version that the member's process reports, or to undefined if it does not answer. */
+export type AskVersion = (member: Member) => Promise<string | undefined>;
 
 interface PendingCall {
   readonly to: bigint;
@@ -71,6 +75,9 @@ export class Peers {
    * has never connected.
    */
   readonly #disconnectedPeers = new Map<string, { readonly sinceMs: number; readonly wasEverConnected: boolean }>();
+  readonly releases: PeerReleases;
+  readonly #askVersion: AskVersion | undefined;
+  #members: readonly Member[] = [];
   /** How many times each peer has connected. */
   readonly #connectionCounts = new Map<string, number>();
 
@@ -81,10 +88,12 @@ export class Peers {
     readonly network: PeerLinkOptions;
     readonly publicKey: string;
     readonly inbox: PeerInbox;
+    readonly askVersion?: AskVersion | undefined;
   }): Promise<Peers> {
     let peers: Peers | undefined;
     const network = await options.link.open(options.network, {
       admits: (key) => peers?.isKnownKey(key) ?? false,
+      refusesProcess: (key, process) => peers?.releases.refusalOf(key, process),
       received: (from, frame) => peers?.onReceived(from, frame),
       connected: (key) => peers?.onConnected(key),
       disconnected: (key) => peers?.onDisconnected(key),
@@ -99,6 +108,7 @@ export class Peers {
       readonly log: Log;
       readonly publicKey: string;
       readonly inbox: PeerInbox;
+      readonly askVersion?: AskVersion | undefined;
     },
     network: PeerNetwork,
   ) {
@@ -107,6 +117,8 @@ export class Peers {
     this.#inbox = options.inbox;
     this.#selfKey = options.publicKey;
     this.#network = network;
+    this.#askVersion = options.askVersion;
+    this.releases = new PeerReleases(options.clock);
   }
 
   get port(): number {
@@ -115,6 +127,7 @@ export class Peers {
 
   /** Replaces the set of peers. */
   setMembers(members: readonly Member[]): void {
+    this.#members = members;
     const others = members.filter(({ publicKey }) => publicKey !== "" && publicKey !== this.#selfKey);
     this.#voterKeys = new Set(others.filter(({ role }) => role !== "learner").map(({ publicKey }) => publicKey));
     this.#witnessKeys = new Set(others.filter(({ role }) => role === "witness").map(({ publicKey }) => publicKey));
@@ -133,6 +146,17 @@ export class Peers {
 
   isKnownKey(publicKey: string): boolean {
     return this.#idsByKey.has(publicKey);
+  }
+
+  async #closeIfTooOld(publicKey: string): Promise<void> {
+    const member = this.#members.find((one) => one.publicKey === publicKey);
+    const askVersion = this.#askVersion;
+    if (member === undefined || askVersion === undefined) return;
+    if (!(await this.releases.ask(publicKey, () => askVersion(member)))) return;
+    const version = this.releases.refusedVersionOf(publicKey);
+    this.#log.warn("refused a member that is too old", { member: member.name, version });
+    // The network judges its connections again.
+    this.setMembers(this.#members);
   }
 
   send(message: Message): boolean {
@@ -155,6 +179,7 @@ export class Peers {
         forMs: this.#clock.monotonicMs() - disconnection.sinceMs,
         wasEverConnected: disconnection.wasEverConnected,
       };
+      const refusedVersion = connected ? undefined : this.releases.refusedVersionOf(key);
       return {
         id,
         connected,
@@ -163,6 +188,7 @@ export class Peers {
         missing,
         ...(rejectsUsAsClone && { rejectsUsAsClone }),
         ...(clone && { clone }),
+        ...(refusedVersion && { refusedVersion }),
       };
     });
   }
@@ -273,9 +299,11 @@ export class Peers {
     this.#disconnectedPeers.delete(publicKey);
     const id = this.#idsByKey.get(publicKey);
     if (id !== undefined) this.#inbox.onConnected(id);
+    void this.#closeIfTooOld(publicKey);
   }
 
   onDisconnected(publicKey: string): void {
+    this.releases.stopAsking(publicKey);
     this.#disconnectedPeers.set(publicKey, { sinceMs: this.#clock.monotonicMs(), wasEverConnected: true });
     const id = this.#idsByKey.get(publicKey);
     if (id === undefined) return;
@@ -285,6 +313,7 @@ export class Peers {
   }
 
   async close(): Promise<void> {
+    this.releases.close();
     for (const number of [...this.#pendingCalls.keys()])
       this.#takePendingCall(number)?.reject(new StoreError("Unavailable", "The store is closed"));
     await this.#network.close();

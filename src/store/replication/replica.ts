@@ -795,8 +795,7 @@ export class Replica {
         this.#rejectProposalsIfQuorumLacksSpace();
         return;
       case "proposalRefused":
-        if ((frame.session ?? this.#session) === this.#session)
-          this.#proposals.onOfferRejected(frame.number, frame.error, frame.term);
+        if (frame.session === this.#session) this.#proposals.onOfferRejected(frame.number, frame.error, frame.term);
         return;
       case "snapshotOffer":
       case "snapshotChunk":

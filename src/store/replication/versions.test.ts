@@ -96,7 +96,7 @@ describe("a new entry kind", () => {
   });
 });
 
-test("a restarted member joins the quorum even if peers on an older release ignore its Raft recovery message", async () => {
+test("a restarted member joins the quorum even if its Raft recovery messages are lost", async () => {
   const options = { clock: new VirtualClock(), random: new SeededRandom(1), log: silentLog };
   const cluster = await new StoreCluster(options).bootstrap(3, (machine) => {
     const originalWrapLink = machine.wrapLink;

@@ -171,7 +171,12 @@ class WitnessProcess implements Witness {
       clock,
       log,
       link: cluster.link,
-      network: { listen: cluster.listen, identity: cluster.identity, clusterId: () => this.clusterId },
+      network: {
+        listen: cluster.listen,
+        identity: cluster.identity,
+        clusterId: () => this.clusterId,
+        build: cluster.build,
+      },
       publicKey: cluster.publicKey,
       inbox: {
         raft: (message) => this.#receive(message),

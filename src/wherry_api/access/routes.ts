@@ -116,7 +116,7 @@ export interface EndedRun {
   readonly app?: string | undefined;
 }
 
-/** The response to `DELETE accountsPath/NAME`. Earlier releases omit the runs. */
+/** The response to `DELETE accountsPath/NAME`. */
 export interface Revocation extends AccountSummary {
   readonly endedRuns?: readonly EndedRun[] | undefined;
   /** Runs in the user's apps that go on, because their starter was not recorded. */

@@ -27,8 +27,8 @@ const nameWithRevision = new RegExp(`.-([4-9bcdf]{6,10}|\\d{8})-${suffix}$`);
 const nameWithSuffix = new RegExp(`^(.+)-${suffix}$`);
 
 /**
- * Whether a controller generated a pod's name, which is all that earlier releases stored with its output. A word such
- * as "https" looks like a random suffix, so that counts only after the name of one of `workloads`.
+ * Whether a controller generated a pod's name, which is all that versions before 0.6.0 stored with its output. A word
+ * such as "https" looks like a random suffix, so that counts only after the name of one of `workloads`.
  */
 export function hasGeneratedName(pod: string, workloads: readonly string[]): boolean {
   const [, prefix] = nameWithSuffix.exec(pod) ?? [];

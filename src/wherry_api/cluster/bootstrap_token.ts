@@ -17,7 +17,7 @@ export const joinRoles = ["server", "witness", "agent"] as const;
 export type JoinRole = (typeof joinRoles)[number];
 /**
  * Returns the Secret data key that allows a token to join in `role`. A token that is limited to one role must not also
- * have the key `anyRoleUsageKey`, because older servers do not know about roles and would accept it for every role.
+ * have the key `anyRoleUsageKey`, which makes a token valid for every role.
  */
 const usageKeyFor = (role: JoinRole | undefined) =>
   role === undefined ? anyRoleUsageKey : `${anyRoleUsageKey}-${role}`;

@@ -16,7 +16,7 @@ export const crashReason = "ContainerCrashed";
 /** The annotation with the last log lines of a crashed container. Only users who may read the pod's logs get it. */
 export const lastLinesAnnotation = "wherry.io/last-lines";
 
-/** Is "true" if `run` started the container of those lines, and "false" if not. Earlier releases omit it. */
+/** Is "true" if `run` started the container of those lines, and "false" if not. Versions before 0.6.0 omit it. */
 export const runOutputAnnotation = "wherry.io/run-output";
 
 /** The reason of an Event that records which user changed which fields of a workload. */
@@ -35,11 +35,11 @@ export type Change = z.infer<typeof Change>;
 
 export function changeOf({ metadata, reason, message = "" }: Observed<Event>): Change | undefined {
   if (reason !== changeEventReason) return undefined;
-  return tryParseJsonAs(Change, metadata.annotations?.[changeAnnotation]) ?? legacyChangeOf(message);
+  return tryParseJsonAs(Change, metadata.annotations?.[changeAnnotation]) ?? changeFromMessage(message);
 }
 
-/** Earlier releases stored only the message. */
-function legacyChangeOf(message: string): Change | undefined {
+/** Versions before 0.6.0 stored only the message. */
+function changeFromMessage(message: string): Change | undefined {
   const [, author, fields] = /^(.+?) changed (.+)$/s.exec(message) ?? [];
   return author && fields ? { author, fields: fields.split(", ") } : undefined;
 }

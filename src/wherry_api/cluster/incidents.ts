@@ -38,10 +38,9 @@ export interface Incident {
   readonly isFirstRelease?: boolean | undefined;
 }
 
-/** An earlier release answers with Events, and so without `incidents`. */
 export interface IncidentList {
   /** Oldest first. A namespace's list includes the losses of servers. */
-  readonly incidents?: readonly Incident[];
+  readonly incidents: readonly Incident[];
   /** When the recording began, or the namespace or the app was created. Absent before the first check. */
   readonly recordedSinceMs?: number | undefined;
 }

@@ -30,7 +30,7 @@ export interface AppSurvival {
   readonly promise?: FailoverPromise | undefined;
   /** What the cluster cannot check, as clauses that follow "if". */
   readonly conditions: readonly string[];
-  /** How many of those are about a domain, if any. Earlier releases omit it. */
+  /** How many of those are about a domain, if any. */
   readonly domainConditions?: number | undefined;
 }
 

@@ -67,7 +67,7 @@ export interface ConversionCheck {
   readonly notes: readonly string[];
   /** Set if a conversion has started. */
   readonly id?: string | undefined;
-  /** Set if the server has checked `needsSyncWrites`, which an earlier release ignores. */
+  /** Always true. A client of 0.6.0 requires it with `needsSyncWrites`. */
   readonly supportsSyncWrites?: boolean | undefined;
 }
 

@@ -29,17 +29,17 @@ export const isTriedOut = (pod: unknown): boolean => gateRefusalOf(pod)?.reason 
 /** On a pod whose gate has the reason "Replacing": the name of the old pod. */
 export const replacesAnnotation = "compose.wherry.io/replaces";
 
-/** Earlier releases name the old pod only after these words, and still read them while they lead the cluster. */
-const legacyReplacingText = "it replaces the pod ";
+/** Versions before 0.6.0 stored the old pod only after these words. A replacement may outlast an upgrade. */
+const replacingText = "it replaces the pod ";
 
 /** The state of an open gate whose pod keeps all traffic after its tryout, until the pod `old` stops. */
-export const replacing = (old: string) => ({ reason: "Replacing", message: legacyReplacingText + old });
+export const replacing = (old: string) => ({ reason: "Replacing", message: replacingText + old });
 
 function replacedPodOf(pod: unknown): unknown {
   const condition = conditionOf(pod);
   if (fieldOf(condition, "reason") !== "Replacing") return undefined;
-  const legacyName = String(fieldOf(condition, "message")).replace(legacyReplacingText, "");
-  return fieldOf(pod, "metadata", "annotations", replacesAnnotation) ?? legacyName;
+  const nameInMessage = String(fieldOf(condition, "message")).replace(replacingText, "");
+  return fieldOf(pod, "metadata", "annotations", replacesAnnotation) ?? nameInMessage;
 }
 
 const hasRestarted = (pod: unknown) =>

@@ -1,4 +1,4 @@
-/** Earlier releases stored failures and incidents as text without a code, and in Kubernetes' terms. */
+/** Versions before 0.6.0 stored failures and incidents as text without a code, and in Kubernetes' terms. */
 
 const phrases: readonly (readonly [RegExp, string])[] = [
   [/^(error: )?(Deployment|DaemonSet|CronJob|Job) (?=[\w-]+:)/gm, "$1service "],
@@ -12,6 +12,6 @@ const phrases: readonly (readonly [RegExp, string])[] = [
   [/\bKubelet stopped posting node status\./g, "it does not respond"],
 ];
 
-/** Only for such a text, or one from a server of an earlier release. New messages are worded where they are made. */
+/** Only for such a text. New messages are worded where they are made. */
 export const legacyTextForOwner = (text: string): string =>
   phrases.reduce((result, [phrase, words]) => result.replace(phrase, words), text);

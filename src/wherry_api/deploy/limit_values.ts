@@ -22,6 +22,4 @@ export const limitBoundsPath = "/wherry/v1/limit-bounds";
 export interface LimitBounds {
   /** The most cores that one node has, or zero. Memory has no bound, because a limit also covers swap. */
   readonly cpus: number;
-  /** The version of a node that does not know the settings. */
-  readonly outdatedVersion?: string | undefined;
 }

@@ -8,12 +8,11 @@ import { PostgresImage } from "./postgres_image.ts";
 export const PulledImage = z.object({
   id: z.string(),
   volumes: z.optional(z.array(z.string())),
-  /** Nodes of an earlier release do not report it. */
   exact: z.optional(ExactImage),
   postgres: z.optional(PostgresImage),
   /** True if the tag is not where the owner has put it, so that it asks for no update. */
   isSettled: z.optional(z.boolean()),
-  /** A GOARCH value. Nodes of an earlier release do not report it. */
+  /** A GOARCH value. */
   nodeArchitecture: z.optional(z.string()),
 });
 export type PulledImage = z.infer<typeof PulledImage>;
@@ -26,7 +25,7 @@ export const registryUnavailableReason = "RegistryUnavailable";
 
 export const pulledImageMessage = (image: PulledImage): string => prefix + JSON.stringify(image);
 
-/** Returns undefined for the message of an earlier release, which does not describe the image. */
+/** Returns undefined if the message does not describe an image. */
 export function parsePulledImage(message: string): PulledImage | undefined {
   return tryParseJsonAs(PulledImage, message.slice(prefix.length));
 }

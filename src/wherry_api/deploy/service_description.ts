@@ -113,7 +113,7 @@ function runsPostgres(container: ContainerView, image: PostgresImage | undefined
   if (container.args?.[0] === "postgres") return !/(^|\/)(psql|pg_[a-z]+)$/.test(`${words[0]}`);
   if (serverCommandIn(words, ["postgres"]) === undefined) return hasServerScript(container);
   if (container.command?.length) return true;
-  // Earlier releases did not read the image's command.
+  // Versions before 0.6.0 did not read the image's command.
   return image.command ? image.command.length > 0 : looksLikePostgres(container);
 }
 

@@ -1,6 +1,6 @@
 /** An app's requests and resource usage over time, summed over all nodes. The console loads this file. */
 
-/** GET returns an `AppSeries`. It needs `list` on the namespace's pods. Earlier releases respond with 404. */
+/** GET returns an `AppSeries`. It needs `list` on the namespace's pods. */
 export const appSeriesPath = "/wherry/v1/app-series";
 
 /** How long the series are kept by the minute, and by the hour. */

@@ -9,11 +9,8 @@ import type { UsageTimeSeries } from "./usage_report.ts";
 export const forecastPath = "/wherry/v1/forecast";
 export const timeSeriesPath = "/wherry/v1/timeseries";
 
-/**
- * The old URL path for forecasts. The API and each kubelet serve it. Servers and the web console still use this path,
- * because they may be talking to an older release that does not serve `forecastPath`.
- */
-export const legacyForecastPath = "/wherry/v1/outlook";
+/** The deprecated name of `forecastPath`. The API serves both. A kubelet of 0.6.0 serves only this one. */
+export const deprecatedForecastPath = "/wherry/v1/outlook";
 
 export interface DiskForecast {
   /** One of the paths on this disk that Wherry uses. */
@@ -30,7 +27,6 @@ export interface NodeForecast {
   /** How long this node has been collecting samples, up to one day. */
   readonly watchedMinutes: number;
   readonly disks: readonly DiskForecast[];
-  /** Absent if the node runs an earlier release. */
   readonly memory?: NodeMemory | undefined;
   /** The bytes that the Wherry process wrote to disk during `watchedMinutes`. */
   readonly ownWrittenBytes: number;
@@ -65,11 +61,8 @@ export interface Forecast {
   }[];
 }
 
-/**
- * The old URL path for time series. Clients still request it, because older releases do not serve `timeSeriesPath`. Its
- * query parameters are the fields of `TimeSeriesQuery`.
- */
-export const legacyTimeSeriesPath = "/wherry/v1/course";
+/** The deprecated name of `timeSeriesPath`. The API serves both. A kubelet of 0.6.0 serves only this one. */
+export const deprecatedTimeSeriesPath = "/wherry/v1/course";
 
 export interface TimeSeriesQuery {
   readonly namespace: string;

@@ -36,7 +36,7 @@ export interface LogQuery {
   readonly groups?: boolean | undefined;
   /**
    * If true, lines that differ only in numbers and the like are returned once, and a long log is only sampled. The
-   * patterns and the context are ignored. An earlier release returns an ordinary page.
+   * patterns and the context are ignored.
    */
   readonly distinct?: boolean | undefined;
   /** If true, only the gaps are returned. */
@@ -84,7 +84,7 @@ export interface LoggedRequest {
 
 export interface RequestGroup extends Pick<LoggedRequest, "status" | "method" | "host" | "path"> {
   readonly count: number;
-  /** The sum of their durations. An earlier release omits it. */
+  /** The sum of their durations. */
   readonly totalMs?: number | undefined;
   readonly firstMs: number;
   readonly lastMs: number;
@@ -96,7 +96,7 @@ export interface LogGap {
    * - "expired": older than `logRetentionMs`.
    * - "limit": deleted for the node's size limit, or because its disk was short.
    * - "overrun": lost before it was archived. Without a `cause`, it was written faster than the node could keep it.
-   * - "unreadable": the node does not answer, runs an earlier release, or failed to search.
+   * - "unreadable": the node does not answer, or failed to search.
    */
   readonly reason: "expired" | "limit" | "overrun" | "unreadable";
   /** "torn" is an entry that was written only in part, and "compressed" a file that Docker has compressed. */

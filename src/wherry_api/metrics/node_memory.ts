@@ -3,7 +3,7 @@ import { formatBytes } from "../../lib/byte_size.ts";
 
 export interface MemoryUsage {
   readonly memoryBytes: number;
-  /** Absent if the node has no swap, or runs an earlier release. */
+  /** Absent if the node has no swap. */
   readonly swapBytes?: number | undefined;
 }
 

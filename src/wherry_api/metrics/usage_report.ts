@@ -7,7 +7,7 @@ const ResourceUsage = z.object({
   /** CPU usage, in billionths of a core. */
   cpuNanoCores: z.number(),
   memoryBytes: z.number(),
-  /** Only for containers. Absent if the node has no swap, or runs an earlier release. */
+  /** Only for containers. Absent if the node has no swap. */
   swapBytes: z.number().optional(),
 });
 export type ResourceUsage = z.infer<typeof ResourceUsage>;

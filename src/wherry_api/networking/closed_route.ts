@@ -12,7 +12,7 @@ export interface ClosedRoute {
   readonly services: readonly string[];
   /** The message of the Ingress's Event, which gives the cause and the fix. */
   readonly message: string;
-  /** Its two parts, if it has advice. Earlier releases omit them. */
+  /** Its two parts, if it has advice. */
   readonly cause?: string | undefined;
   readonly advice?: string | undefined;
 }

@@ -5,9 +5,9 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 export const consoleIngressRef = { namespace: "kube-system", name: "wherry-console" } as const;
 
 /**
- * The Ingress's backend. A resource backend is used instead of a Service, so that the Ingress is safe on nodes that run
- * an older Wherry release. Those nodes respond with 503 for a resource backend. With a Service backend, they would
- * forward every request to the API server, which would expose the whole Kubernetes API.
+ * The Ingress's backend. A resource backend is used instead of a Service, so that the Ingress is safe on a proxy from
+ * before 0.2.0. Those nodes respond with 503 for a resource backend. With a Service backend, they would forward every
+ * request to the API server, which would expose the whole Kubernetes API.
  */
 export const consoleBackend = { apiGroup: "wherry.io", kind: "Console", name: "console" } as const;
 

@@ -27,7 +27,7 @@ export const rejectionRepeatMs = 600_000;
  * re-create the object.
  */
 export const hostReleaseDelayMinutes = 2;
-/** Ends the rejection of a host during that time. The CLI of an earlier release recognises this text, and waits. */
+/** Ends the rejection of a host during that time. */
 export const hostReleaseNotice = `That namespace has stopped using it, so it is released within ${hostReleaseDelayMinutes} minutes`;
 
 /**

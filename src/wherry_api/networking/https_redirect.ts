@@ -3,8 +3,8 @@ import { tlsAnnotation } from "./tls_annotation.ts";
 
 /**
  * An Ingress annotation that says whether hosts with a certificate redirect HTTP to HTTPS. The value is "true",
- * "false", or a list such as "a.example.com=true,b.example.com=false". A further entry such as
- * "a.example.com=always" redirects that host even while it has no certificate. Earlier releases ignore that entry.
+ * "false", or a list such as "a.example.com=true,b.example.com=false". A further entry such as "a.example.com=always"
+ * redirects that host even while it has no certificate. Versions before 0.7.0 ignore that entry.
  */
 export const httpsRedirectAnnotation = "wherry.io/https-redirect";
 

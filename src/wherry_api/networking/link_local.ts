@@ -5,11 +5,11 @@ export const linkLocalCidr = "169.254.0.0/16";
 /** The metadata services of AWS, Google Cloud, Akamai and Scaleway, which are link-local in IPv4. */
 export const metadataIpv6Addresses = ["fd00:ec2::254", "fd20:ce::254", "fd00:a9fe:a9fe::1", "fd00:42::42"];
 
-/** On the Namespace kube-system, once the apps of earlier versions are listed. Until then, nodes close nothing. */
+/** On the Namespace kube-system, once the apps of versions before 0.7.0 are listed. Until then, nodes close nothing. */
 export const linkLocalDefaultAnnotation = "wherry.io/link-local-default";
 /** Lists a Namespace's apps that an admin has allowed, by the value of their project label. */
 export const linkLocalAllowedAnnotation = "wherry.io/link-local-allowed";
-/** Lists a Namespace's apps that an earlier version has deployed, and about which no admin has decided. */
+/** Lists a Namespace's apps that a version before 0.7.0 has deployed, and about which no admin has decided. */
 export const linkLocalKeptAnnotation = "wherry.io/link-local-kept";
 
 interface WithMetadata {

@@ -4,9 +4,9 @@ import { tryParseJsonAs } from "../../lib/json/try_parse.ts";
 
 /** `Routers` as JSON. */
 export const routersAnnotation = "wherry.io/routers";
-/** Traefik's own annotation. An earlier release and Traefik itself close a route whose middlewares they lack. */
+/** Traefik's own annotation. Traefik too closes a route whose middlewares it lacks. */
 export const middlewaresAnnotation = "traefik.ingress.kubernetes.io/router.middlewares";
-/** The only middleware of a placeholder: the Ingress, returning 503, that earlier releases gave refused labels. */
+/** The only middleware of a placeholder: the Ingress, returning 503, that versions before 0.3.0 gave refused labels. */
 export const placeholderMiddleware = "closed@docker";
 
 export const isPlaceholder = (annotations: Readonly<Record<string, string>> | null | undefined): boolean =>

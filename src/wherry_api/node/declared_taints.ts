@@ -34,7 +34,7 @@ export function isSystemTaint(keyOrText: string): boolean {
  * taint is not in the Node's spec. Stale entries are dropped, because an administrator might add the same taint later,
  * and the entry would then allow the node to remove that taint.
  *
- * An entry is also dropped if it was stale in `before` (the Node before the write), because older Wherry releases left
+ * An entry is also dropped if it was stale in `before` (the Node before the write), because versions before 0.2.1 left
  * stale entries behind. If the node itself is the writer, pass undefined for `before` to skip that check.
  */
 export function remainingDeclarations(updated: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {

@@ -11,12 +11,9 @@ export interface HostReport {
   readonly ports: readonly string[];
   /** The subnets that the host is attached to, such as "192.0.2.0/24". */
   readonly networks: readonly string[];
-  /**
-   * The host's IPv4 addresses other than the node IP. Undefined if it has none, or if the node runs an older Wherry
-   * release.
-   */
+  /** The host's IPv4 addresses other than the node IP. Undefined if it has none. */
   readonly otherAddresses?: readonly string[];
-  /** Undefined if the host has no IPv6, or if the node runs an older Wherry release. */
+  /** Undefined if the host has no IPv6. */
   readonly ipv6Addresses?: readonly string[];
   /** What gets no IPv6, because it would bypass the owner's firewall rules: "pods", "ports" or both. */
   readonly closedToIpv6?: readonly string[];

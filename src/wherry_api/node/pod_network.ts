@@ -6,7 +6,9 @@ import { isNodeReady } from "./node_ready.ts";
 
 /** The mode that the node asks for. It is absent for "auto". */
 export const modeAnnotation = "wherry.io/pod-network";
-/** "vxlan" if the node asks for VXLAN while `--pod-network` is "auto". Nodes that an earlier release added lack it. */
+/**
+ * "vxlan" if the node asks for VXLAN while `--pod-network` is "auto". Nodes that a version before 0.4.0 added lack it.
+ */
 export const defaultModeAnnotation = "wherry.io/pod-network-default";
 /** The command that fixes the problem in the node's NetworkProblem condition, if the node knows one. */
 export const networkFixAnnotation = "wherry.io/network-fix";

@@ -38,7 +38,7 @@ export function isPublicAndAutomatic(node: Observed<Node>): boolean {
 export const hasWireguardDefault = ({ metadata }: Observed<Node>): boolean =>
   metadata.annotations?.[wireguardDefaultAnnotation] === "true";
 
-/** The nodes of the public pairs that do not use WireGuard, because an earlier version has joined both. */
+/** The nodes of the public pairs that do not use WireGuard, because a version before 0.7.0 has joined both. */
 export function unencryptedPublicNodes(nodes: readonly Observed<Node>[]): Observed<Node>[] {
   const unmarked = nodes.filter((node) => isPublicAndAutomatic(node) && !hasWireguardDefault(node));
   return unmarked.length > 1 ? unmarked : [];

@@ -28,7 +28,7 @@ export function filesRequest(
 /** A node whose files are missing from an answer. */
 export const SilentNode = z.object({
   node: z.string(),
-  /** Such a node has saved nothing, so nothing is missing. */
+  /** Always false. A client of 0.6.0 requires the field. */
   isEarlierRelease: z.boolean(),
   message: z.string(),
 });

@@ -10,9 +10,9 @@ export const Drill = z.object({
   app: z.optional(z.string()),
   /** When the drill ended, in RFC 3339. */
   at: z.string(),
-  /** "not-proven": `reason` names what the backup lacks. Only earlier releases record "needs-outside". */
+  /** "not-proven": `reason` names what the backup lacks. Only versions before 0.4.0 record "needs-outside". */
   result: z.enum(["passed", "failed", "not-proven", "needs-outside", "skipped"]),
-  /** Only in the form of `encodeDrill`. */
+  /** Only in what 0.4.0 to 0.6.0 have stored, with the result "skipped". */
   isNotProven: z.optional(z.boolean()),
   backup: z.optional(z.string()),
   /** True if the cluster has no key for the backup's objects, so that only the data came from it. */
@@ -23,9 +23,6 @@ export const Drill = z.object({
 });
 export type Drill = z.infer<typeof Drill>;
 
-/** The form that is stored and sent. An earlier release would drop all results if one were "not-proven". */
-export const encodeDrill = (drill: Drill): Drill =>
-  drill.result === "not-proven" ? { ...drill, result: "skipped", isNotProven: true } : drill;
 export const decodeDrill = ({ isNotProven, ...drill }: Drill): Drill =>
   isNotProven ? { ...drill, result: "not-proven" } : drill;
 

@@ -8,7 +8,7 @@ import { egressDestinations } from "./fork_egress.ts";
 /** The priority of a fork's pods. It is the lowest possible, so any other pod preempts them. */
 export const forkPriority = -(2 ** 31);
 
-/** Whether the Node's release isolates forks. */
+/** Whether the Node runs Wherry, in a version that isolates forks. */
 export function canRunForks(node: unknown): boolean {
   const version = wherryVersionFromKubeletVersion(String(fieldOf(node, "status", "nodeInfo", "kubeletVersion")));
   return version !== undefined && !isOlderRelease(version, "0.3.0");

@@ -20,11 +20,5 @@ export interface NodeOperationRequest {
   readonly signal: AbortSignal;
 }
 
-/**
- * The header in which a forwarding server passes on the original caller's permission level. The header can lower a
- * request's permissions, but never raise them.
- */
-export const forwardedAccessHeader = "wherry-forwarded-access";
-
 export const nodeOperationPath = (nodeName: string, operation: string): string =>
   `/wherry/v1/nodes/${encodeURIComponent(nodeName)}/volumes/${encodeURIComponent(operation)}`;

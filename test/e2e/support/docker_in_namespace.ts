@@ -199,9 +199,9 @@ export class DockerInNamespace {
   }
 
   /** Runs a witness instead of a node, without waiting for it. */
-  startWitness(flags: readonly string[]): void {
+  startWitness(flags: readonly string[], program = executable): void {
     const identity = ["--name", this.name, "--data-dir", join(this.directory, "data")];
-    this.#node = spawn("nsenter", this.#enter(executable, "witness", ...identity, ...flags), { stdio: "pipe" });
+    this.#node = spawn("nsenter", this.#enter(program, "witness", ...identity, ...flags), { stdio: "pipe" });
     this.#node.stderr?.on("data", (chunk: Buffer) => {
       this.#nodeLog += chunk.toString();
     });

@@ -1,12 +1,6 @@
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
-import {
-  EncryptionKeys,
-  JoiningMember,
-  JoinTokenRequest,
-  PrepareJoinRequest,
-  rpcVersionHeader,
-} from "../../cluster_service.ts";
+import { JoiningMember, JoinTokenRequest, PrepareJoinRequest, rpcVersionHeader } from "../../cluster_service.ts";
 import type { Identity } from "../../core.ts";
 import { unauthorizedError } from "../authentication.ts";
 import type { HttpOptions } from "../options.ts";
@@ -18,7 +12,6 @@ import { readJson } from "./json_body.ts";
 export function caCertResponse({ cluster }: HttpOptions): Response {
   if (cluster === undefined) return pathNotFound();
   const response = textResponse(200, cluster.caPem);
-  // Tell a joining server that this server supports server-to-server RPC.
   response.headers.set(rpcVersionHeader, "1");
   return response;
 }
@@ -45,12 +38,7 @@ export async function serveTokens(options: HttpOptions, identity: Identity, requ
   return jsonResponse(201, await cluster.createToken(await readJson(request, JoinTokenRequest)));
 }
 
-/**
- * Manages the keys for encryption at rest. For administrators.
- * - POST rotates the key.
- * - PUT installs the keys in the request body. Servers that run an older release use it to send the keys to the other
- *   servers after a rotation.
- */
+/** POST rotates the key for encryption at rest. For administrators. */
 export async function serveEncryptionKeys(
   options: HttpOptions,
   identity: Identity,
@@ -59,10 +47,8 @@ export async function serveEncryptionKeys(
   const { cluster, authorizer } = options;
   if (cluster === undefined) return pathNotFound();
   authorize(authorizer, { identity, verb: "update", group: "wherry", resource: "encryptionkeys" });
-  if (request.method === "POST") return jsonResponse(200, { rewritten: await cluster.rotateEncryptionKey() });
-  if (request.method !== "PUT") throw methodNotAllowed();
-  await cluster.adoptEncryptionKeys(await readJson(request, EncryptionKeys));
-  return jsonResponse(200, { status: "Success" });
+  if (request.method !== "POST") throw methodNotAllowed();
+  return jsonResponse(200, { rewritten: await cluster.rotateEncryptionKey() });
 }
 
 /**

@@ -32,12 +32,17 @@ export async function serveHistory(options: HttpOptions, identity: Identity, url
   }
   const logAccess = { identity, verb: "get", group: "", resource: "pods", subresource: "log", namespace };
   const includesLogLines = authorizer.decide(logAccess).allowed;
-  // Other servers set the `own` parameter to get only this server's history, instead of the whole cluster's.
-  const isLocalOnly = url.searchParams.has("own");
   // An invitation is to one app, and not to all that have had its name.
   const hidesEarlierApps = identity.groups.includes(accountsGroup) && !isAdministrator(authorizer, identity);
   const hidesRuns = url.searchParams.has(hidesRunsParameter) || hidesValues;
-  const items = await history.read({ namespace, sinceMs, includesLogLines, hidesRuns, isLocalOnly, hidesEarlierApps });
+  const items = await history.read({
+    namespace,
+    sinceMs,
+    includesLogLines,
+    hidesRuns,
+    isLocalOnly: false,
+    hidesEarlierApps,
+  });
   return jsonResponse(200, {
     kind: "EventList",
     apiVersion: "v1",

@@ -6,23 +6,22 @@ import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
 /**
- * Serves this node's container images to other nodes. A server (control-plane node) can download any image. An agent
- * (worker node) can download only the images that its pods use. All other users are rejected regardless of RBAC,
- * because downloading an image could reveal data that they cannot get through its running pods.
+ * Serves this node's container images to agents, each of which can download only the images that its pods use. Servers
+ * use RPC. All other users are rejected regardless of RBAC, because downloading an image could reveal data that they
+ * cannot get through its running pods.
  */
 export async function serveImage(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
   const query = new URL(request.url).searchParams;
   const name = query.get("name") ?? "";
   const id = query.get("id");
-  if (agentNameOf(identity) !== undefined)
-    authorize(options.authorizer, { identity, verb: "get", group: "wherry", resource: "images", name });
-  else if (!identity.groups.includes("system:wherry:servers"))
+  if (agentNameOf(identity) === undefined)
     throw new StatusError(
       403,
       "Forbidden",
-      `only the cluster's servers can download images; "${identity.name}" is not a server`,
+      `only the cluster's nodes can download images; "${identity.name}" is not a node`,
       {},
     );
+  authorize(options.authorizer, { identity, verb: "get", group: "wherry", resource: "images", name });
   const images = options.images?.();
   // A request without an `id` gets the image's metadata, so that the client can decide whether to download the image.
   // `content` is a digest of the layers and config, and `digest` is the registry reference (REPOSITORY@DIGEST).

@@ -4,9 +4,9 @@ import type { Hono } from "hono";
 import { archivePath, upgradePath } from "../../../cluster/upgrade/status.ts";
 import { appSeriesPath } from "../../../wherry_api/metrics/app_series.ts";
 import {
+  deprecatedForecastPath,
+  deprecatedTimeSeriesPath,
   forecastPath,
-  legacyForecastPath,
-  legacyTimeSeriesPath,
   timeSeriesPath,
 } from "../../../wherry_api/metrics/forecast.ts";
 import { domainChecksPath, portChecksPath } from "../../../wherry_api/networking/checks.ts";
@@ -84,12 +84,12 @@ export function addWherryRoutes(
   );
   app.on(
     "GET",
-    [forecastPath, legacyForecastPath],
+    [forecastPath, deprecatedForecastPath],
     authenticated((_, identity) => serveForecast(options, identity)),
   );
   app.on(
     "GET",
-    [timeSeriesPath, legacyTimeSeriesPath],
+    [timeSeriesPath, deprecatedTimeSeriesPath],
     authenticated(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
   );
   app.get(

@@ -1,6 +1,5 @@
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../../lib/abort.ts";
-import { forwardedAccessHeader } from "../../../wherry_api/storage/node_operations.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import { readBody } from "../codec/body.ts";
@@ -12,8 +11,8 @@ import { pullStream } from "../streams/pull_stream.ts";
 const maxBodyBytes = 3 * 1024 * 1024;
 
 /**
- * Runs an operation on a node's volumes. Only administrators and servers may call this, because the operations run as
- * root and can read and replace the data of every namespace.
+ * Runs an operation on a node's volumes. Only administrators may call this, because the operations run as root and can
+ * read and replace the data of every namespace.
  */
 export async function serveVolumeOperation(
   { runVolumeOperation, authorizer }: HttpOptions,
@@ -22,15 +21,9 @@ export async function serveVolumeOperation(
   { nodeName, operation }: { readonly nodeName: string; readonly operation: string },
 ): Promise<Response> {
   if (runVolumeOperation === undefined) return pathNotFound();
-  const isServer = identity.groups.includes("system:wherry:servers");
-  if (!isServer)
-    authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "volumeoperations", name: operation });
-  // The access level is "servers" or the less privileged "admins". When a server forwards a request, it sends the
-  // original client's level in a header. That header can lower the level of the request, but never raise it.
-  const forwardedAccess = request.headers.get(forwardedAccessHeader);
-  const access = isServer && (forwardedAccess === null || forwardedAccess === "servers") ? "servers" : "admins";
+  authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "volumeoperations", name: operation });
   const body = parseOperationBody(await readBody(request, maxBodyBytes));
-  const call = { nodeName, operation, body, access, isForwarded: forwardedAccess !== null } as const;
+  const call = { nodeName, operation, body, access: "admins" } as const;
   return operationResponse(request.signal, (signal) => runVolumeOperation({ ...call, signal }));
 }
 

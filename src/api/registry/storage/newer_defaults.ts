@@ -1,6 +1,6 @@
 /**
- * Handles the default values of fields that older Wherry releases do not know. These defaults are removed when an
- * object is stored, and added whenever it is read. Objects that an older release wrote therefore get them too.
+ * Handles the default values of fields that versions before 0.2.1 did not know. These defaults are removed when
+ * an object is stored, and added whenever it is read. Objects that those versions wrote therefore get them too.
  *
  * Storing the defaults would break rolling upgrades and rollbacks: an older server would see an unknown field, and
  * reject `kubectl apply` of the object.
@@ -11,8 +11,8 @@ import { isRecord } from "../../../lib/record.ts";
 type Fields = Record<string, unknown>;
 
 /**
- * Returns a shallow copy of the object without the defaults that older releases do not know. Returns the object itself
- * if there is nothing to remove.
+ * Returns a shallow copy of the object without the defaults that are not stored. Returns the object itself if there is
+ * nothing to remove.
  */
 export function withoutNewerDefaults(object: Fields): Fields {
   const { apiVersion, kind, spec, status } = object;

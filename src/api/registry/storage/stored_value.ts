@@ -19,7 +19,7 @@ export class StoredValueError extends Error {
 export function encodeStored(object: ApiObject): Uint8Array {
   const isNew = object.metadata.resourceVersion === undefined;
   const stored = isNew ? object : { ...object, metadata: { ...object.metadata, resourceVersion: undefined } };
-  // Omit the defaults of fields that older Wherry releases do not know. `decodeStored` adds them back.
+  // Omit the defaults of newer fields. `decodeStored` adds them back.
   return encoder.encode(String.fromCharCode(formatVersion) + stringifyJson(withoutNewerDefaults(stored)));
 }
 

@@ -38,7 +38,7 @@ test("a continue token expires after five minutes, and the 410 has a token for t
   expect(await listPage(rest.token)).toEqual({ names: ["e"], token: "", version: rest.version });
 });
 
-test("accepts a continue token from an older server, which does not record the issue time", async () => {
+test("accepts a continue token that records no issue time", async () => {
   const { cluster, listPage } = await startWithFiveObjects();
   const { version } = await listPage();
   cluster.clock.advance(600_000);

@@ -157,7 +157,7 @@ function askForRound(context: DeployContext, job: LiveObject): () => Promise<voi
     await api.json({ method: "POST", path: `${databasesPath}/replicate`, query });
     isConfirmed = true;
   };
-  // After a failure, as on a server of an earlier release, the time limit gives the same guarantee.
+  // After a failure, the time limit gives the same guarantee.
   ask().catch(() => undefined);
   return async () => {
     if (!isConfirmed) await context.report({ type: "progress", text: "waiting until the standby has the copy" });

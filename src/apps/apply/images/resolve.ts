@@ -100,7 +100,7 @@ export async function resolveImages<Options extends PreviewOptions>(
       volumes ? [[container.name, volumes.map(cleanPath)] as const] : [],
     ),
   );
-  // A node of an earlier release starts whatever its tag refers to.
+  // Without an exact image, a node starts whatever its tag refers to.
   const restarted = accepted.flatMap(([use, { exact }]) => (use.isDeployed && !exact ? use.manifest.name : []));
   const mustRecreate = async (one: Manifest) => (await options.mustRecreate?.(one)) || restarted.includes(one.name);
   const withMovedTag = accepted.flatMap(([use]) => (use.isDeployed || use.current ? use.container.name : []));
@@ -124,7 +124,9 @@ export async function resolveImages<Options extends PreviewOptions>(
   };
 }
 
-/** Returns the replaced images of PostgreSQL. A node is asked if an earlier release has not recorded the version. */
+/**
+ * Returns the replaced images of PostgreSQL. A node is asked if a version before 0.6.0 has not recorded the version.
+ */
 async function findReplacedImages(
   context: DeployContext,
   found: readonly [TagUse, NodeImage][],
@@ -232,7 +234,7 @@ async function askNodes(
       return typeof result === "string" || pulled === undefined ? [] : { ...pulled, node: String(result.node) };
     });
     if (!mustSucceed || answers.some(({ exact }) => exact || !pulls)) return answers;
-    const cause = results.find((one) => typeof one === "string") ?? "its server runs an earlier release of Wherry";
+    const cause = results.find((one) => typeof one === "string") ?? "no server has reported it";
     const text = `${container.name} is not checked for a newer ${image}: ${cause}`;
     if (pulls) throw fail(text, "notAsked");
     await context.report({ type: "note", code: "RegistryNotAsked", text });

@@ -81,7 +81,7 @@ export function tagUsesOf(
 export function isNewFor({ current, running, isDeployed }: TagUse, { exact, id, node }: NodeImage): boolean {
   if (exact === undefined || current === undefined)
     return isDeployed ? running.some((one) => one.node === node && one.id !== id) : true;
-  // Earlier releases recorded only the ID of an image whose inspection was empty.
+  // Versions before 0.2.1 recorded only the ID of an image whose inspection was empty.
   if (id === `sha256:${current.content}`) return false;
   if (exact.architecture === current.architecture) return !isSameExactImage(exact, current);
   return exact.digest !== current.digest || !running.some((one) => one.id === id);

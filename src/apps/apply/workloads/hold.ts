@@ -21,7 +21,7 @@ export async function holdRequests(
   const services = heldServices(observed, { ...workload, object });
   const body: HoldRequest = { namespace: workload.namespace ?? "", deployment: workload.name, services, ...options };
   const timeout = abortAfter(clock, maxHoldMs);
-  // An update must not fail for want of a hold, which a server of an earlier release does not offer.
+  // An update must not fail for want of a hold.
   await api.json({ method: "POST", path: holdsPath, body }, timeout.signal).catch(() => undefined);
   timeout.cancel();
   signal?.throwIfAborted();

@@ -1,6 +1,6 @@
 /**
  * Finds the image that a container last ran, for workloads without exact images (../images/DESIGN.md): plain manifests,
- * and services on nodes of an earlier release.
+ * and services that a version before 0.4.0 has deployed.
  */
 import { z } from "zod";
 import { query } from "../../../client/rest/api_connection.ts";
@@ -27,10 +27,7 @@ export type InspectImage = (node: string, reference: string) => Promise<NodeImag
 
 const inspectTimeoutMs = 10_000;
 
-/**
- * Inspects images through the API server, which requires `get` on nodes/proxy. Nodes that run an older Wherry release
- * do not report image IDs, so their result is "unknown".
- */
+/** Inspects images through the API server, which requires `get` on nodes/proxy. */
 export const inspectThroughApi =
   ({ api, clock }: DeployContext): InspectImage =>
   async (node, name) => {

@@ -43,11 +43,6 @@ const pullTimeoutMs = 15 * 60_000;
 const maxNodes = 10;
 const pullFailureReasons = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName|RegistryUnavailable)$/;
 /**
- * Matches a container's `state.waiting.reason` once its image has been pulled. CreateContainer and RunContainer errors
- * count too, because nodes of older Wherry releases try to start the container after the pull.
- */
-const pullFinishedReasons = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
-/**
  * The resource settings to try for the pull pod, in order. Small explicit values come first, because a ResourceQuota
  * may require them. The fallback sets none, because a LimitRange may reject those values as too small.
  */
@@ -69,7 +64,7 @@ export class RegistryError extends DeployError {
   }
 }
 
-/** The images that one node has pulled, by container. Nodes of an earlier release do not describe them. */
+/** The images that one node has pulled, by container. */
 export interface NodePull {
   readonly node: unknown;
   readonly images: ReadonlyMap<string, PulledImage | undefined>;
@@ -256,7 +251,7 @@ async function awaitPull({ api, clock, signal }: DeployContext, path: string): P
     if (elapsedMs >= pullTimeoutMs)
       throw new Error(`its image was not pulled within ${pullTimeoutMs / 60_000} minutes`);
     const isPulled = (status: ContainerStatus) =>
-      status.imageID || pullFinishedReasons.test(waitingField(status, "reason"));
+      status.imageID || waitingField(status, "reason").startsWith(imagePulledReason);
     const result: NodePull = {
       node: nodeNameOf(pod),
       images: new Map(statuses.map((one) => [one.name, parsePulledImage(waitingField(one, "message"))])),

@@ -38,8 +38,8 @@ export function isUpToDate({ observed, decisions, preview }: CheckedPlan, worklo
 }
 
 /**
- * Waits until the workload has no pods of an earlier version. Throws after `timeoutMs`, or if the new pods cannot
- * start or keep crashing.
+ * Waits until the workload has no pods of a previous version. Throws after `timeoutMs`, or if the new pods cannot start
+ * or keep crashing.
  */
 export async function waitForRollout(
   context: DeployContext,

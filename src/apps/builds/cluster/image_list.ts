@@ -14,7 +14,7 @@ import { imageListPrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { builtImageName } from "../image_name.ts";
 import { BuiltImage } from "../protocol.ts";
 
-/** What is known about an image besides its name. Earlier releases store none of this. */
+/** What is known about an image besides its name. Versions before 0.3.0 store none of this. */
 const Details = z.object({
   metadata: BuiltImage.omit({ image: true }).optional(),
   /** The builds that led to this image, newest first. `inputs` is signed, so that it reveals no build secret. */
@@ -37,7 +37,7 @@ export interface ListedImage extends Readonly<z.infer<typeof Details>> {
 export type ImageList = readonly ListedImage[];
 
 const listOf = (namespace: string) => ({ namespace: "kube-system", name: `${imageListPrefix}${namespace}` });
-/** The key NAME has the tags, as in earlier releases. This key has their details. No name starts with "_". */
+/** The key NAME has the tags. This key has their details. No name starts with "_". */
 const detailsKey = (name: string) => `_${name}`;
 const maxBuildsPerImage = 8;
 

@@ -11,8 +11,6 @@ import { blobHash, InputsDigest } from "./inputs_digest.ts";
 export interface ContextEntry extends LocalEntry {
   /** Git's hash of a file's content, if it is known. */
   readonly blobId?: string;
-  /** The mode that earlier releases sent, if it is not `mode`. */
-  readonly modeOnDisk?: number;
 }
 
 export interface ContextFiles {
@@ -34,8 +32,6 @@ export interface PackedContext {
   archive(): AsyncIterable<Uint8Array>;
   /** Returns the digest that a node computes for this build. Reads the files that have no `blobId`. */
   inputsDigest(spec: BuildSpec): Promise<string>;
-  /** The context as earlier releases packed it, if that differs. */
-  readonly withModesOnDisk?: PackedContext | undefined;
 }
 
 /**
@@ -53,15 +49,12 @@ export async function packContext(contexts: readonly ContextFiles[]): Promise<Pa
     }
   if (sizeBytes > maxContextBytes)
     throw contextTooLargeError(` It has ${formatBytes(sizeBytes)}, ${describeLargestTopLevelEntry(entries)}.`);
-  const packed = (all: readonly ContextEntry[]): PackedContext => ({
+  return {
     sizeBytes,
-    fileCount: all.filter(({ type }) => type !== "directory").length,
-    archive: () => archiveOf(all),
-    inputsDigest: (spec) => inputsDigestOf(all, spec),
-  });
-  if (entries.every(({ modeOnDisk }) => modeOnDisk === undefined)) return packed(entries);
-  const onDisk = entries.map((entry) => ({ ...entry, mode: entry.modeOnDisk ?? entry.mode }));
-  return { ...packed(entries), withModesOnDisk: packed(onDisk) };
+    fileCount: entries.filter(({ type }) => type !== "directory").length,
+    archive: () => archiveOf(entries),
+    inputsDigest: (spec) => inputsDigestOf(entries, spec),
+  };
 }
 
 const advice = "List the files that the build does not need in .dockerignore";

@@ -39,7 +39,7 @@ export interface BuildResult extends Omit<BuiltImage, "image"> {
   readonly layers?: readonly string[];
   /** Reads from the cache, so it still works after the builder is removed. Absent if the cache cannot be read. */
   readonly upperLayers?: UpperLayers | undefined;
-  /** Whether the cache is one that an earlier release has created in the containerd image store. */
+  /** Whether the cache is one that a version before 0.3.0 has created in the containerd image store. */
   readonly hasOutdatedCache?: boolean;
 }
 

@@ -1,7 +1,7 @@
 /**
  * Derives deployment records (lists of deployed objects) from the status of Git sources, because a source's stored
  * record may be missing or incomplete. A Git source is a repository that Wherry deploys from; its definition and status
- * are in a Secret. The stored record is missing if the leader runs an older Wherry version, or if the source lacks
+ * are in a Secret. The stored record is missing until a source from before 0.2.1 is adopted, or if the source lacks
  * permission to write it.
  */
 import * as z from "zod/mini";

@@ -3,9 +3,7 @@ import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
-import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { isOlderRelease, wherryVersionFromKubeletVersion } from "../../../lib/version.ts";
 import { cpusOf, type LimitBounds, limitBoundsPath } from "../../../wherry_api/deploy/limit_values.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
@@ -13,16 +11,11 @@ import { containersOf, isServiceOf } from "../../model/objects/workloads.ts";
 import { limitKinds } from "../../model/settings/resource_limits.ts";
 import { serviceEntryText } from "../../model/settings/service_entry_text.ts";
 
-const firstRelease = "0.6.0";
-
 /** Needs an administrator's rights. Servers answer `limitBoundsPath` with it. */
 export async function findLimitBounds(api: RestClient): Promise<LimitBounds> {
   const nodes = await readList(api, nodeKind, undefined);
   return {
     cpus: Math.max(0, ...nodes.map(({ status }) => milliValue(parseQuantity(status?.capacity?.cpu ?? "0")) / 1000)),
-    outdatedVersion: nodes
-      .flatMap(({ status }) => wherryVersionFromKubeletVersion(status?.nodeInfo?.kubeletVersion) ?? [])
-      .find((version) => isOlderRelease(version, firstRelease)),
   };
 }
 
@@ -39,12 +32,8 @@ export async function readLimitProblems(api: RestClient, bundle: Bundle, live: r
   );
   if (added.length === 0 || bundle.copyOf) return [];
   // Safe cast: the route responds with this type.
-  const bounds = (await api.json({ method: "GET", path: limitBoundsPath }).catch(ignoreNotFound)) as
-    | LimitBounds
-    | undefined;
+  const bounds = (await api.json({ method: "GET", path: limitBoundsPath })) as LimitBounds;
   return added.flatMap(({ kind, text, flag }) => {
-    if (bounds === undefined || bounds.outdatedVersion)
-      return `${flag} needs Wherry ${firstRelease} on every server, but one runs ${bounds?.outdatedVersion ?? "an earlier release"}. Upgrade it, or deploy with --no-${kind.setting}`;
     if (kind.setting === "memory" || !bounds.cpus || (cpusOf(text) ?? 0) <= bounds.cpus) return [];
     return `${flag} is more than any server has, so it would limit nothing. Use at most ${bounds.cpus}, or --no-cpus`;
   });

@@ -241,8 +241,8 @@ async function readRecords(
 }
 
 /**
- * Whether `owner` is a Git source that no longer exists. A record can have such an owner after a restore, or if an
- * older Wherry release removed the source.
+ * Whether `owner` is a Git source that no longer exists. A record can have such an owner after a restore, or if a
+ * version before 0.2.1 removed the source.
  */
 async function isRemovedSource(api: RestClient, owner: Owner): Promise<boolean> {
   if (owner.type !== "source" || !/^[a-z0-9][a-z0-9.-]*$/.test(owner.name)) return false;

@@ -18,7 +18,7 @@ export interface Look {
   readonly retentionMs: number;
 }
 
-/** Undefined if the app has changed no files, or if the server does not say, as one of an earlier release. */
+/** Undefined if the app has changed no files, or if the server does not say. */
 export async function lookAtFiles(
   { api, clock, signal }: Pick<DeployContext, "api" | "clock" | "signal">,
   { namespace, name }: AppRef,
@@ -42,7 +42,7 @@ export async function lookAtFiles(
     signal?.throwIfAborted();
     if (summary === undefined) return undefined;
     const [app] = summary.apps;
-    const isSlow = summary.silentNodes.some((one) => !one.isEarlierRelease && busyNodes.includes(one.node));
+    const isSlow = summary.silentNodes.some((one) => busyNodes.includes(one.node));
     const isOpen = app?.isLooking ? clock.monotonicMs() - startMs < maxLookMs : isFirst && isSlow;
     if (!isOpen) return app && { app, retentionMs: summary.retentionMs };
   }

@@ -17,7 +17,7 @@ import type { Bundle } from "../../model/bundle.ts";
 import type { Preview } from "../../plan/facts/preview_types.ts";
 import { type AdvisedApp, adviseOn } from "./advice.ts";
 
-/** Has a new look taken. Undefined if that fails, as on a server of an earlier release, or if `app` is. */
+/** Has a new look taken. Undefined if that fails, or if `app` is. */
 export async function askForData(
   api: RestClient,
   app: AppRef | undefined,

@@ -1,4 +1,4 @@
-/** Finds an earlier version of a service that a deploy would make current again. */
+/** Finds a previous version of a service that a deploy would make current again. */
 
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
@@ -14,7 +14,7 @@ function templateOf(workload: AnyObject) {
   return [Object.fromEntries(labels), field("metadata", "annotations") ?? {}, field("spec")];
 }
 
-/** Returns the ReplicaSet of an earlier version that the Deployment would use again after the change. */
+/** Returns the ReplicaSet of a previous version that the Deployment would use again after the change. */
 export function repeatedVersionOf(
   { objects }: ClusterSnapshot,
   before: AnyObject,

@@ -22,7 +22,7 @@ export interface Route {
 export interface LabelRouter {
   /** False if the service's routers need no more than `--host` gives, apart from compression and priorities. */
   readonly isStrict: boolean;
-  /** True if an earlier release refused the labels, and advised an Ingress from `expose` instead. */
+  /** True if a version before 0.3.0 refused the labels, and advised an Ingress from `expose` instead. */
   readonly wasRefused: boolean;
   readonly isExact: boolean;
   readonly isLogDisabled?: boolean;

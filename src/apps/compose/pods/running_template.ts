@@ -1,10 +1,4 @@
-/**
- * Adjusts a newly converted pod template, so that a redeploy does not move or restart a running service that mounts a
- * volume with bind options (`driver_opts: {o: bind}`).
- */
-import { goJson } from "../../../lib/json/go_json.ts";
 import { isRecord } from "../../../lib/record.ts";
-import type { Mount } from "../service/mounts.ts";
 
 /** The parts of a converted pod template that are changed here. */
 interface Template {
@@ -27,14 +21,11 @@ function withTemplate<T extends object>(workload: T, template: Template): T {
 }
 
 /**
- * Adjusts a workload that mounts a volume with bind options. `applied` is the last applied version of the workload, and
- * `mounts` are the mounts of its Compose services. There are two adjustments:
- * - A deploy from a host that is not a node, such as a laptop, generates no node selector. The selector is then copied
- *   from `applied`, so that the pods stay on their node.
- * - Older Wherry releases generated a "legacy" template, with the hostPath type DirectoryOrCreate and no node selector.
- *   If `applied` is such a template and nothing else has changed, it is kept, so that the pods do not restart.
+ * Adjusts a workload that mounts a volume with bind options. A deploy from a host that is not a node, such as a laptop,
+ * generates no node selector. The selector is then copied from `applied`, the last applied version of the workload, so
+ * that the pods stay on their node.
  */
-export function alignWithRunningTemplate<T extends object>(workload: T, applied: unknown, mounts: readonly Mount[]): T {
+export function alignWithRunningTemplate<T extends object>(workload: T, applied: unknown): T {
   const newTemplate = templateOf(workload);
   const requiredDirectories = (template: Template) =>
     template.spec.volumes?.flatMap(({ hostPath }) =>
@@ -48,9 +39,5 @@ export function alignWithRunningTemplate<T extends object>(workload: T, applied:
     running.spec.volumes?.some(({ hostPath }) => hostPath?.path === path);
   if (node !== undefined && requiredDirectories(newTemplate).some(isMounted))
     newTemplate.spec.nodeSelector ??= { [hostnameLabel]: node };
-  const legacyTemplate = structuredClone(newTemplate);
-  for (const hostPath of requiredDirectories(legacyTemplate)) hostPath.type = "DirectoryOrCreate";
-  const isPinnedByMount = mounts.some(({ backing }) => backing.type === "hostPath" && backing.node !== undefined);
-  if (isPinnedByMount && running.spec.nodeSelector === undefined) delete legacyTemplate.spec.nodeSelector;
-  return withTemplate(workload, goJson(legacyTemplate) === goJson(running) ? legacyTemplate : newTemplate);
+  return withTemplate(workload, newTemplate);
 }

@@ -53,7 +53,7 @@ export interface ProjectOptions extends DomainChoice {
 export interface Project {
   readonly name: string;
   /**
-   * The name under which older Wherry versions deployed this project. They used the Compose file's `name` and ignored
+   * The name under which versions before 0.2.1 deployed this project. They used the Compose file's `name` and ignored
    * COMPOSE_PROJECT_NAME in .env. Set only if those two names differ.
    */
   readonly formerName?: string | undefined;
@@ -163,7 +163,7 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const sections = Object.fromEntries(
     sectionNames.map((sectionName) => [sectionName, section(combined, sectionName)]),
   ) as Pick<Project, (typeof sectionNames)[number]>;
-  // Older Wherry versions chose a different name only if COMPOSE_PROJECT_NAME came from .env. They already honoured
+  // Versions before 0.2.1 chose a different name only if COMPOSE_PROJECT_NAME came from .env. They already honoured
   // that variable in the shell, and they had no --env-file flag.
   const mayHaveFormerName = !shellVariables.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
   const services = activeServices(sections.services, profiles);

@@ -171,7 +171,7 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   return [];
 }
 
-/** Fails the plan, unless the owner serves all these routes with `expose`, as earlier releases advised. */
+/** Fails the plan, unless the owner serves all these routes with `expose`, as versions before 0.3.0 advised. */
 function refuseLabels(context: ConversionContext, service: string, routes: readonly Route[], reason: string): void {
   const { otherRoutes = [], ownRoutes = [] } = context.earlier;
   const name = context.objectNames.get(service) ?? service;

@@ -21,8 +21,6 @@ export interface LocalFile {
   /** The path relative to the directory that was passed to `LocalDirectories.read`. Empty if a single file was read. */
   readonly path: string;
   readonly mode: number;
-  /** The mode that earlier releases deployed, if it is not `mode`. */
-  readonly modeOnDisk?: number | undefined;
   readonly bytes: Uint8Array;
 }
 

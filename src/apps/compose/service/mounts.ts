@@ -73,7 +73,7 @@ export interface ServiceInfo {
   readonly name: string;
   /** The name of the Deployment, DaemonSet or Job that runs the service. */
   readonly workload: string;
-  /** As far as its image is known. Undefined in a release that an earlier version of Wherry has stored. */
+  /** As far as its image is known. Undefined in a release that a version before 0.6.0 has stored. */
   readonly description?: ServiceDescription | undefined;
   /** All mounts except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
@@ -105,5 +105,5 @@ export interface ServiceInfo {
   readonly isDockerfileService?: boolean | undefined;
 }
 
-/** The order of a service that `--update-order` names. Earlier releases take it for stop-first. */
+/** The order of a service that `--update-order` names. */
 export const startFirstOnVolumes = "start-first-on-volumes";

@@ -116,8 +116,8 @@ export interface EarlierDatabase {
 }
 
 /**
- * `version` is empty if the owner has chosen none. The data then keeps its earlier version, as PostgreSQL's does if
- * only its major version is named again.
+ * `version` is empty if the owner has chosen none. The data then keeps its version, as PostgreSQL's does if only its
+ * major version is named again.
  */
 function tagOf(name: string, { defaultVersion }: Database, version: string, earlier: EarlierDatabase): string {
   const [earlierName = "", tag = ""] = databaseArgumentOf(earlier.image ?? "").split(":");

@@ -39,7 +39,8 @@ export async function mountBind(
     context.note`DockerSocket: ${where} shows the server's containers, but without the names, labels and networks that Compose gives them`;
   if (isSystemPath(source)) return collector.add({ hostPath: { path: source } }, mountFields);
   const localNode = await context.directories.nodeName();
-  // Earlier releases mounted everything below /usr/src in this form, and another form would restart those services.
+  // Versions before 0.3.0 mounted everything below /usr/src in this form, and another form would restart those
+  // services.
   if (
     source.startsWith("/usr/src/") &&
     (localNode !== undefined || !source.startsWith(`${context.project.directory}/`))

@@ -50,8 +50,8 @@ function workloadsLeftBy({ observed, plan }: CheckedPlan): string[] {
 }
 
 /**
- * Ends the limits of a namespace whose last app is removed permanently, and the invitations that a server of an earlier
- * release has left. Only an administrator can, because the limits also confine whatever an invited user leaves behind.
+ * Ends the limits of a namespace whose last app is removed permanently, and the invitations that a server before 0.6.0
+ * has left. Only an administrator can, because the limits also confine whatever an invited user leaves behind.
  */
 export async function endAccess(
   { api, report }: DeployContext,

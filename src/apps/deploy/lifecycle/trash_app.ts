@@ -7,8 +7,8 @@ import { type TrashAppRequest, trashAppPath } from "../../../wherry_api/storage/
 import type { DeployContext } from "../../model/api/context.ts";
 
 /**
- * Returns whether the app is in the trash. A server of an earlier version, a quota or an admission policy cannot block
- * the removal. Any other failure throws, so that nothing is deleted.
+ * Returns whether the app is in the trash. A server of 0.6.0, a quota or an admission policy cannot block the removal.
+ * Any other failure throws, so that nothing is deleted.
  */
 export async function trashApp({ api }: DeployContext, body: TrashAppRequest): Promise<boolean> {
   const result = await api.json({ method: "POST", path: trashAppPath, body }).catch((error: unknown) => {

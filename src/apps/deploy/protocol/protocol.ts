@@ -3,7 +3,6 @@
  * A "hazard" is a risky change that the user must confirm.
  */
 
-import type { BuiltImage } from "../../builds/protocol.ts";
 import type { Conclusion } from "../../judge/trial/conclusion.ts";
 import type { DeployEvent, ErrorEvent } from "../../model/api/context.ts";
 import type { Variable } from "../../model/deploy_input.ts";
@@ -29,12 +28,6 @@ export interface RequestFile {
   readonly isExecutable?: boolean | undefined;
 }
 
-/** An image that was built for a request, with the fingerprint of the build's inputs. */
-export interface SavedBuild {
-  readonly fingerprint: string;
-  readonly built: BuiltImage;
-}
-
 export interface PolicyChange extends PolicySettings {
   /** Applies only to this deploy. */
   readonly skipRehearsal?: boolean | undefined;
@@ -50,11 +43,6 @@ export interface DeployRequest extends AppSettings, PolicyChange {
   readonly namespace?: string | undefined;
   /** Whether a Compose service that has both `image` and `build` is built. Otherwise it runs its `image`. */
   readonly buildsNamedImages?: boolean | undefined;
-  /**
-   * The earlier builds that may be reused (default: those of the saved request). The server fills in this field when it
-   * saves the request.
-   */
-  readonly builds?: readonly SavedBuild[] | undefined;
   /** The app whose saved files these are. They are limited to what its namespace's editors may write. */
   readonly saved?: AppRequest | undefined;
   /** Asks the registries for the tags of the services and of their base images. */

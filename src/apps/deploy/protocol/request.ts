@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
-import { BuiltImage } from "../../builds/protocol.ts";
 import type { TrialRequest } from "../../judge/trial/conclusion.ts";
 import { StoredFile } from "../../model/settings/definition.ts";
 import { AppSettings, PolicySettings } from "../../model/settings/schema.ts";
@@ -33,11 +32,6 @@ const Request = z.strictObject({
   namespace: ShortString.optional(),
   // Whether to also build the Compose services that have both `image` and `build`.
   buildsNamedImages: z.boolean().optional(),
-  // Earlier builds that may be reused.
-  builds: z
-    .array(z.object({ fingerprint: ShortString, built: BuiltImage }))
-    .max(500)
-    .optional(),
   saved: App.optional(),
   pull: z.boolean().optional(),
   noCache: z.boolean().optional(),

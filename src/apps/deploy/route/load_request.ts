@@ -21,7 +21,7 @@ import { withAutoHost } from "../../model/settings/auto_host.ts";
 import { type AppDefinition, isUsedByServices, toFileTree } from "../../model/settings/definition.ts";
 import { type ProjectRef, parseSettingsSecret, settingsPath } from "../../model/settings/saved.ts";
 import { AppSettings, type Settings, withOptIns } from "../../model/settings/schema.ts";
-import { readDefinition, readLegacyObjects, readLegacyRequest } from "../../model/settings/stored_definition.ts";
+import { readDefinition, readLegacyObjects } from "../../model/settings/stored_definition.ts";
 import { type AppRequest, type DeployRequest, noPullForManifests } from "../protocol/protocol.ts";
 import { seededRandom } from "./seed.ts";
 import { domainPasswordFor } from "./template_password.ts";
@@ -218,7 +218,6 @@ export async function loadRequest(
       bundleWith: async (images) => ({ ...(await bundleWith(images)), debugRules }),
     };
   }
-  const earlierBuilds = request.builds ?? (project && (await readLegacyRequest(api, project)))?.builds ?? [];
   const { selection, hazards, mustSave } = await selectUploadedFiles(context, {
     app: { name: name ?? "", namespace: bundle.namespace },
     builds,
@@ -230,7 +229,6 @@ export async function loadRequest(
   const buildPlan = await planBuilds(
     context,
     { bundle, builds, files: selection.files, selection, pull: request.pull },
-    earlierBuilds,
     recreate,
     noCache,
   );
@@ -292,7 +290,9 @@ function replacedVariables(
   return used.flatMap(({ name, isInEnvFile }) => (isInEnvFile && isReplaced(name) ? name : []));
 }
 
-/** Returns the objects that an earlier version applied under the manifests' name. Throws if that name is invalid. */
+/**
+ * Returns the objects that a version before 0.2.1 applied under the manifests' name. Throws if that name is invalid.
+ */
 async function findLegacyObjects(api: RestClient, { name, manifests, namespace }: Bundle) {
   if (name === undefined) return [];
   if (!/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))

@@ -3,16 +3,14 @@
  * inputs are unchanged, so editing a variable needs no build.
  */
 
-import { sha256 } from "@noble/hashes/sha2.js";
 import { builtImagesIn } from "../../builds/image_name.ts";
 import type { BuiltImages } from "../../compose/service/context.ts";
 import { type BuildServicesOptions, buildServices, ServiceBuildFailed } from "../../load/builds/build_services.ts";
-import type { PreparedBuild } from "../../load/builds/files/prepare.ts";
 import { placeholderImage } from "../../load/read/project_relative_paths.ts";
 import { type DeployContext, DeployError } from "../../model/api/context.ts";
 import { containersOf, isTopLevelWorkload } from "../../model/objects/workloads.ts";
 import { listWorkloads } from "../../model/releases/pods.ts";
-import type { ApplyEvent, SavedBuild } from "../protocol/protocol.ts";
+import type { ApplyEvent } from "../protocol/protocol.ts";
 
 export type UploadedProject = Pick<BuildServicesOptions, "bundle" | "builds" | "files" | "selection" | "pull">;
 
@@ -21,8 +19,6 @@ export interface BuildPlan {
   /** The image of each service. A service that must be built has a placeholder. */
   readonly images: BuiltImages;
   readonly servicesToBuild: readonly string[];
-  /** The entries of an earlier release's list that are still in use. */
-  readonly reused: readonly SavedBuild[];
 }
 
 /** The limits on streamed build output. They are needed because the server keeps all streamed events in memory. */
@@ -38,18 +34,11 @@ const emptyImageMetadata = { architecture: "", sizeBytes: 0, ports: [], volumes:
 export async function planBuilds(
   context: DeployContext,
   uploaded: UploadedProject,
-  legacyBuilds: readonly SavedBuild[],
   rebuildsAll: boolean,
   noCache = false,
 ): Promise<BuildPlan> {
   const running = await runningImages(context, uploaded.bundle.namespace);
-  // An image that no workload uses may have been removed.
-  const reused = rebuildsAll || noCache ? [] : legacyBuilds.filter(({ built }) => running.includes(built.image));
-  const findLegacy = async (build: PreparedBuild) => {
-    const fingerprint = reused.length === 0 ? undefined : await legacyFingerprintOf(build);
-    return reused.find((one) => one.fingerprint === fingerprint)?.built;
-  };
-  const project = { ...uploaded, noCache, reuse: rebuildsAll ? undefined : { running, findLegacy } };
+  const project = { ...uploaded, noCache, reuse: rebuildsAll ? undefined : { running } };
   const planned = await buildServices(context, {
     ...project,
     selection: undefined,
@@ -69,16 +58,9 @@ export async function planBuilds(
   const placeholders = Object.fromEntries(pending.map(([service, { image }]) => [service, { image }]));
   return {
     project,
-    reused,
     images: { ...planned.images, ...placeholders },
     servicesToBuild: Object.keys(placeholders),
   };
-}
-
-async function legacyFingerprintOf({ spec, context }: PreparedBuild): Promise<string> {
-  const hash = sha256.create().update(Buffer.from(JSON.stringify(spec)));
-  for await (const chunk of context.archive()) hash.update(chunk);
-  return hash.digest().toHex();
 }
 
 async function runningImages({ api }: DeployContext, namespace: string): Promise<string[]> {
@@ -97,7 +79,7 @@ export async function runBuilds(context: DeployContext, plan: BuildPlan, send: (
     send({ type: "build", text: isTruncated ? "The log is too long to follow. The release stores its end.\n" : text });
   };
   try {
-    const result = await buildServices(context, {
+    return await buildServices(context, {
       ...plan.project,
       onEvent: (event) => {
         if (event.type === "log") sendLog(event.text);
@@ -107,7 +89,6 @@ export async function runBuilds(context: DeployContext, plan: BuildPlan, send: (
         if (event.type === "placed" && event.ahead > 0) sendLog(`Waiting for other builds on ${event.node}\n`);
       },
     });
-    return { ...result, builds: plan.reused };
   } catch (error) {
     if (error instanceof ServiceBuildFailed && streamedLength > maxStreamedLength)
       send({ type: "build", text: error.log.slice(-failureTailLength) });

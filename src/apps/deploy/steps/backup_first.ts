@@ -156,6 +156,7 @@ async function takeLastPass(
   } catch (error) {
     context.signal?.throwIfAborted();
     if (timeout.signal.aborted) return { problem: "the server did not answer in time" };
+    // A server of 0.6.0 lacks the route.
     return { problem: isNotFound(error) ? "the server runs an earlier version of Wherry" : describeError(error) };
   } finally {
     timeout.cancel();

@@ -180,7 +180,7 @@ function withScripts(command: string, scripts: PackageJson["scripts"], seen = ne
     .replace(/\b(?:(?:npm|pnpm|yarn|bun)(?: run)? |npm:)([\w:-]+)/g, expand);
 }
 
-/** Such a webpack hashes with MD4, which Node.js 17 and later has only in OpenSSL's legacy provider. */
+/** Such a webpack hashes with MD4, which Node.js 17 and later has only in OpenSSL's provider `legacy`. */
 const oldWebpack = /"(react-scripts|@vue\/cli-service|webpack)": *"[~^]?[1-4]\.|"@angular\/cli": *"[~^]?(\d|1[0-2])\./;
 
 const ltsVersions = { gallium: "16", hydrogen: "18", iron: "20", jod: "22", krypton: "24" };

@@ -42,7 +42,7 @@ export interface FailedTrial {
 }
 
 /**
- * Restores the trial's fallback, which is an earlier release that is known to work. If that is not possible, returns
+ * Restores the trial's fallback, which is a previous release that is known to work. If that is not possible, returns
  * the reason. Throws only for errors that are worth retrying.
  */
 export async function rollBackTrial(context: DeployContext, failed: FailedTrial): Promise<RollbackOutcome> {
@@ -81,7 +81,7 @@ async function restoreFallback(
       requireTrialIsCurrent(await readAppliedReleases(context, id));
       await context.report({ type: "progress", text: `rolling back to release ${number}` });
     };
-    // If the fallback fails with a file that it never had, that says nothing about it, and no older release helps.
+    // If the fallback fails with a file that it never had, that says nothing about it, and no other release helps.
     const resumes = rollback.hasChangedServerFiles ? undefined : fallback.trial;
     const automatic = { ...origin, isAutomatic: true, resumes };
     const applyOptions = { ...options, onChecked, undoesFailedRelease: true, isAutomaticRollback: true };

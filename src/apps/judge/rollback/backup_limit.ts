@@ -32,7 +32,7 @@ export async function backupRefusals(context: DeployContext, bundle: Bundle) {
   return refusals;
 }
 
-/** `unrestored` are the workloads whose earlier version cannot have those settings. They must stay as they are. */
+/** `unrestored` are the workloads whose previous version cannot have those settings. They must stay as they are. */
 export async function withKeptBackups(
   context: DeployContext,
   release: Bundle,

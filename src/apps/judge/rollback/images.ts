@@ -77,9 +77,7 @@ const missingImageError = (container: string, node: string, image: string) =>
     because: `${container} ran an image that ${node} no longer has. To use the current ${image} instead, add --by-tag`,
   });
 
-/**
- * Returns undefined if one of them is unknown. A release of an earlier version has only IDs, which its nodes look up.
- */
+/** Returns undefined if one of them is unknown. A release from before 0.4.0 has only IDs, which its nodes look up. */
 async function exactImagesIn(release: Release, entries: readonly ReleaseImage[], inspect: InspectImage) {
   const images = new Map<string, ExactImage>();
   for (const entry of entries.filter(({ image }) => !image.startsWith(builtImagePrefix))) {

@@ -44,7 +44,7 @@ const undoneLimitNotes = ({ definition }: Bundle, current: LimitSettings | undef
       ),
   );
 
-/** That order is not kept, because the earlier release may have a database in its volumes. */
+/** That order is not kept, because the restored release may have a database in its volumes. */
 const startFirstNotes = ({ services }: Bundle, current: AppContents["services"]): Note[] =>
   services
     .filter(({ name, updateOrder }) =>

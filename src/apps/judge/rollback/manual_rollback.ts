@@ -92,7 +92,7 @@ export class NotServingError extends Error {
 }
 
 /**
- * Pauses the Git source, applies the earlier release and waits for its pods. The rollback is recorded as a new release.
+ * Pauses the Git source, applies the chosen release and waits for its pods. The rollback is recorded as a new release.
  * If a workload is not ready in time, marks that new release as failed and throws.
  */
 export async function runManualRollback(

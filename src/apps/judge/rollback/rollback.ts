@@ -217,7 +217,7 @@ const restartNote = ({ kind, namespace, name, object }: Manifest) =>
 
 function chooseRelease(releases: readonly Release[], { id, number }: RollbackRequest): Release {
   const listHint = `To list the releases, run: ${appCommand("releases", id)}`;
-  // Earlier versions dropped a release from the list although a rollback named it.
+  // Versions before 0.6.0 dropped a release from the list although a rollback named it.
   const release =
     number === undefined
       ? defaultRollbackTarget(releases)

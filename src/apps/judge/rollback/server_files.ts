@@ -27,7 +27,7 @@ async function digestOnDisk({ backing, path }: Mount, directories: LocalDirector
   return files === undefined || files === "tooLarge" ? "" : serverFilesDigest(files, path);
 }
 
-/** Releases of earlier versions have no `Mount.digest`, but their pod templates have one for all read-only files. */
+/** Releases from before 0.6.0 may have no `Mount.digest`, but their pod templates have one for all read-only files. */
 function hasOtherReadOnlyFiles(
   stored: AnyObject | undefined,
   live: AnyObject | undefined,

@@ -34,7 +34,6 @@ export type Conclusion =
   | {
       readonly outcome: "failed";
       readonly message: string;
-      /** Undefined from a server of an earlier release. */
       readonly code?: FailureCode | undefined;
       /** True if a newer deploy came first, so that the release was never judged. */
       readonly isReplaced?: boolean | undefined;

@@ -5,7 +5,7 @@ import type { CheckedPlan } from "../../check/dry_run.ts";
 import type { Change } from "../../check/preview.ts";
 import type { DeployContext } from "../../model/api/context.ts";
 import { type ObjectRef, refOf } from "../../model/objects/manifest.ts";
-import { baselineOf, isAnswer, keptBaseline, noBaseline, withoutPorts } from "../../model/readiness/baseline.ts";
+import { baselineOf, keptBaseline, noBaseline, withoutPorts } from "../../model/readiness/baseline.ts";
 import { readSite } from "../../model/readiness/site.ts";
 import { readWorkloads } from "../../model/readiness/workloads.ts";
 import type { DeploymentId } from "../../model/record/record.ts";
@@ -106,7 +106,6 @@ export async function planTrial(
     servers: names(servingWorkloads(workloads, observed.objects)),
     reruns: names(preview.changes.flatMap(({ object, rerun }) => (rerun === "sameInputs" ? object : []))),
     baseline,
-    domains: Object.fromEntries(Object.entries(baseline.domains).map(([key, answer]) => [key, isAnswer(answer)])),
   };
   if (resumes === null) return { trial: { ...fresh, outdated }, workloads };
   const trial = openTrial(previous, fresh, { isPreviousServing, changesPods: changed.length > 0 });

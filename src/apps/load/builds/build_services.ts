@@ -43,8 +43,6 @@ export interface BuildServicesOptions {
    * that a moved base image is noticed.
    */
   readonly reuse?: Reuse | undefined;
-  /** Returns the image that a service runs now. */
-  runningImage?(service: string): Promise<string | undefined>;
   /** Called before each build. It may throw, or return an image to use without building. */
   beforeBuild?(build: PreparedService, inputsDigest: () => Promise<string>): Promise<BuiltImage | undefined>;
 }
@@ -54,8 +52,6 @@ export interface Reuse {
   readonly running?: readonly string[];
   /** Ignores the images that are not in `running`. */
   readonly onlyRunning?: boolean;
-  /** Searches the list that an earlier release has stored for this entry point. */
-  findLegacy?(build: PreparedService): Promise<BuiltImage | undefined>;
 }
 
 export interface BuiltServices {
@@ -99,8 +95,7 @@ async function buildAll(context: DeployContext, options: BuildServicesOptions): 
   const rethrowFor = (service: string) => (error: unknown) => {
     throw error instanceof BuildFailed ? new ServiceBuildFailed(service, error, log) : error;
   };
-  const run = async (prepared: PreparedService) => {
-    const build = await withEarlierModes(context, options, prepared);
+  const run = async (build: PreparedService) => {
     const known = await imageWithoutBuilding(context, options, build);
     if (known !== undefined) return known;
     const onEvent: BuildRequest["onEvent"] = (event) => {
@@ -183,19 +178,6 @@ function explainGenerated(
   };
 }
 
-/** Keeps the modes on disk while they give the running image, so that an upgrade of Wherry restarts nothing. */
-async function withEarlierModes(
-  { api, signal }: DeployContext,
-  { bundle, runningImage }: BuildServicesOptions,
-  build: PreparedService,
-): Promise<PreparedService> {
-  const context = build.context.withModesOnDisk;
-  const image = context && (await runningImage?.(build.service));
-  if (context === undefined || image === undefined) return build;
-  const query = { name: build.spec.name, inputs: await context.inputsDigest(build.spec), running: [image] };
-  return (await findBuiltImage(api, bundle.namespace, query, signal))?.image === image ? { ...build, context } : build;
-}
-
 async function imageWithoutBuilding(
   { api, clock, signal }: DeployContext,
   { bundle, noCache, pull, reuse, beforeBuild }: BuildServicesOptions,
@@ -206,7 +188,7 @@ async function imageWithoutBuilding(
   const inputsDigest = () => (digest ??= sleep(clock, 0).then(() => build.context.inputsDigest(build.spec)));
   if (reuse !== undefined && !noCache && !pull) {
     const query = { name: build.spec.name, inputs: await inputsDigest(), running: [...(reuse.running ?? [])] };
-    const found = (await reuse.findLegacy?.(build)) ?? (await findBuiltImage(api, bundle.namespace, query, signal));
+    const found = await findBuiltImage(api, bundle.namespace, query, signal);
     if (found !== undefined && (!reuse.onlyRunning || query.running.includes(found.image))) return found;
   }
   return beforeBuild?.(build, inputsDigest);

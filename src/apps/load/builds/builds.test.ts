@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { readTar } from "../../../lib/tar.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { buildFailedError } from "../../builds/protocol.ts";
 import type { DeployContext } from "../../model/api/context.ts";
@@ -104,27 +103,6 @@ describe("a build section", () => {
     expect((await requestedBuilds(files))[1]?.spec.contexts).toEqual([{ name, image: "built-base" }]);
     const [web] = await requestedBuilds(files, {}, { existingImages: { base: { image: "kept" } } });
     expect(web?.spec.contexts).toEqual([{ name, image: "kept" }]);
-  });
-
-  test.each([
-    ["old", 0o664],
-    ["another", 0o644],
-  ])("keeps the modes on disk only if they give the running image (found: %s)", async (found, mode) => {
-    const files = projectFiles({ web: { build: "." } });
-    const tree = treeBuildFiles(treeOf(files));
-    async function* walk(directory: string) {
-      for await (const entry of tree.walk(directory, () => true)) yield { ...entry, modeOnDisk: entry.mode | 0o020 };
-    }
-    const built = { image: found, architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] };
-    const context = { api: { json: async () => ({ built }) } } as unknown as DeployContext;
-    const [web] = await requestedBuilds(
-      files,
-      {},
-      { files: { ...tree, walk }, runningImage: async () => "old" },
-      context,
-    );
-    const modes = web && (await Array.fromAsync(readTar(web.context.archive()), (entry) => entry.mode));
-    expect(modes?.at(-1)).toBe(mode);
   });
 
   test("is rejected if its Dockerfile is UTF-16", async () => {

@@ -25,11 +25,7 @@ export async function requestFork(
   onEvent: (event: ForkEvent) => void | Promise<void>,
   signal: AbortSignal,
 ): Promise<CreatedFork> {
-  const stream = await api.stream({ method: "POST", path: forksPath, body: request }, signal).catch((error) => {
-    throw isNotFound(error)
-      ? new ForkFailed("the server's release has no forks: upgrade it with wherry upgrade")
-      : error;
-  });
+  const stream = await api.stream({ method: "POST", path: forksPath, body: request }, signal);
   const lines = readLines(stream)[Symbol.asyncIterator]();
   const nextLine = () =>
     lines.next().then(

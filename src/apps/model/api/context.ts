@@ -48,7 +48,6 @@ export interface ErrorEvent {
   readonly text: string;
 }
 
-/** The notes and errors of a server of an earlier release have no code. */
 export type DeployEvent =
   | Note
   | ErrorEvent

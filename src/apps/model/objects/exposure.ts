@@ -41,7 +41,7 @@ export function routesOf(object: AnyObject): string[] {
   return fieldOf(object, "spec", "defaultBackend") ? [...routes, "*/"] : routes;
 }
 
-/** Whether the Ingress only returns 503, as earlier releases stored it for a service with refused labels. */
+/** Whether the Ingress only returns 503, as versions before 0.3.0 stored it for a service with refused labels. */
 export function isClosedByLabels(object: { readonly metadata?: unknown }): boolean {
   const text = fieldOf(object.metadata, "annotations", routersAnnotation);
   const routers = parseRouters(typeof text === "string" ? text : undefined)?.routers ?? [];

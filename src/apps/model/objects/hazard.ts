@@ -43,7 +43,9 @@ export interface Hazard {
   readonly dropped?: { readonly service: string; readonly path?: string };
 }
 
-/** The one question about all ports that an earlier release has opened. Confirming it closes them, which is safe. */
+/**
+ * The one question about all ports that a version before 0.7.0 has opened. Confirming it closes them, which is safe.
+ */
 export const closingHazardId = "in-use:ports";
 
 export const hazardText = ({ message, remedy }: Hazard): string => `${message}. ${remedy}`;

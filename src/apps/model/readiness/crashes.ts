@@ -97,7 +97,7 @@ export class CrashCount {
     return own;
   }
 
-  /** Takes the result of `observe`. Only the current pods count, because others have an earlier version. */
+  /** Takes the result of `observe`. Only the current pods count, because others have a previous version. */
   verdict(own: readonly LiveWorkload[], hasServed: boolean, nowMs: number): CrashVerdict {
     const crashes = own
       .flatMap((workload) =>

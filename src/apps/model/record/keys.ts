@@ -13,7 +13,7 @@ export const recordKey = "record.json";
 export const releasesKey = "releases.json";
 /** The data key for what neither a deploy nor a rollback replaces (see marks.ts). */
 export const marksKey = "marks.json";
-/** The data key for the paths of `wherry files --dismiss`. Earlier releases would drop them from the marks. */
+/** The data key for the paths of `wherry files --dismiss`. */
 export const dismissedKey = "dismissed-paths.json";
 /** The last log lines of the automatic update that failed last, with secrets masked. */
 export const updateLogKey = "update.log";

@@ -14,7 +14,7 @@ import { ignoreForbiddenOrNotFound, recordPath } from "./store.ts";
 const Marks = z.object({
   /** Whether every deploy of the app is rehearsed. */
   rehearses: z.optional(z.boolean()),
-  /** Set from the moment when a rollback with data stops the app, until the earlier release is applied. */
+  /** Set from the moment when a rollback with data stops the app, until the chosen release is applied. */
   dataRollback: z.optional(z.object({ release: z.int(), backup: z.optional(z.string()), hasData: z.boolean() })),
 });
 export type Marks = z.infer<typeof Marks>;

@@ -27,7 +27,7 @@ export function findOriginalProjectName(project: string, objects: readonly AnyOb
 
 /**
  * Whether the two names certainly refer to different projects. That is certain only if both are valid Docker Compose
- * project names. Older Wherry versions also accepted invalid names such as "My_App", which may be the same project as
+ * project names. Versions before 0.2.1 also accepted invalid names such as "My_App", which may be the same project as
  * "my_app".
  */
 export const areDifferentProjects = (a: string, b: string): boolean =>

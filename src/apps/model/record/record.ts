@@ -75,7 +75,7 @@ export const RecordedService = z.object({
   /** The workload's namespace. */
   namespace: z.optional(z.string()),
   image: z.string(),
-  /** Earlier releases did not store it, so read it with `descriptionOf`. */
+  /** Versions before 0.6.0 did not store it, so read it with `descriptionOf`. */
   description: z.optional(ServiceDescription),
   mounts: z.array(RecordedMount),
   /** Published ports, such as "0.0.0.0:8080/tcp". */
@@ -141,11 +141,15 @@ export const DeploymentRecord = z.object({
    * True if the Git source that managed this deployment was removed. Another source may then take the deployment over.
    */
   isReleased: z.optional(z.boolean()),
-  /** True if the rule of plan/rolling_updates.ts applies to all services. Only apps of earlier releases lack it. */
+  /**
+   * True if the rule of plan/rolling_updates.ts applies to all services. Only apps of versions before 0.2.1 lack it.
+   */
   overlapsVersions: z.optional(z.boolean()),
-  /** True if that rule also covers a Dockerfile app with a volume. Only apps of earlier releases lack it. */
+  /** True if that rule also covers a Dockerfile app with a volume. Only apps of versions before 0.5.0 lack it. */
   overlapsOnVolumes: z.optional(z.boolean()),
-  /** Whether new ports may answer over IPv6 (plan/ipv6_default.ts). False or absent for apps of earlier releases. */
+  /**
+   * Whether new ports may answer over IPv6 (plan/ipv6_default.ts). False or absent for apps of versions before 0.3.0.
+   */
   allowsIpv6: z.optional(z.boolean()),
   /** The ports that were last served only at 127.0.0.1, such as "5432/TCP", for when their Service is gone. */
   localPorts: z.optional(z.array(z.string())),

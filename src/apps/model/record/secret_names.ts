@@ -1,6 +1,6 @@
 /** The Secrets that are stored beside an app's record. The web console imports this file. */
 
-/** The label on the Secret in which earlier versions stored a DeployRequest. Its value is the app's name. */
+/** The label on the Secret in which versions before 0.3.0 stored a DeployRequest. Its value is the app's name. */
 export const savedFilesLabel = "wherry.io/deployed-files";
 
 export const savedRequestKey = "request.json";

@@ -69,9 +69,9 @@ const ReleaseContent = z.object({
    * role can write (see scope.ts).
    */
   omitted: z.array(z.object({ title: z.string(), isWorkload: z.boolean() })),
-  /** The files and settings (see settings/definition.ts). Null if not stored; absent in older releases. */
+  /** The files and settings (see settings/definition.ts). Null if not stored; absent before 0.3.0. */
   definition: z.optional(z.unknown()),
-  /** The console's request, which earlier versions stored instead of `definition`. */
+  /** The console's request, which versions before 0.3.0 stored instead of `definition`. */
   request: z.optional(z.unknown()),
 });
 export type ReleaseContent = z.infer<typeof ReleaseContent>;
@@ -146,8 +146,8 @@ async function writeSecret(api: RestClient, id: DeploymentId, number: number, ch
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
   if (existingSecret === undefined) await freeSecretQuota(api, id, change.content);
-  // Make the app's record (a ConfigMap) the owner of the Secret. An older Wherry version deletes only the record when
-  // it removes an app, and the garbage collector then deletes the Secret.
+  // Make the app's record (a ConfigMap) the owner of the Secret. The garbage collector then deletes the Secret with the
+  // record.
   const uid = (await findObject(api, recordPath(id)))?.metadata?.uid;
   if (uid === undefined) throw new Error("the app was removed in the meantime");
   const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: recordName(id), uid }];

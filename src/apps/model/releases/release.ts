@@ -73,7 +73,7 @@ export const StoredTrial = z.object({
   baseline: z.optional(Baseline),
   /** The hosts and ports that the gate does not compare. See ../../judge/gate/DESIGN.md. */
   outdated: z.optional(z.array(boundedString(253))),
-  /** Whether each of the app's domains answered. Earlier releases of Wherry use this in place of `baseline`. */
+  /** Whether each of the app's domains answered. Versions before 0.2.0 stored only this, and no `baseline`. */
   domains: z.optional(z.record(z.string(), z.boolean())),
 });
 export type StoredTrial = z.infer<typeof StoredTrial>;

@@ -4,7 +4,7 @@ import { type RestClient, resourcePath } from "../../../client/rest/api_connecti
 import { findObject, readList } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
-import { isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { ipFamily } from "../../../lib/ip.ts";
 import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { fieldOf } from "../../../lib/record.ts";
@@ -45,13 +45,10 @@ async function nodeAddress(api: RestClient): Promise<string | undefined> {
   return (addresses.find(({ type }) => type === "ExternalIP") ?? addresses[0])?.address;
 }
 
-/** Works for every user. A server of an earlier release lacks the route, and then the caller's rights must do. */
-export function readAppsDomain(api: RestClient): Promise<AppsDomain> {
-  return api.json({ method: "GET", path: appsDomainPath }).then(
-    // Safe cast: the route responds with this type.
-    (response) => response as AppsDomain,
-    (error: unknown) => (isNotFound(error) ? findAppsDomain(api) : Promise.reject(error)),
-  );
+/** Works for every user. */
+export async function readAppsDomain(api: RestClient): Promise<AppsDomain> {
+  // Safe cast: the route responds with this type.
+  return (await api.json({ method: "GET", path: appsDomainPath })) as AppsDomain;
 }
 
 export function requireDomain({ domain }: AppsDomain): string {

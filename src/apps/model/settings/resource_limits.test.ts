@@ -1,15 +1,11 @@
 import { expect, test } from "bun:test";
-import type { RestClient } from "../../../client/rest/api_connection.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { hasMemorySetting } from "../../../wherry_api/deploy/memory_setting.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
-import { readLimitProblems } from "../../check/observe/limit_bounds.ts";
 import { dockerfileComposeFile } from "../../compose/dockerfile_app.ts";
 import { readProject } from "../../compose/project/project.ts";
 import { generatedHeading } from "../../compose/source_code/generated_dockerfile.ts";
 import { convertApp } from "../../load/read/convert.ts";
-import type { Bundle } from "../bundle.ts";
 import type { LimitSettings } from "./resource_limits.ts";
 
 async function convert(services: object, settings: LimitSettings, serverImages = {}) {
@@ -72,15 +68,4 @@ test.each<[string, Record<string, string>, object]>([
     fieldOf(dockerfileComposeFile({ ...app, ...limits }), "services", "web", "environment");
   expect(environmentOf({ memory: { "*": "1G", web: "256M" }, cpus: { "*": "1.5" } })).toEqual(expected);
   expect(Object.keys(Object(environmentOf({})))).toEqual(Object.keys(variables));
-});
-
-test("a new limit is rejected if a server or a node is too old for it, but a rollback is not", async () => {
-  // Safe casts: the check uses only these fields.
-  const bundle = { project: "shop", definition: { settings: { memory: { "*": "1G" } } } } as unknown as Bundle;
-  const apiWith = (json: () => Promise<unknown>) => ({ json }) as unknown as RestClient;
-  const oldServer = apiWith(() => Promise.reject(new StatusError(404, "NotFound", "not found")));
-  const oldNode = apiWith(async () => ({ cpus: 2, outdatedVersion: "0.5.0" }));
-  expect(await readLimitProblems(oldServer, bundle, [])).toEqual([expect.stringContaining("an earlier release")]);
-  expect(await readLimitProblems(oldNode, bundle, [])).toEqual([expect.stringContaining("one runs 0.5.0")]);
-  expect(await readLimitProblems(oldNode, { ...bundle, copyOf: "release" }, [])).toEqual([]);
 });

@@ -60,8 +60,8 @@ export const settingsChangeShape = Object.fromEntries(
 ) as unknown as { [Name in SettingName]: z.ZodOptional<z.ZodType<Exclude<SettingsChange[Name], undefined>>> };
 
 /**
- * Behaviour that earlier versions lacked, and that changes a service's environment. An existing app gets it when the
- * related setting changes, so that an unchanged deploy restarts nothing.
+ * Behaviour that was added later, and that changes a service's environment. An existing app gets it when the related
+ * setting changes, so that an unchanged deploy restarts nothing.
  */
 export const OptIns = z
   .object({
@@ -89,7 +89,7 @@ export const Detected = z.object({
 });
 export type Detected = z.infer<typeof Detected>;
 
-// The first fields have the order of earlier versions, so that an unchanged deploy leaves the Secret unchanged.
+// The first fields have the order in which 0.2.1 stored them, so that an unchanged deploy leaves the Secret unchanged.
 export const SavedSettings = z.object({
   host: Settings.shape.host,
   /**

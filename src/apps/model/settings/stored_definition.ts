@@ -1,11 +1,10 @@
-/** Reads an app's definition from its releases, or from where earlier versions saved its files. */
+/** Reads an app's definition from its releases, or from where versions before 0.3.0 saved its files. */
 import { z } from "zod";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { tryParseJson } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
-import { BuiltImage } from "../../builds/protocol.ts";
 import { limits } from "../objects/input_limits.ts";
 import type { ObjectRef } from "../objects/manifest.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -18,14 +17,13 @@ import { AppDefinition } from "./definition.ts";
 import type { ProjectRef } from "./saved.ts";
 import { AppSettings, settingsOf } from "./schema.ts";
 
-/** The fields of the deploy request that earlier versions saved. */
+/** The fields of the deploy request that versions before 0.3.0 saved. */
 const LegacyRequest = AppSettings.extend({
   ...AppDefinition.pick({ files: true, paths: true, buildsNamedImages: true }).shape,
-  builds: z.array(z.object({ fingerprint: z.string(), built: BuiltImage })).optional(),
 });
 type LegacyRequest = z.infer<typeof LegacyRequest>;
 
-/** Returns the release's definition. Earlier versions stored only the console's request. */
+/** Returns the release's definition. Versions before 0.3.0 stored only the console's request. */
 export const definitionIn = ({ definition, request }: ReleaseContent): AppDefinition | undefined =>
   AppDefinition.safeParse(definition).data ?? definitionOfRequest(LegacyRequest.safeParse(request).data);
 
@@ -45,7 +43,7 @@ export async function readNewestContent(api: RestClient, id: DeploymentId) {
 
 /**
  * Returns the definition of the newest release, or undefined if it has none or the user may not read it. With
- * `acceptsOlderFiles`, falls back to the files that an earlier version's console saved, which a deploy from the command
+ * `acceptsOlderFiles`, falls back to the files that the console before 0.3.0 saved, which a deploy from the command
  * line did not update.
  */
 export async function readDefinition(api: RestClient, id: DeploymentId, { acceptsOlderFiles = false } = {}) {
@@ -64,14 +62,14 @@ function jsonAt(secret: AnyObject | undefined, key: string): unknown {
   return tryParseJson(Buffer.from(String(fieldOf(secret, "data", key)), "base64").toString());
 }
 
-export const readLegacyRequest = async (api: RestClient, app: ProjectRef): Promise<LegacyRequest | undefined> =>
+const readLegacyRequest = async (api: RestClient, app: ProjectRef): Promise<LegacyRequest | undefined> =>
   LegacyRequest.safeParse(jsonAt(await findLegacySecret(api, app), savedRequestKey)).data;
 
 const Objects = z.array(
   z.object({ apiVersion: z.string(), kind: z.string(), namespace: z.string().optional(), name: z.string() }),
 );
 
-/** Returns the objects of manifests that an earlier version applied without a record. */
+/** Returns the objects of manifests that a version before 0.2.1 applied without a record. */
 export const readLegacyObjects = async (api: RestClient, app: ProjectRef): Promise<ObjectRef[]> =>
   parseSavedObjects(await findLegacySecret(api, app), app.namespace);
 

@@ -59,11 +59,12 @@ export function withContinuousBackup(
     const { next, live, wasOn } = database;
     const isDefault = setting === undefined && live === undefined && isAddedDatabase(next.name, next.interpolated);
     const isPossible = obstacleOf(observed, database) === undefined;
-    // Earlier releases knew a database only by its name, so the saved setting may not have been meant for this one.
+    // Versions before 0.6.0 knew a database only by its name, so the saved setting may not have been meant for this
+    // one.
     const isUnasked = !wasOn && !lookUpImage(next.image).engine && settingsChange?.continuousBackup !== "on";
     const isLeftOut = isUnasked && (live === undefined ? !isPossible && databases.length > 1 : wasSet);
     const isWanted = setting === undefined ? wasOn : setting === "on" && !isLeftOut;
-    // A rollback must work whatever the earlier release was like.
+    // A rollback must work whatever the restored release was like.
     const isOn = isWanted ? isPossible || bundle.copyOf !== "release" : isDefault && isPossible;
     return withArchiving(manifest, next.name, isOn, imageCommandOf(database));
   });
@@ -102,7 +103,7 @@ const officialTag = /(^|\/)postgres(:(latest|\d+(\.\d+|beta\d|rc\d)?)?-?(alpine[
 function imageCommandOf({ next, live, wasOn }: Database): string[] | undefined {
   const { command, isEntrypoint } = descriptionOf(next).postgresImage ?? {};
   const plain = officialTag.test(next.image) ? ["postgres"] : undefined;
-  // Earlier releases went by the tag alone, and what runs must not restart.
+  // Versions before 0.6.0 went by the tag alone, and what runs must not restart.
   const isKept = plain && wasOn && containersOf(live?.object ?? {}).some((one) => equalJson(ownArgsOf(one), plain));
   return command?.length && !isEntrypoint && !isKept ? command : plain;
 }

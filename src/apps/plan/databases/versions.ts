@@ -53,7 +53,7 @@ interface Outcome {
   readonly note?: Note;
   readonly hazard?: Hazard;
   readonly upgrade?: Upgrade;
-  /** True if the service stays as it runs, although the bundle has an earlier version. */
+  /** True if the service stays as it runs, although the bundle has a lower version. */
   readonly isKept?: boolean;
   /** The IDs of the hazards about its mounts that this outcome takes the place of. */
   readonly replaces?: readonly string[];
@@ -155,13 +155,13 @@ function compare(database: Database): Outcome | Outcome[] | undefined {
     const note = noteOf`DatabaseImageUnchecked: the new image of ${name} has not been checked yet. If it has another major version of PostgreSQL, or another distribution, the deploy asks first`;
     return { replaces, note };
   }
-  // An earlier release of Wherry did not record the version behind a tag such as "latest".
+  // A version before 0.6.0 did not record the version behind a tag such as "latest".
   const isUnknownRelease = isRelease && from.major !== undefined && to.major === undefined;
   const isEarlier = isUnknownRelease || (to.major ?? Number.POSITIVE_INFINITY) < (from.major ?? 0);
   const isLater = (to.major ?? 0) > (from.major ?? Number.POSITIVE_INFINITY);
   if ((isEarlier || isLater) && options.allow?.includes(idOf("as-is"))) return asItIs(database);
   if (isEarlier) return earlierMajor(database);
-  // The earlier version was only tried on this data, and has refused it.
+  // The lower version was only tried on this data, and has refused it.
   if (isLater && options.isAutomaticRollback && mountsOldData && !database.isUp) return { replaces };
   if (isLater) return laterMajor(database, from.major ?? 0, to.major ?? 0);
   // Without the variables, only the tags show that the version may differ.

@@ -20,7 +20,7 @@ import type { DeploymentRecord, RecordedObject } from "../../model/record/record
 /** The state of the cluster, as far as the caller may read it. */
 export interface ClusterSnapshot {
   /**
-   * This deployment's record. Older Wherry releases did not store records, so it may have been inferred from the live
+   * This deployment's record. Versions before 0.2.1 did not store records, so it may have been inferred from the live
    * objects. Undefined for a new or unnamed deployment.
    */
   readonly record: DeploymentRecord | undefined;

@@ -48,17 +48,17 @@ export interface Preview {
    * this list.
    */
   readonly changes: readonly Change[];
-  /** Undefined for a removal, and from a server of an earlier release. */
+  /** Undefined for a removal. */
   readonly services?: readonly ServiceOutcome[] | undefined;
   /** The differences from the newest release's files and settings. Only `withEdits` sets it. */
   readonly edits?: readonly Edit[] | undefined;
   readonly notes: readonly string[];
-  /** The same notes with their codes. Undefined from a server of an earlier release. */
-  readonly codedNotes?: readonly Note[] | undefined;
+  /** The same notes with their codes. */
+  readonly codedNotes: readonly Note[];
   /** Missing permissions, invalid objects and unconfirmed hazards. The deploy proceeds only if this list is empty. */
   readonly problems: readonly string[];
-  /** The kind of each of `problems`, in their order. Undefined from a server of an earlier release. */
-  readonly problemKinds?: readonly ProblemKind[] | undefined;
+  /** The kind of each of `problems`, in their order. */
+  readonly problemKinds: readonly ProblemKind[];
   /** All hazards, including the confirmed ones. */
   readonly hazards: readonly Hazard[];
   /** The paths of the new volumes that start with a service's files. */

@@ -377,7 +377,7 @@ function sharedVolumeHazard(
 
 /**
  * Reports a new empty volume if the project has unused PVCs that may hold its data. This covers projects taken down by
- * an older Wherry release, which did not record where the PVCs were mounted.
+ * a version before 0.2.1, which did not record where the PVCs were mounted.
  */
 function unusedPvcHazard(
   comparison: Comparison,

@@ -122,8 +122,8 @@ function lostVariables(
   const oldValues = oldContainer && variablesOf(oldContainer, before.namespace, observed.objects);
   const newValues = variablesOf(container, next.namespace, [...manifestsToApply, ...observed.objects]);
   const { interpolated, defaulted } = before;
-  // A record of an earlier release does not tell values from defaults, so a default counts as a value then.
-  // Going back to a default is an ordinary edit, unless it moves a published port.
+  // A record of a version before 0.2.0 does not tell values from defaults, so a default counts as a value then. Going
+  // back to a default is an ordinary edit, unless it moves a published port.
   const movesPorts = before.ports.length > 0 && before.ports.join() !== next.ports.join();
   const hasLostToDefault = (name: string) => movesPorts && next.defaulted?.includes(name);
   const unset = Object.keys(used).filter((name) => !used[name] || (defaulted && hasLostToDefault(name)));

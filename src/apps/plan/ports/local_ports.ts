@@ -44,7 +44,7 @@ interface DecidedPort extends ComposePort {
   readonly outcome: Outcome;
   /** True if only the annotation that the owner has added keeps it open. */
   readonly isMarkedByHand: boolean;
-  /** True if an earlier version of Wherry opened it, and it has been open since. */
+  /** True if a version before 0.7.0 opened it, and it has been open since. */
   readonly wasInherited: boolean;
   /** The Ingresses whose new, protected routes are the only reason to close it. It is open until one is served. */
   readonly closedBy: readonly Manifest[];
@@ -98,7 +98,9 @@ export function planLocalPorts(
   };
 }
 
-/** Returns the ports that an earlier release has opened and whose service is gone, so that the next deploy can ask. */
+/**
+ * Returns the ports that a version before 0.7.0 has opened and whose service is gone, so that the next deploy can ask.
+ */
 export function inheritedPortsAfterRemoval(
   { id, inheritedPorts = [] }: DeploymentRecord,
   objects: readonly LiveObject[],
@@ -289,7 +291,7 @@ function objectsAfter(live: readonly LiveObject[], { manifests, project }: Bundl
   return [...applied, ...live.filter((one) => isKind(one, "Service", "Ingress") && projectOf(one) !== project)];
 }
 
-/** The marks stay out of the last applied configuration, so that an earlier release's deploy does not remove them. */
+/** The marks stay out of the last applied configuration, so that a deploy by 0.6.0 does not remove them. */
 function withMarks(manifest: Manifest, ports: readonly DecidedPort[], live: AnyObject | undefined): Manifest {
   const local = formatEntries(ports.filter(isClosed).map(({ port }) => port));
   const bypassed = ports.filter(({ outcome }) => outcome === "inherited").flatMap(bypassEntriesOf);
@@ -301,7 +303,7 @@ function withMarks(manifest: Manifest, ports: readonly DecidedPort[], live: AnyO
   return { ...manifest, addedAnnotations: { ...manifest.addedAnnotations, ...marks } };
 }
 
-/** Closes the ports to other apps. That also keeps other hosts out at a node of an earlier release. */
+/** Closes the ports to other apps. That also keeps other hosts out at a node of 0.6.0. */
 function withClosedTargets(policy: Manifest, ports: readonly DecidedPort[]): Manifest {
   const own = ports.filter((port) => isPolicyOf(port, policy));
   const open = own.filter((port) => !isClosed(port) && !port.isLocal).map(({ target }) => target);

@@ -79,7 +79,7 @@ function moveCopiesToConfigMaps(cluster: Cluster): void {
   }
 }
 
-test("the files of an earlier release move from a ConfigMap to a Secret only when their service changes", async () => {
+test("the files of a version before 0.3.0 move from a ConfigMap to a Secret at the next deploy", async () => {
   const cluster = new Cluster();
   const version = (image: string) => ({
     services: `web: {image: ${image}, expose: [80], volumes: ["${html}"]}`,
@@ -91,10 +91,8 @@ test("the files of an earlier release move from a ConfigMap to a Secret only whe
   await cluster.deploy(version("a"));
   expect(copies()).toEqual(["Secret"]);
   moveCopiesToConfigMaps(cluster);
-  const before = template();
   await cluster.deploy(version("a"));
-  expect([template(), copies()]).toEqual([before, ["ConfigMap"]]);
-  await cluster.deploy(version("b"));
+  expect(JSON.stringify(template())).not.toContain("configMap");
   expect(copies()).toEqual(["Secret"]);
 });
 

@@ -20,7 +20,7 @@ function bindMountsOf({ changes, observed, bundle }: Comparison) {
   );
 }
 
-/** The mounts that would lack their files. Those that an earlier release deployed so are left as they are. */
+/** The mounts that would lack their files. Those that a version before 0.3.0 deployed so are left as they are. */
 const tooLargeMounts = (comparison: Comparison) =>
   bindMountsOf(comparison).filter(({ mount, isNew }) => isNew && mount.omitsFiles && mount.backing.type !== "hostPath");
 

@@ -54,7 +54,7 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
     ? [...new Set([...changes.flatMap((change) => obstaclesOf(comparison, change)), ...sync.obstacles])]
     : [];
   const hasVolumes = changes.some(({ next }) => next.mounts.some(({ backing }) => backing.type === "claim"));
-  // A rollback must work whatever the earlier release was like.
+  // A rollback must work whatever the restored release was like.
   const isCopy = bundle.copyOf !== undefined;
   return {
     failover:

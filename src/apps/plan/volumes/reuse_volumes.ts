@@ -63,7 +63,7 @@ export function reuseExistingVolumes(observed: ClusterSnapshot, given: Bundle): 
   }));
   const manifests = bundle.manifests.flatMap((manifest) => {
     if (!isKind(manifest, claimKind)) {
-      const kept = keepRunningTemplate(observed, rewritten.get(manifest) ?? manifest, changes);
+      const kept = keepRunningTemplate(observed, rewritten.get(manifest) ?? manifest);
       return [keepRecreateStrategy(observed, kept, changes)];
     }
     const claimBackings = changes.flatMap(({ next }) =>
@@ -124,14 +124,9 @@ function withNodeSelectorFor({ objects }: ClusterSnapshot, manifest: Manifest, f
  * Adjusts the pod template so that a running service is not moved or restarted needlessly. This affects only services
  * that mount a volume with bind options.
  */
-function keepRunningTemplate(
-  { objects }: ClusterSnapshot,
-  manifest: Manifest,
-  changes: readonly ServiceChange[],
-): Manifest {
+function keepRunningTemplate({ objects }: ClusterSnapshot, manifest: Manifest): Manifest {
   const live = findByKindAndName(objects, manifest.kind.kind, manifest.namespace, manifest.name);
-  const mounts = changes.flatMap(({ next }) => (next.workload === manifest.name ? next.mounts : []));
-  const object = alignWithRunningTemplate(manifest.object, live && lastApplied(live.object), mounts);
+  const object = alignWithRunningTemplate(manifest.object, live && lastApplied(live.object));
   return object === manifest.object ? manifest : { ...manifest, object };
 }
 
@@ -249,7 +244,7 @@ class DataLocator {
     return this.#changes.some(({ next }) => next.mounts.some((mount) => isSameIdentity(mount.identity, identity)));
   }
 
-  /** For a project without a record, finds the mount's data by the name that earlier releases generated. */
+  /** For a project without a record, finds the mount's data by the name that versions before 0.2.1 generated. */
   #inferFromLegacyName(
     { before, next }: ServiceChange,
     { identity, path, backing, isWritable }: RecordedMount,

@@ -66,7 +66,7 @@ function redisNotes(changes: readonly ServiceChange[]): Note[] {
   ];
 }
 
-/** Admission rejects a Deployment that only lacks the mark, because that is what an earlier client sends. */
+/** Admission rejects a Deployment that only lacks the mark, because that is what a client before 0.5.0 sends. */
 export function withSyncWritesTurnedOff({ objects }: ClusterSnapshot, bundle: Bundle): Bundle {
   const manifests = bundle.manifests.map((one) => {
     const live = isKind(one, "Deployment")

@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { createHmac } from "node:crypto";
 import type { Clock } from "../../../env/clock.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { packContext } from "../../builds/context/pack.ts";
@@ -8,7 +7,6 @@ import { appendToLog, finishLog, logPage } from "../definition/build_log.ts";
 import { commitInMemory } from "../git/commit_in_memory.ts";
 import { CommitTree } from "../git/commit_tree.ts";
 import { withGitConcurrencyLimit } from "../git/limited_git.ts";
-import { findLegacyImage } from "./legacy_images.ts";
 
 const commit = { id: "", subject: "", author: "", time: "" };
 
@@ -72,17 +70,6 @@ test("a build releases its Git fetch slot, so that it does not block other fetch
       return allStarted.promise;
     });
   expect(await Promise.all(Array.from({ length: 5 }, build))).toHaveLength(5);
-});
-
-test("finds an image in the list of an earlier release, unless its entry was edited", () => {
-  const hmacKey = new Uint8Array(32);
-  const built = { image: "applied", architecture: "amd64", sizeBytes: 1, ports: [], volumes: [] };
-  const signed = '{"image":"applied","inputsDigest":"inputs","ports":[],"volumes":[]}';
-  const entry = { signature: createHmac("sha256", hmacKey).update(signed).digest("base64"), built, isApplied: true };
-  expect(findLegacyImage({ images: [entry] }, hmacKey, "inputs")).toEqual(built);
-  expect(findLegacyImage({ images: [entry] }, hmacKey, "other")).toBeUndefined();
-  const edited = { ...entry, built: { ...built, image: "other" } };
-  expect(findLegacyImage({ images: [edited] }, hmacKey, "inputs")).toBeUndefined();
 });
 
 test("a reader keeps its position when the start of the log is dropped", () => {

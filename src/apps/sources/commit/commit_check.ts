@@ -37,10 +37,10 @@ export class NeedsApproval extends SourceError {
  * the other problems, such as invalid selectors.
  */
 export function requireNoProblems({ problems, problemKinds }: Preview, switchHazards: readonly Hazard[] = []): void {
-  const otherProblems = problems.filter((_, at) => problemKinds?.[at] !== "hazard");
+  const otherProblems = problems.filter((_, at) => problemKinds[at] !== "hazard");
   if (otherProblems.length === 0) return;
   throw new SourceError(
-    problemKinds?.includes("forbidden") ? "Forbidden" : "Invalid",
+    problemKinds.includes("forbidden") ? "Forbidden" : "Invalid",
     [...switchHazards.map(hazardText), ...otherProblems].join("\n"),
   );
 }
@@ -76,7 +76,7 @@ export function projectSwitchHazards(before: DeploymentId | undefined, bundle: B
 
 /**
  * Returns a hazard for each other source whose objects the bundle would overwrite. This checks only sources that have
- * no deployment record (the stored list of an app's objects). An example is a source that an earlier Wherry release
+ * no deployment record (the stored list of an app's objects). An example is a source that a version before 0.2.1
  * deployed, and that has been paused ever since.
  */
 export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSource[]): Hazard[] {
@@ -102,7 +102,7 @@ export function droppedSettingsHazards(
   { spec, variables }: Pick<Definition, "spec" | "variables">,
 ): Hazard[] {
   if (saved === undefined) return [];
-  // Earlier versions kept the TLS mode and the port of a removed domain. The merge drops them.
+  // Versions before 0.3.0 kept the TLS mode and the port of a removed domain. The merge drops them.
   const effective = mergeSettings(saved, {}, appKindOf(saved));
   const flagsOf = (name: SettingName) =>
     name === "domains"

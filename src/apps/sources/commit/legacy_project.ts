@@ -1,5 +1,5 @@
 /**
- * Adopts the objects that a Git source applied under an older Wherry release. Those releases did not store a deployment
+ * Adopts the objects that a Git source applied under a version before 0.2.1. Those releases did not store a deployment
  * record (the list of a deployment's objects).
  */
 
@@ -19,8 +19,8 @@ import type { AttemptContext } from "./load_commit.ts";
  * Fills in missing UIDs from the live objects. An object is skipped unless its managedFields suggest that this source
  * created it.
  *
- * UIDs can be missing after an interrupted apply, or after the source was removed and added again. In older releases,
- * that was the only way to change a source's URL.
+ * UIDs can be missing after an interrupted apply, or after the source was removed and added again. Before 0.2.1, that
+ * was the only way to change a source's URL.
  */
 export async function withMissingUidsFilledIn(
   { api, manager }: AttemptContext,
@@ -47,7 +47,7 @@ export async function adoptLegacyProject(
   previous: readonly RecordedObject[],
 ): Promise<string | undefined> {
   // Use the live objects to tell whether the source deployed a Compose project or plain manifests. The source's
-  // settings do not tell, because older releases detected the type separately for each commit.
+  // settings do not tell, because versions before 0.2.1 detected the type separately for each commit.
   const projectName = commonProjectName(await observeObjects(attempt.api, applied), project);
   const id = {
     type: projectName === undefined ? "manifests" : "compose",
@@ -59,9 +59,9 @@ export async function adoptLegacyProject(
 }
 
 /**
- * Detects whether `bundle` replaces a Compose project that an older release deployed under a different name. If so,
- * returns the old project's ID. `project` is the old project's name, either as originally written or as normalized for
- * its label.
+ * Detects whether `bundle` replaces a Compose project that a version before 0.2.1 deployed under a different name. If
+ * so, returns the old project's ID. `project` is the old project's name, either as originally written or as normalized
+ * for its label.
  */
 export function replacedLegacyProject(project: string | undefined, bundle: Bundle): DeploymentId | undefined {
   if (project === undefined || [bundle.project, bundle.projectName].includes(project)) return undefined;

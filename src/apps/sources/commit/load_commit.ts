@@ -152,7 +152,7 @@ async function readCommit(
 ): Promise<Pick<OpenCommit, "readResult" | "usedFiles" | "convert">> {
   const { api } = attempt;
   const { spec, variables, namespace, type, isDockerfileApp, previewOf } = draft;
-  // Earlier versions accepted profiles for a Dockerfile app. The merge drops them.
+  // Versions before 0.3.0 accepted profiles for a Dockerfile app. The merge drops them.
   const stored = settingsOf({ ...spec, variables });
   const settings = isDockerfileApp ? mergeSettings(stored, {}, "dockerfile") : stored;
   const input = { ...settings, type, isDockerfileApp, buildsNamedImages: spec.buildsNamedImages, defaultProject: name };

@@ -44,12 +44,12 @@ const settings = {
       "must be 1 second to 24 hours",
     ),
   prune: z.boolean(),
-  /** Whether a failed commit is rolled back. Sources from older Wherry versions lack this field, which means false. */
+  /** Whether a failed commit is rolled back. Sources from versions before 0.2.1 lack this field, which means false. */
   autoRollback: z.boolean().optional(),
   ...SourcePolicy.shape,
   /**
    * Whether to build a Compose service that has both `image` and `build`, instead of pulling its `image`. Sources from
-   * older Wherry versions lack this field, which means false.
+   * versions before 0.2.1 lack this field, which means false.
    */
   buildsNamedImages: z.boolean().optional(),
 };
@@ -119,10 +119,7 @@ export const SourceChange = z
   .partial();
 export type SourceChange = z.infer<typeof SourceChange>;
 
-/**
- * With `dryRun`, a PATCH stores nothing, and responds with a Preview. It is no query parameter, because an earlier
- * release would ignore that and make the change.
- */
+/** With `dryRun`, a PATCH stores nothing, and responds with a Preview. */
 export const SourcePatch = SourceChange.extend({ dryRun: z.boolean().optional() });
 
 /** The body of a POST. */
@@ -268,12 +265,12 @@ export const SourceStatus = z.object({
       revision: z.string(),
       at: z.string(),
       error: Failure.optional(),
-      /** Whether this apply is recorded as a release. Earlier versions of Wherry recorded no releases. */
+      /** Whether this apply is recorded as a release. Versions before 0.2.1 recorded no releases. */
       hasRelease: z.boolean().optional(),
     })
     .optional(),
   error: Failure.optional(),
-  /** The last applies, newest first. The API derives them from the releases. Only earlier versions stored them. */
+  /** The last applies, newest first. The API derives them from the releases. Only versions before 0.3.0 stored them. */
   history: z
     .array(z.object({ commit: Commit, at: z.string(), isOk: z.boolean(), release: z.number().optional() }))
     .optional(),
@@ -300,8 +297,8 @@ export const SourceStatus = z.object({
 export type SourceStatus = z.infer<typeof SourceStatus>;
 
 /**
- * The source's state. No values can be added, because older clients would reject them. `stateText` in source_text.ts
- * derives a more detailed state.
+ * The source's state. No values can be added, because a client of 0.6.0 would reject them. `stateText` in
+ * source_text.ts derives a more detailed state.
  */
 export const SourceState = z.enum(["Syncing", "Synced", "Drifted", "Failed", "Paused"]);
 export type SourceState = z.infer<typeof SourceState>;

@@ -1,14 +1,14 @@
 /** What a Git source stores about its builds. The images are in the cluster's list (builds/cluster/image_list.ts). */
 import { z } from "zod";
-import { BuiltImage } from "../../builds/protocol.ts";
+import type { BuiltImage } from "../../builds/protocol.ts";
 import { BuildLog } from "./build_log.ts";
 
 /** Built images, by the name of their Compose service. */
 export type Images = Readonly<Record<string, BuiltImage>>;
 
 export const StoredBuilds = z.object({
-  /** The images that an earlier release has built (../builds/legacy_images.ts). */
-  images: z.array(z.object({ signature: z.string(), built: BuiltImage, isApplied: z.boolean() })),
+  /** 0.6.0 requires the field. 0.2.1 listed its images here, and the list is dropped on reading. */
+  images: z.array(z.unknown()).transform((): never[] => []),
   /** The ID of the last `sync --rebuild` that has built every service. */
   rebuiltId: z.string().optional(),
   /** The log of the last finished build. */
@@ -21,10 +21,7 @@ export const StoredBuilds = z.object({
 });
 export type StoredBuilds = z.infer<typeof StoredBuilds>;
 
-/** Records that the log is attached to a release, and forgets the legacy images that are no longer applied. */
+/** Records that the log is attached to a release. */
 export function markImagesApplied(stored: StoredBuilds, applied: Images): StoredBuilds {
-  const names = Object.values(applied).map(({ image }) => image);
-  if (names.length === 0) return stored;
-  const images = stored.images.filter(({ built }) => names.includes(built.image));
-  return { ...stored, images, releasedBuild: stored.log?.build };
+  return Object.keys(applied).length === 0 ? stored : { ...stored, releasedBuild: stored.log?.build };
 }

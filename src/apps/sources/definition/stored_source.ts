@@ -20,7 +20,7 @@ const Definition = z.object({
   version: z.literal(1),
   namespace: z.string(),
   project: z.string().optional(),
-  /** Missing if an older Wherry release wrote the definition. */
+  /** Missing if a version before 0.2.1 wrote the definition. */
   type: SourceType.optional(),
   /** True if the Compose project is derived from a Dockerfile. */
   isDockerfileApp: z.boolean().optional(),
@@ -140,6 +140,17 @@ export const isPreview = ({ definition }: StoredSource): boolean => definition.p
 
 export function sourceTypeOf({ definition, status }: Pick<StoredSource, "definition" | "status">): SourceType {
   return definition.type ?? status.deployment?.type ?? (definition.project === undefined ? "manifests" : "compose");
+}
+
+/**
+ * Versions before 0.2.1 stored no type, and detected it for each commit. A commit that they applied is detected again.
+ */
+export function typeToLoad(
+  source: Pick<StoredSource, "definition" | "status">,
+  isApplied: boolean,
+): SourceType | undefined {
+  const isStored = (source.definition.type ?? source.status.deployment) !== undefined;
+  return isApplied && !isStored ? undefined : sourceTypeOf(source);
 }
 
 function stateOf({ pausedBy, revision, status }: StoredSource): SourceState {

@@ -12,7 +12,7 @@ export const failureReasons = [
   "NeedsApproval",
   /** The commit was applied, but one of its workloads is failing. */
   "Degraded",
-  /** The commit's pods failed, so an earlier release was deployed again. */
+  /** The commit's pods failed, so a previous release was deployed again. */
   "RolledBack",
   /** An image of the commit could not be built. Nothing was changed. */
   "BuildFailed",

@@ -37,7 +37,7 @@ import { applyLog } from "./apply_log.ts";
 import type { SyncState } from "./sync_state.ts";
 
 /**
- * Adopts a commit that a previous leader or an older Wherry version has already applied. The commit is not applied
+ * Adopts a commit that a previous leader or a version before 0.2.1 has already applied. The commit is not applied
  * again, but its record is written if there is none yet.
  */
 export async function adoptAppliedCommit(

@@ -8,7 +8,6 @@ import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { preview } from "../../check/preview.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import { ensureCommitImages } from "../builds/commit_images.ts";
-import { mayImageBeMissing } from "../builds/legacy_images.ts";
 import { projectSwitchHazards, requireNoProblems } from "../commit/commit_check.ts";
 import {
   type AttemptContext,
@@ -20,7 +19,7 @@ import {
 } from "../commit/load_commit.ts";
 import { appendToLog, type BuildLog } from "../definition/build_log.ts";
 import { requireBuildPermission } from "../definition/source_user.ts";
-import { type StoredSource, sourceTypeOf } from "../definition/stored_source.ts";
+import { type StoredSource, typeToLoad } from "../definition/stored_source.ts";
 import type { Commit, RemoteRef } from "../git/git.ts";
 import type { SyncState } from "./sync_state.ts";
 
@@ -81,11 +80,8 @@ export class LoadJob {
   async #run(ref: RemoteRef): Promise<void> {
     const { context, status } = this.#state;
     const { name, definition } = this.source;
-    // Older Wherry versions did not store the source's type (Compose or manifests). If such a version applied this
-    // commit, leave the type undefined so that it is detected from the files.
-    const isTypeUnknown =
-      this.#state.isApplied(this.source, ref.commitId) && (definition.type ?? status.deployment) === undefined;
-    const draft = { ...definition, type: isTypeUnknown ? undefined : sourceTypeOf({ definition, status }) };
+    const isApplied = this.#state.isApplied(this.source, ref.commitId);
+    const draft = { ...definition, type: typeToLoad({ definition, status }, isApplied) };
     const attempt = createAttemptContext(context, definition, this.#stop.signal);
     context.inputReader?.prepare?.(attempt.signal);
     this.result = await withCommit(context, attempt, { name, draft, ref }, (openCommit) =>
@@ -121,7 +117,6 @@ export class LoadJob {
       rebuildId: source.rebuildId,
       pull: state.pendingRequest(source).pull,
       state,
-      mayImageBeMissing: (image) => !isApplied && mayImageBeMissing(state.status, commit.id, image),
       beforeBuild: async (service) => {
         // If `this.build` is set, the previous service's image has just been built. A poll shows that progress.
         if (this.build !== undefined) state.context.triggerPoll(source);

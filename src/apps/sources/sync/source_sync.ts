@@ -35,7 +35,7 @@ export class SourceSync {
   /** True if the source's user has lost the right to run it. */
   #isRefused = false;
   #pollStartedAtMs = 0;
-  /** True once this instance has adopted the "legacy" objects, which an older version of Wherry applied. */
+  /** True once this instance has adopted the objects that a version before 0.2.1 applied. */
   #hasAdoptedLegacyObjects = false;
 
   constructor(context: SyncContext, source: StoredSource) {
@@ -110,7 +110,7 @@ export class SourceSync {
   }
 
   /**
-   * Cancels the build of a paused source, and adopts the objects applied by an older Wherry release. No workload is
+   * Cancels the build of a paused source, and adopts the objects applied by a version before 0.2.1. No workload is
    * changed. If this throws, the caller must retry.
    */
   async reconcilePaused(source: StoredSource, signal: AbortSignal): Promise<void> {

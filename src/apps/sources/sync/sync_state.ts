@@ -45,7 +45,7 @@ export class SyncState {
   failure: Failure | undefined;
   /** True once the source's deployment record (the stored list of the objects that it deployed) is known to exist. */
   hasDeploymentRecord = false;
-  /** The Compose project that an older Wherry version deployed for this source. Set when its objects are adopted. */
+  /** The Compose project that a version before 0.2.1 deployed for this source. Set when its objects are adopted. */
   legacyProject: string | undefined;
   /** What this leader has seen of the applied commit's crashes, and has put in the log. */
   crashes = new CrashCount();

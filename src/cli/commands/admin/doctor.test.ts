@@ -109,10 +109,13 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
     {
       lists: {
         nodes: [
-          node("a", [
-            ready(),
-            { type: "NetworkProblem", status: "True", message: "firewalld drops: firewall-cmd --zone=trusted" },
-          ]),
+          {
+            ...node("a", [ready(), { type: "NetworkProblem", status: "True", message: "firewalld drops" }]),
+            metadata: {
+              ...node("a").metadata,
+              annotations: { "wherry.io/network-fix": "firewall-cmd --zone=trusted" },
+            },
+          },
         ],
       },
     },

@@ -179,7 +179,7 @@ export function define(cli: Cli) {
         unfilteredFindings.filter((finding) => appsReport === undefined || !isPodFinding(finding)),
         typeof clusterOrError === "string" ? { nodes: [], pods: [] } : clusterOrError,
       );
-      if (output === "json") await cli.print(JSON.stringify(unfilteredFindings.map(withLegacyFieldNames), null, 4));
+      if (output === "json") await cli.print(JSON.stringify(unfilteredFindings.map(withDeprecatedFieldNames), null, 4));
       else {
         const width = textWidth(cli.env.terminal);
         for (const finding of findings) await cli.print(`${findingText(finding, width)}\n`);
@@ -201,7 +201,7 @@ export function define(cli: Cli) {
 async function checkNodes(cli: Cli, output: "json" | undefined): Promise<void> {
   const report = await readSettledNodeChecks(cli);
   const findings = sortBySeverity(nodeCheckFindings(report));
-  if (output === "json") await cli.print(JSON.stringify(findings.map(withLegacyFieldNames), null, 4));
+  if (output === "json") await cli.print(JSON.stringify(findings.map(withDeprecatedFieldNames), null, 4));
   else {
     for (const line of nodeReportLines(report)) await cli.print(line);
     for (const finding of findings) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
@@ -243,7 +243,7 @@ async function checkBeforeInstall(
     ]);
   const hostInfo = await inspectHost(cli, dataDir, dockerHost);
   let findings = check(hostInfo);
-  if (output === "json") await cli.print(JSON.stringify(findings.map(withLegacyFieldNames), null, 4));
+  if (output === "json") await cli.print(JSON.stringify(findings.map(withDeprecatedFieldNames), null, 4));
   // With --yes, `applyFixes` prints each fixable finding, and nobody needs its risk to decide.
   else
     for (const finding of findings.filter(({ autoFixable }) => !(yes && autoFixable)))
@@ -290,8 +290,10 @@ async function dataDirectory({ env }: Cli, dataDirFlag: string | undefined): Pro
   return absolutePath(env.workingDirectory, dataDirFlag ?? (await findLocalNode(env)).dataDir);
 }
 
-/** Adds `gravity` and `mends`, the legacy names of `severity` and `autoFixable`, which existing scripts still read. */
-function withLegacyFieldNames(finding: Finding) {
+/**
+ * Adds `gravity` and `mends`, the deprecated names of `severity` and `autoFixable`, which existing scripts still read.
+ */
+function withDeprecatedFieldNames(finding: Finding) {
   return { ...finding, gravity: finding.severity, mends: finding.autoFixable };
 }
 

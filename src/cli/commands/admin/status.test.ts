@@ -211,7 +211,7 @@ describe("status with apps and disks", () => {
       if (path === "/version") return { gitVersion: "v1.35.0" };
       if (path.startsWith("/readyz")) return new Response("ok");
       // This endpoint returns the disk usage forecast.
-      if (path === "/wherry/v1/outlook") return { nodes: [{ name: "boat", watchedMinutes: 45, disks: [disk] }] };
+      if (path === "/wherry/v1/forecast") return { nodes: [{ name: "boat", watchedMinutes: 45, disks: [disk] }] };
       if (path.startsWith("/api/v1/nodes?")) return { items: [node] };
       if (path.includes("/deployments?")) return { items: [{ metadata, spec: { replicas, template: {} } }] };
       return path.includes("?limit") ? { items: [] } : undefined;

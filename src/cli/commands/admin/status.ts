@@ -62,6 +62,7 @@ import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/o
 import { outsideDataLines, outsideDataReport, readOutsideData } from "../../status/outside_data.ts";
 import { readOwnApps } from "../../status/own_apps.ts";
 import { recoveryLines } from "../../status/recovery.ts";
+import { refusedNodeLines } from "../../status/refused_nodes.ts";
 import { withSharedReads } from "../../status/shared_reads.ts";
 import { readSurvivalSection } from "../../status/survival.ts";
 import { updateLines } from "../../status/updates.ts";
@@ -146,6 +147,9 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       const agents = await readAgents(api);
       if (agents.length > 0) lines.push(`Agents:\t${agentsText(agents)}`);
       isClusterHealthy = isClusterHealthy && agents.every((agent) => agent.servers.length > 0);
+      const refusedLines = refusedNodeLines([...(membership?.members ?? []), ...agents]);
+      lines.push(...refusedLines);
+      isClusterHealthy = isClusterHealthy && refusedLines.length === 0;
       // A "clone" is a second host that presents an existing node's key, such as a copied VM.
       const clones = cloneReports([...(membership?.members ?? []), ...agents], cli.env.clock.now());
       if (clones.length > 0) report.clones = clones;
@@ -427,7 +431,7 @@ async function readinessProblems(cli: Cli): Promise<string[]> {
       return undefined;
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
-      // Only administrators may run the write check, and an earlier release lacks it.
+      // Only administrators may run the write check.
       return path === writeCheckPath && error.code < 500 ? undefined : error.message;
     }
   };

@@ -10,6 +10,7 @@ import { UsageError } from "../../errors.ts";
 import { parseDurationMs } from "../../flags.ts";
 import { absolutePath } from "../../path.ts";
 import { findArchives, type LocalArchive, uploadArchives, verifyArchive } from "../../upgrade/archive.ts";
+import { checkNodesAgainstArchive } from "../../upgrade/check_nodes.ts";
 import { followUpgrade, readUpgrade, upgradeLines } from "../../upgrade/progress.ts";
 
 export function define(cli: Cli) {
@@ -91,30 +92,18 @@ async function verifiedArchives(cli: Cli, archivePaths: readonly string[], sha25
     throw new UsageError("--sha256 applies to one archive: list several in a SHA256SUMS file beside them");
   const archives: LocalArchive[] = [];
   for (const file of files) archives.push(await verifyArchive(cli, file, sha256));
-  // Upload the amd64 archive last. Older Wherry releases keep only the most recent upload, and they run only on amd64.
-  const uploadOrder = ({ path }: LocalArchive) => Number(/amd64[^/]*$/.test(path));
-  return archives.sort((a, b) => uploadOrder(a) - uploadOrder(b));
+  return archives;
 }
 
 async function startUpgrade(cli: Cli, archives: readonly LocalArchive[], settings: object): Promise<Upgrade> {
   const { api } = await cli.session();
+  if (archives[0] !== undefined) await checkNodesAgainstArchive(cli, archives[0]);
   const node = await uploadArchives(cli, archives);
-  const [mainArchive, ...others] = archives.map(({ sha256, size }) => ({ sha256, size })).reverse();
-  const post = async (otherArchives: object[] | undefined): Promise<Upgrade> => {
-    const body = { ...settings, archive: mainArchive && { ...mainArchive, node }, otherArchives };
-    try {
-      return Upgrade.parse(await api.json({ method: "POST", path: upgradePath, body }));
-    } catch (error) {
-      const unknownFieldError =
-        error instanceof StatusError ? /Unrecognized key.*/.exec(error.message)?.[0] : undefined;
-      if (unknownFieldError?.includes("soakSeconds"))
-        throw new UsageError(`${api.server} runs a release without --soak: omit the flag`);
-      // An older server does not know the `otherArchives` field, so retry with only the main archive.
-      if (unknownFieldError !== undefined && otherArchives !== undefined) return post(undefined);
-      throw error;
-    }
-  };
-  return post(others.length === 0 ? undefined : others);
+  const [mainArchive, ...others] = archives.map(({ sha256, size }) => ({ sha256, size }));
+  // A single server of 0.2.0 rejects `otherArchives`, even if the list is empty.
+  const otherArchives = others.length === 0 ? undefined : others;
+  const body = { ...settings, archive: mainArchive && { ...mainArchive, node }, otherArchives };
+  return Upgrade.parse(await api.json({ method: "POST", path: upgradePath, body }));
 }
 
 async function rollBackHost(cli: Cli, dataDirFlag: string | undefined): Promise<void> {

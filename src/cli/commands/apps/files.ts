@@ -49,18 +49,15 @@ export function define(cli: Cli) {
       if (path !== undefined) return dismissPath(cli, target, path, flags.dismiss === undefined);
       const listing = await listFiles(cli, target);
       const { sets, silentNodes, dismissed = [] } = listing;
-      const isAnswered = silentNodes.every(({ isEarlierRelease }) => isEarlierRelease);
+      const isAnswered = silentNodes.length === 0;
       const isCopied = flags.to === undefined || (await downloadFiles(cli, target, sets, flags.to));
       if (flags.output === "json") await cli.print(JSON.stringify(listing, null, 4));
       else if (sets.length === 0 && isAnswered)
-        await cli.warn(
-          `${target.app} has no files outside its volumes${silentNodes.length > 0 ? " on the upgraded servers" : ""}${flags.earlier ? "" : earlierHint}`,
-        );
+        await cli.warn(`${target.app} has no files outside its volumes${flags.earlier ? "" : earlierHint}`);
       else if (flags.to === undefined) await cli.print(listingText(sets, cli.env.clock.now()));
       if (dismissed.length > 0 && (flags.to ?? flags.output) === undefined)
         await cli.warn(visibleText(`note: Wherry does not warn about ${dismissed.join(", ")}`));
-      for (const { isEarlierRelease, message } of silentNodes)
-        await cli.warn(`${isEarlierRelease ? "warning" : "error"}: ${visibleText(message)}`);
+      for (const { message } of silentNodes) await cli.warn(`error: ${visibleText(message)}`);
       if (!isAnswered || !isCopied) throw new ExitError(1);
     });
 }

@@ -160,7 +160,7 @@ async function chooseAddress(
       await cli.print(`Added ${host} to the API server's certificate.`);
       return { address };
     }
-    // The certificate did not change, as happens with older servers. Keep using "kubernetes" as the TLS server name.
+    // The certificate did not change in time. Keep using "kubernetes" as the TLS server name.
     return { address: addressWithFallbackTlsName };
   }
   return { address: addresses.at(-1) ?? {}, failure };

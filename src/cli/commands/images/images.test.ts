@@ -214,7 +214,6 @@ test.each([
   ["removes an image that the node can pull again", true, ["gone:1"], 0, ["'rm' '--' 'gone:1'"]],
   ["keeps an image that the node cannot pull again", false, ["gone:1"], 0, []],
   ["keeps an image that has another tag", true, ["gone:1", "mine:1"], 0, []],
-  ["keeps all images if the node runs an older Wherry version", undefined, ["gone:1"], 1, []],
 ])("prune %s", async (_, isRemovable, RepoTags, code, removals) => {
   const { started, commandRunner } = fakeDockers([
     [/images endpoint/, '{"dockerHost":"unix:///d.sock","nodeName":"n1"}'],
@@ -379,7 +378,6 @@ test.each([
   ["NoNode", {}, failedBuild("NoNode")],
   ["BaseImageUnavailable", {}, failedBuild("BaseImageUnavailable")],
   ["access denied", {}, Response.json(new StatusError(403, "Forbidden", "access denied").toStatus(), { status: 403 })],
-  ["too old", {}, undefined],
   ["only Docker can set that tag", { image: "shop:2" }, undefined],
   ["is a URL", { build: "https://git.example.com/shop.git" }, undefined],
 ])("compose build falls back to the local Docker, and prints the reason: %s", async (reason, service, response) => {

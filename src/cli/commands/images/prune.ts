@@ -95,8 +95,6 @@ async function nodeNameOfSshTarget(cli: Cli, target: string): Promise<string> {
 async function findUnusedImages(cli: Cli, host: DockerHost, referencedNames: readonly string[]): Promise<NodeImage[]> {
   const { name, docker } = host;
   const images = await listNodeImages(cli, host.nodeName ?? (await nodeNameOfSshTarget(cli, name)));
-  if (images.some(({ isRemovable }) => isRemovable === undefined))
-    throw new Error("its version of Wherry does not report which images can be pulled again. Upgrade the node");
   const dockerOutputLines = async (args: readonly string[]) =>
     (await readOutput(docker(args), `query Docker on ${name}`)).split("\n").filter((line) => line !== "");
   const containers = await dockerOutputLines(["container", "ls", "--all", "--quiet", "--no-trunc"]);

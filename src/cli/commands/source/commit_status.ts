@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { printableLines } from "../../output/printable_lines.ts";
-import { readSecretFile, rethrowWithUpgradeHint } from "../../sources/provider_settings.ts";
+import { readSecretFile } from "../../sources/provider_settings.ts";
 import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";
 
 export function define(cli: Cli) {
@@ -45,7 +45,7 @@ export function define(cli: Cli) {
       };
       const path = [name, "commit-status"];
       const request = disable ? callSourceApi(cli, "DELETE", path) : callSourceApi(cli, "PUT", path, body);
-      const source = await request.catch(rethrowWithUpgradeHint);
+      const source = await request;
       const { commitStatus } = source;
       if (output === "json") await printJson(cli, source);
       else if (commitStatus === undefined) await cli.print(`source/${name} commit statuses disabled`);

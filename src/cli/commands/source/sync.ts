@@ -15,7 +15,6 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExamples:\n  wherry source sync shop")
     .action(async (name, flags) => {
       const { pull, skipRehearsal, rebuild = !flags.cache } = flags;
-      // Servers of earlier releases have only the other two actions.
       const source = await (pull || skipRehearsal
         ? callSourceApi(cli, "POST", [name, "deploy"], { pull, skipRehearsal, rebuild })
         : callSourceApi(cli, "POST", [name, rebuild ? "rebuild" : "sync"]));

@@ -3,7 +3,7 @@ import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
 import { WebhookSetup } from "../../../apps/sources/definition/webhook.ts";
 import type { Cli } from "../../cli.ts";
 import { printableLines } from "../../output/printable_lines.ts";
-import { readSecretFile, rethrowWithUpgradeHint } from "../../sources/provider_settings.ts";
+import { readSecretFile } from "../../sources/provider_settings.ts";
 import { callSourceApi, jsonOption, printJson } from "../../sources/source_api.ts";
 
 export function define(cli: Cli) {
@@ -19,13 +19,13 @@ export function define(cli: Cli) {
     .addHelpText("after", "\nExamples:\n  wherry source webhook shop\n  wherry source webhook shop --rotate")
     .action(async (name, { rotate, secretFile, disable, output }) => {
       if (disable) {
-        const source = await callSourceApi(cli, "DELETE", [name, "webhook"]).catch(rethrowWithUpgradeHint);
+        const source = await callSourceApi(cli, "DELETE", [name, "webhook"]);
         return output === "json" ? printJson(cli, source) : cli.print(`source/${name} webhook disabled`);
       }
       const { api } = await cli.session();
       const path = `${sourcesPath}/${encodeURIComponent(name)}/webhook`;
       const body = { rotate, secret: await readSecretFile(cli, secretFile) };
-      const setup = WebhookSetup.parse(await api.json({ method: "POST", path, body }).catch(rethrowWithUpgradeHint));
+      const setup = WebhookSetup.parse(await api.json({ method: "POST", path, body }));
       const url = setup.url ?? `${api.server}${setup.path}`;
       const lines = [
         "Add a webhook with these values in the repository's settings:",

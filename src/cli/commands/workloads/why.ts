@@ -73,9 +73,9 @@ async function explain(cli: Cli, args: readonly string[], options: WhyOptions): 
   const timeline = whole.timeline.filter(({ atMs }) => atMs >= (sinceMs ?? atMs) && atMs <= (untilMs ?? atMs));
   const diagnosis = { ...whole, timeline };
   const { past, story = [] } = (isAsked && workload && (await tellWorkloadPast(cli, workload, options))) || {};
-  // Also emit `timeline` and `lastLogLines` under their legacy names, which existing scripts still read.
-  const legacyFields = { story: diagnosis.timeline, lastWords: diagnosis.lastLogLines };
-  if (isJson) return cli.print(JSON.stringify({ ...diagnosis, ...legacyFields, past }, null, 4));
+  // Also emit `timeline` and `lastLogLines` under their deprecated names, which existing scripts still read.
+  const deprecatedFields = { story: diagnosis.timeline, lastWords: diagnosis.lastLogLines };
+  if (isJson) return cli.print(JSON.stringify({ ...diagnosis, ...deprecatedFields, past }, null, 4));
   const present = whyText(diagnosis, cli.env.clock.now(), textWidth(cli.env.terminal));
   await cli.print([...story.map(printableLines), present].join("\n\n"));
   if (workload !== undefined) await pointToSavedLogs(cli, workload);

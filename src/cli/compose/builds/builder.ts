@@ -115,6 +115,5 @@ function fallbackReasonFromError(error: unknown): string | undefined {
     return mayWorkLocally ? `the cluster ${error.message}` : undefined;
   }
   if (!(error instanceof StatusError)) return undefined;
-  if (error.code === 404 || error.code === 405) return "the server is too old to build. Upgrade it with wherry upgrade";
   return [400, 403, 413].includes(error.code) ? `the cluster rejected the build: ${error.message}` : undefined;
 }

@@ -12,12 +12,11 @@ import { archiveWithProgress, showBuildEvent } from "../../builds/show_build.ts"
 import type { Cli } from "../../cli.ts";
 import { deployContext } from "../../client/deploy_context.ts";
 import type { ComposeDeployment } from "../deployment.ts";
-import { readBuildHistory } from "./history.ts";
 
 /** Runs `builds` in the cluster. With `isQuiet`, the build log is printed only if a build fails. */
 export async function buildInCluster(
   cli: Cli,
-  { bundle, converted, images, target }: ComposeDeployment,
+  { bundle, converted, images }: ComposeDeployment,
   builds: readonly ServiceBuild[],
   selection: Selection,
   {
@@ -39,8 +38,6 @@ export async function buildInCluster(
       existingImages,
       noCache,
       pull,
-      runningImage: async (service) =>
-        (await readBuildHistory((await cli.session()).api, target)).deployedImage(service),
       files: selection.files,
       selection,
       archiveOf: ({ context }) => (isQuiet ? context.archive() : archiveWithProgress(cli, context)),

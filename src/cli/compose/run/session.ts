@@ -141,7 +141,7 @@ export async function runAttached(cli: Cli, oneOff: OneOffPod, options: StreamOp
   });
   if (state !== "created")
     await cli.warn(
-      `warning: the container started before this command was attached, as it does on a node of an earlier release. Its complete output is in: wherry logs ${oneOff.name} -n ${oneOff.namespace}`,
+      `warning: the container started before this command was attached. Its complete output is in: wherry logs ${oneOff.name} -n ${oneOff.namespace}`,
     );
   const started = waitUntilStarted(cli, oneOff, signal);
   if (connection === undefined) await printLog(cli, oneOff);

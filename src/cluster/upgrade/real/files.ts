@@ -160,7 +160,7 @@ export class UpgradeFiles {
    * executable, the copy from `saveRunningExecutable` becomes the previous executable.
    */
   async completeInstallation(executable: string, version: string, wasInstalledByOtherNode: boolean): Promise<void> {
-    // Older Wherry releases install the new executable as a hard link to the staged file, so it keeps the data
+    // Versions before 0.2.1 install the new executable as a hard link to the staged file, so it keeps the data
     // directory's SELinux label. Correct that by copying the file attributes from the previous executable.
     if ((await isSameFile(executable, this.stagedPath)) && (await this.readStaged())?.source !== "previous")
       await copyAttributes(this.#previousPath, executable);
@@ -186,8 +186,8 @@ export class UpgradeFiles {
 
   /**
    * Reads the previous version from the metadata file next to its executable. Every release writes that file, whereas
-   * older releases do not write the installation record. Returns undefined once `recordPreviousVersion` has moved the
-   * metadata into the record.
+   * versions before 0.2.1 do not write the installation record. Returns undefined once `recordPreviousVersion` has
+   * moved the metadata into the record.
    */
   async #unrecordedPreviousVersion(): Promise<EarlierVersion | undefined> {
     const metadata = await readJson(`${this.#previousPath}.json`, ExecutableMetadata);

@@ -3,15 +3,18 @@
  * installed once the leader confirms it. The new version is then on probation: if it keeps crashing, the node rolls
  * back. DESIGN.md lists the phases.
  */
+
+import { createReadStream } from "node:fs";
 import { realpath, stat } from "node:fs/promises";
 import { processArchitecture } from "../../../env/architecture.ts";
 import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { findOldestPeer } from "../../../lib/peers/oldest_peer.ts";
 import { whyVersionIsTooOld } from "../data_version.ts";
 import type { NodeRequest, NodeStatus, NodeUpgradeHandler } from "../node_protocol.ts";
-import { legacySoakTimeMs } from "../status.ts";
+import { impliedSoakMs } from "../status.ts";
 import { isSameFile, versionOf } from "./executable.ts";
 import { type Attempt, UpgradeFiles } from "./files.ts";
 import { type NextAction, Probation } from "./probation.ts";
@@ -215,10 +218,9 @@ export class NodeInstallation implements NodeUpgradeHandler {
     if (request.type === "confirm") {
       if (!this.#isTrialProcess || attempt?.id !== request.id) throw new Error("this node is not trying that upgrade");
       // The new version must stay ready for a minimum period, the soak time. Normally the leader waits for that period
-      // and then sets `isSoaked`. A leader with an older release does neither, so this node then measures the period
-      // itself.
+      // and then sets `isSoaked`. A leader of 0.2.0 does neither, so this node then measures the period itself.
       const nowMs = this.#options.clock.monotonicMs();
-      if (request.isSoaked === true || nowMs - (this.#readySinceMs ?? nowMs) >= legacySoakTimeMs(attempt.timeoutMs))
+      if (request.isSoaked === true || nowMs - (this.#readySinceMs ?? nowMs) >= impliedSoakMs(attempt.timeoutMs))
         await this.#saveAttemptAndStop({ ...attempt, phase: "confirmed", backup: request.backup });
       return undefined;
     }
@@ -238,8 +240,11 @@ export class NodeInstallation implements NodeUpgradeHandler {
       return undefined;
     }
     try {
-      if (request.type === "write") await files.writeChunk(request);
-      else await this.#stage(request);
+      if (request.type === "stage") {
+        await this.#stage(request);
+        return await findOldestPeer(createReadStream(files.stagedPath, { highWaterMark: 1 << 20 }));
+      }
+      await files.writeChunk(request);
     } catch (error) {
       await files.discardStaged();
       throw error;

@@ -56,7 +56,7 @@ export async function installPrevious(files: UpgradeFiles, { dataDir, version, e
   await throwIfTooOld(files, dataDir, version);
   // Stage the previous executable again (`undefined` selects it), because the staged file may be gone. Before an
   // automatic rollback, the previous version runs as a trial. During the trial, the leader may send a "discard"
-  // request, and older releases respond by deleting the staged file.
+  // request, and versions before 0.6.0 respond by deleting the staged file.
   await files.stage(undefined);
   await files.install(executable, version);
   // Ignore cleanup errors, such as a full disk, because the rollback has already succeeded.

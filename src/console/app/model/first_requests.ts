@@ -7,7 +7,7 @@ import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
 import { mountFailureSelector } from "../../../health/diagnosis/findings/cluster_findings.ts";
 import { ownAccountPath } from "../../../wherry_api/access/routes.ts";
 import { alertsPath } from "../../../wherry_api/cluster/alerts.ts";
-import { legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
+import { forecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { domainChecksPath, portChecksPath } from "../../../wherry_api/networking/checks.ts";
 import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
 import { pathOf, withStaleRead } from "./paths.ts";
@@ -33,8 +33,8 @@ export const prefetchedPaths = (): string[] => [
   ),
   backupStatePath,
   mountFailuresPath,
-  // Disk usage forecasts. The legacy path works with servers of earlier releases too.
-  legacyForecastPath,
+  // Disk usage forecasts.
+  forecastPath,
   // The Ingresses that return 503 because their access control cannot be enforced.
   closedRoutesPath,
   domainChecksPath,

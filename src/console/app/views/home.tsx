@@ -14,7 +14,7 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { type AlertSetup, alertsPath } from "../../../wherry_api/cluster/alerts.ts";
-import { type Forecast, legacyForecastPath } from "../../../wherry_api/metrics/forecast.ts";
+import { type Forecast, forecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import type { BackupListing } from "../../../wherry_api/storage/backup_listing.ts";
 import { dataPath } from "../../../wherry_api/storage/data_api.ts";
@@ -53,7 +53,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const itemStatusPoll = usePolled<Observed<ConfigMap>>(backsUpVolumes ? itemStatusPath : undefined, 60_000);
   const namespaces = useNamespaces();
   const drillProblems = useDrillFindings(namespaces.items, cluster.objects.pods);
-  const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
+  const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(forecastPath, 30_000);
   // Null if the code could not be loaded.
   const [forecastView, setForecastView] = useState<typeof import("./forecast.tsx") | null>();
   useEffect(() => void import("./forecast.tsx").then(setForecastView, () => setForecastView(null)), []);

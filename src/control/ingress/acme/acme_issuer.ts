@@ -139,8 +139,8 @@ export class AcmeIssuer {
       return { renewAtMs, nextCheckAtMs: renewAtMs };
     const advice = await this.#advisor.advice(current.certificate);
     if (secret.metadata.annotations?.[directoryAnnotation] === undefined) {
-      // An older version of Wherry wrote the Secret without recording the CA. Renew now if the certificate appears to
-      // come from another CA: the configured CA does not know it, or it is a leftover staging certificate.
+      // A version before 0.2.0 wrote the Secret without recording the CA. Renew now if the certificate appears to come
+      // from another CA: the configured CA does not know it, or it is a leftover staging certificate.
       const isStaging = /\(STAGING\)/.test(new X509Certificate(current.certificate).issuer);
       if (advice.result === "unknownCertificate" || (isStaging && !directoryUrl.includes("staging")))
         return { renewAtMs: 0, nextCheckAtMs: 0 };

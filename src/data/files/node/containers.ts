@@ -210,7 +210,7 @@ export class AppContainers {
     else if (this.#isSynced) this.#checkStart(tracked);
   }
 
-  /** Completes the record of an earlier release. */
+  /** Completes the record of a version before 0.7.0. */
   #identify(tracked: AppContainer, { pod: identity, imageId }: ObservedContainer): void {
     const { origin } = tracked.record;
     const pod = origin.podUid === undefined ? this.#options.podOf(identity) : undefined;

@@ -83,7 +83,7 @@ export async function planRestore(context: RestoreContext, request: PlanRequest)
     ...saved.flatMap(({ id, gaps, isPutBack }) =>
       gaps.flatMap((gap) => (gap.isData && !isPutBack ? `container ${id}: ${gapText(gap)}` : [])),
     ),
-    ...listing.silentNodes.flatMap(({ isEarlierRelease, message }) => (isEarlierRelease ? [] : message)),
+    ...listing.silentNodes.map(({ message }) => message),
     ...saving().map(({ id }) => `the container ${id} is still being saved. Run the command again later`),
   ].map((text) => ({ text, isFailure: true }));
   const hasData = saved.some(({ files = [] }) => files.some((file) => isDataFile(file) || file.isRestored));

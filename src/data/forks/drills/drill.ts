@@ -20,7 +20,6 @@ import {
   drillsAnnotation,
   drillsOf,
   drillTitle,
-  encodeDrill,
 } from "../../../wherry_api/storage/drills.ts";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
 import { egressAdvice } from "../../../wherry_api/storage/fork_egress.ts";
@@ -194,7 +193,7 @@ async function record(context: DrillContext, result: Drill): Promise<void> {
   await retryOnConflict(async () => {
     const namespace = await client.get(namespaceKind, ref);
     const annotations = {
-      [drillsAnnotation]: JSON.stringify(withDrill(drillsOf(namespace), result, current).map(encodeDrill)),
+      [drillsAnnotation]: JSON.stringify(withDrill(drillsOf(namespace), result, current)),
     };
     const metadata = { resourceVersion: namespace.metadata.resourceVersion, annotations };
     await client.patch(namespaceKind, ref, "application/merge-patch+json", { metadata });

@@ -26,7 +26,7 @@ export interface BackupEntry {
 export type ItemIdResolver = (label: SnapshotLabel) => string;
 
 /**
- * Returns a function that maps a snapshot to its item's ID. A snapshot from an older Wherry release has no `item` tag.
+ * Returns a function that maps a snapshot to its item's ID. A snapshot from a version before 0.2.1 has no `item` tag.
  * For such a snapshot, the function looks for a later backup of the same PersistentVolume or workload, and uses the ID
  * from that backup.
  */

@@ -24,7 +24,7 @@ const findScheduleState = async (client: Client) =>
 
 /**
  * Returns the name of the last scheduled archive at the destination `to`. The name is normally in the destination's
- * record. Older Wherry releases stored it only in the schedule's ConfigMap, under the key `file`, so that key is the
+ * record. Versions before 0.2.1 stored it only in the schedule's ConfigMap, under the key `file`, so that key is the
  * fallback.
  */
 export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
@@ -162,7 +162,7 @@ function isSameOrLaterArchive(name: string, archive: string): boolean {
 
 /**
  * Returns the repository's name if any volume's last good backup is at the destination `to`. This is a fallback for
- * older Wherry releases, which kept no destination record.
+ * versions before 0.2.1, which kept no destination record.
  */
 async function repositoryFromBackupStatuses(client: Client, to: string): Promise<string | undefined> {
   const password = await findPassword(client, to);

@@ -21,7 +21,7 @@ import { BackupError } from "../../backup/backup_error.ts";
 import { parseBackupName } from "../../backup/names.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import type { BackupSummary } from "../repository/restic.ts";
-import { type Consistency, itemKeyOf, type SnapshotLabel } from "../repository/tags.ts";
+import { type Consistency, itemKeyOf, type SnapshotLabel, tagsOf } from "../repository/tags.ts";
 import { pathHoldOf } from "../restore/paths/path_hold.ts";
 import type { FinishBase } from "../wal/node_shipping.ts";
 import type { WalBase } from "../wal/operations.ts";
@@ -436,7 +436,7 @@ export class GroupBackup {
       repository.backUpDirectory(
         isFromPool ? pool.snapshotPath(snapshottableVolume, poolSnapshotName) : member.directory,
         {
-          tags: this.#context.tagsOf(label),
+          tags: tagsOf(label),
           parentId,
           beforeReading,
           excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],

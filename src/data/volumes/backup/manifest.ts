@@ -86,7 +86,7 @@ export async function writeManifest(destination: Destination, manifest: DataMani
 
 /**
  * Reads a backup's manifest. Returns undefined if there is none, because the backup has no volume data, was
- * interrupted, or is from an older Wherry release.
+ * interrupted, or is from a version before 0.2.1.
  */
 export async function readManifest(
   destination: Destination,

@@ -13,16 +13,9 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { Repository } from "../repository/repository.ts";
 import { type Restic, ResticError, type ResticRepository } from "../repository/restic.ts";
 import { Mutex, ResticSlot } from "../repository/restic_queue.ts";
-import { formatTag, isConsistent, itemKeyOf, parseSnapshotLabels, tagsOf } from "../repository/tags.ts";
+import { formatTag, isConsistent, itemKeyOf, parseSnapshotLabels } from "../repository/tags.ts";
 import { CommandBudget } from "./command_budget.ts";
 import { GroupBackup, type GroupEffects } from "./group_backup.ts";
-import {
-  jobsOfLegacyRequest,
-  type LegacyProgress,
-  type LegacyRequest,
-  type LegacyResult,
-  legacyNamesByItem,
-} from "./legacy_rpc.ts";
 import { findImagesToSave } from "./node_images.ts";
 import type { JobContext, NodeBackupContext } from "./node_run.ts";
 import type {
@@ -72,7 +65,7 @@ export class NodeBackup {
   async preflight(
     images: readonly string[],
     file: string | undefined,
-    exactImages?: readonly ExactImage[],
+    exactImages: readonly ExactImage[] = [],
   ): Promise<PreflightResult> {
     const { disk } = this.#effects;
     const { localImages, imageProblems } = await findImagesToSave(this.#effects, images, exactImages);
@@ -82,12 +75,12 @@ export class NodeBackup {
     return { resticProblem, localImages, imageProblems, hasFile, runningBackups };
   }
 
-  save(request: SaveRequest, context: OperationContext<SaveProgress>, buildTags = tagsOf): Promise<SaveResult> {
+  save(request: SaveRequest, context: OperationContext<SaveProgress>): Promise<SaveResult> {
     this.#runningRequests.add(request);
-    return this.#save(request, context, buildTags).finally(() => this.#runningRequests.delete(request));
+    return this.#save(request, context).finally(() => this.#runningRequests.delete(request));
   }
 
-  async #save(request: SaveRequest, { signal, report }: OperationContext<SaveProgress>, buildTags: typeof tagsOf) {
+  async #save(request: SaveRequest, { signal, report }: OperationContext<SaveProgress>) {
     const { backup, repository: repositoryConfig } = request;
     const repository = this.#restic().open(repositoryConfig, signal);
     const parentSnapshots = await this.#resticLock.run(signal, () => this.#findParentSnapshots(repository, request));
@@ -101,7 +94,6 @@ export class NodeBackup {
       report,
       snapshotIdsToForget: [],
       problems: [],
-      tagsOf: buildTags,
       rethrow: async (error) =>
         Promise.reject((await this.#effects.withAdvice?.(error, repositoryConfig, signal)) ?? error),
     };
@@ -114,43 +106,9 @@ export class NodeBackup {
     return { results, problems: context.problems, superseded: context.snapshotIdsToForget };
   }
 
-  /** Handles a backup request from a CLI or a leader that runs an older Wherry release. */
-  async saveLegacyRequest(request: LegacyRequest, { signal, report }: OperationContext<LegacyProgress>) {
-    const { repository, backup } = request;
-    const jobs = jobsOfLegacyRequest(request, this.#effects.pods());
-    const legacyNames = legacyNamesByItem(jobs);
-    const toLegacyResults = ({ item, ...result }: JobResult): LegacyResult[] => {
-      const name = legacyNames.get(item);
-      return name === undefined ? [] : [{ ...name, ...result }];
-    };
-    const reportLegacyProgress = (progress: SaveProgress) => {
-      if (!("finished" in progress)) return report(progress);
-      for (const finished of progress.finished.flatMap(toLegacyResults)) report({ finished });
-    };
-    const { results, problems, superseded } = await this.save(
-      { ...jobs, repository, backup },
-      { signal, report: reportLegacyProgress },
-      (label) => tagsOf(label).filter((tag) => !/^(item|group)=/.test(tag)),
-    );
-    await this.forget({ repository, snapshots: superseded }, signal).catch(() => {
-      // Ignore the failure, because leftover snapshots do no harm. A restore prefers a consistent snapshot to a
-      // superseded snapshot, and the retention policy removes the leftovers later.
-    });
-    return [
-      ...results.flatMap(toLegacyResults),
-      ...problems.map((problem) => ({ kind: "command", name: "", problem }) as const),
-    ];
-  }
-
   async forget({ repository: repositoryConfig, snapshots }: ForgetRequest, signal: AbortSignal): Promise<null> {
     await this.#withRepository(repositoryConfig, signal, (repository) => repository.forget(snapshots));
     return null;
-  }
-
-  backupNames(repositoryConfig: Repository, signal: AbortSignal): Promise<string[]> {
-    return this.#withRepository(repositoryConfig, signal, async (repository) => [
-      ...new Set(parseSnapshotLabels(await repository.snapshots([formatTag])).map(({ label }) => label.backup)),
-    ]);
   }
 
   /**

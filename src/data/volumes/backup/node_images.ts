@@ -17,7 +17,7 @@ export interface ImageEffects {
 export async function findImagesToSave(
   effects: ImageEffects,
   tags: readonly string[],
-  exactImages: readonly ExactImage[] | undefined,
+  exactImages: readonly ExactImage[],
 ) {
   const localImages: LocalImage[] = [];
   const imageProblems: PreflightResult["imageProblems"] = [];
@@ -27,10 +27,10 @@ export async function findImagesToSave(
     return void imageProblems.push({ image, problem, isInvalidName });
   };
   for (const name of tags) {
-    const found = await findTagged(effects, name, exactImages !== undefined).catch(onError(name));
+    const found = await findTagged(effects, name).catch(onError(name));
     if (found !== undefined) localImages.push(found);
   }
-  for (const one of exactImages?.filter(({ image }) => imageNameProblem(image) === undefined) ?? []) {
+  for (const one of exactImages.filter(({ image }) => imageNameProblem(image) === undefined)) {
     const { image, content, digest, isPublic } = one;
     const found = await findExactImage(effects.runtime, one).catch(onError(image));
     if (found === undefined) continue;
@@ -54,15 +54,10 @@ export async function findImagesToSave(
   return { localImages, imageProblems };
 }
 
-async function findTagged(
-  { runtime, imageOrigins }: ImageEffects,
-  name: string,
-  savesAll: boolean,
-): Promise<LocalImage | undefined> {
+async function findTagged({ runtime, imageOrigins }: ImageEffects, name: string): Promise<LocalImage | undefined> {
   const found = imageNameProblem(name) === undefined ? await findNamedImage(runtime, imageOrigins, name) : undefined;
   if (found === undefined) return undefined;
-  const { isPullable, isPublic, followsRegistry, digest } = await imageOrigins.policy(found, name);
-  if (isPullable && !savesAll) return undefined;
+  const { isPublic, followsRegistry, digest } = await imageOrigins.policy(found, name);
   const image = found.tags.find((tag) => normalizedTag(tag) === normalizedTag(name));
   const details = {
     content: contentOf(found),
@@ -70,13 +65,13 @@ async function findTagged(
     digest: followsRegistry ? (digest ?? (await imageOrigins.digestOf(found))) : undefined,
     origin: isPublic ? "public" : undefined,
   } as const;
-  if (savesAll && name.includes("@")) {
+  if (name.includes("@")) {
     // An archive can name an image only by a tag.
     const exact = exactNameOf({ image: name, content: details.content });
     if (!found.tags.includes(exact)) await runtime.tagImage(found.id, exact);
     return { image: name, imageId: found.id, details: { ...details, exact, digest: normalizedName(name) } };
   }
-  if (image !== undefined) return { image, imageId: found.id, ...(savesAll && { details }) };
+  if (image !== undefined) return { image, imageId: found.id, details };
   if ((await imageOrigins.policyWithSourceLookup(found, name)).isPullable) return undefined;
   throw new Error(
     "no registry is known to have it, and only tags can be saved. Tag it, and use the tag in the workload",

@@ -5,7 +5,6 @@
 
 import type { ResticRepository, Snapshot } from "../repository/restic.ts";
 import type { ResticSlot } from "../repository/restic_queue.ts";
-import type { SnapshotLabel } from "../repository/tags.ts";
 import type { CommandBudget } from "./command_budget.ts";
 import type { TransferReport } from "./operations.ts";
 
@@ -23,7 +22,6 @@ export interface NodeBackupContext {
   /** Failures that do not belong to a specific volume, dump or image. */
   readonly problems: string[];
   /** Converts a snapshot's metadata (`label`) to restic tags. */
-  tagsOf(label: SnapshotLabel): string[];
   report(progress: TransferReport): void;
   /** Throws an error of restic again, with advice if the destination is full. */
   rethrow(error: unknown): Promise<never>;

@@ -16,7 +16,7 @@ import { WalBase } from "../wal/operations.ts";
 export const LocalImage = z.object({
   image: z.string(),
   imageId: z.string(),
-  /** Absent if the node or the coordinator runs an earlier release. The image is then exported every time. */
+  /** If absent, the image is exported every time. */
   details: ImageDetails.optional(),
 });
 export type LocalImage = z.infer<typeof LocalImage>;
@@ -51,7 +51,6 @@ export type RoomResult = z.infer<typeof RoomResult>;
 const PreflightRequest = z.object({
   room: RoomRequest.optional(),
   images: z.array(z.string()),
-  /** If absent, as from an earlier release, the node leaves out the images that it can pull again. */
   exactImages: z.array(ExactImage).optional(),
   /** If set, the node checks whether this path exists, and reports the result in `hasFile`. */
   file: z.string().optional(),
@@ -65,8 +64,8 @@ const PreflightResult = z.object({
   imageProblems: z.array(z.object({ image: z.string(), problem: z.string(), isInvalidName: z.boolean() })).optional(),
   hasFile: z.boolean(),
   room: RoomResult.optional(),
-  /** The archives whose data the node is saving. Absent if it runs an earlier release. */
-  runningBackups: z.array(z.string()).optional(),
+  /** The archives whose data the node is saving. */
+  runningBackups: z.array(z.string()).default([]),
 });
 export type PreflightResult = z.infer<typeof PreflightResult>;
 
@@ -248,12 +247,4 @@ export const maintenanceOperation: Operation<MaintenanceRequest, { forgotten: nu
   allowed: "admins",
   request: MaintenanceRequest,
   result: z.object({ forgotten: z.number() }),
-};
-
-/** Lists the backups that have snapshots in the repository. This RPC is called only by older Wherry releases. */
-export const backupNamesOperation: Operation<{ repository: Repository }, string[]> = {
-  name: "backup-names",
-  allowed: "admins",
-  request: z.object({ repository: Repository }),
-  result: z.array(z.string()),
 };

@@ -13,7 +13,7 @@ import type { UnsavedReason } from "./outcome.ts";
 /** The administrator's options, from `backup now` or from the schedule. */
 export interface BackupSettings {
   /**
-   * Whether to back up bind mounts. Undefined for a schedule that an older Wherry release created. Such a schedule does
+   * Whether to back up bind mounts. Undefined for a schedule that a version before 0.2.1 created. Such a schedule does
    * not back up bind mounts.
    */
   readonly bindMounts?: boolean | undefined;

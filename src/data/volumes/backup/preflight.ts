@@ -5,7 +5,6 @@
 import { abortAfter, sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { writeSmallFile } from "../repository/repository.ts";
@@ -49,8 +48,7 @@ export async function checkNode(
     const resultWithImages = await requestPreflight(options, name, images);
     // Return if the check succeeded, or if the node needs setup, which a retry cannot fix. Other failures are retried.
     if (resultWithImages.nodeProblem?.needsSetup !== false) return resultWithImages;
-    // Try again without asking about images. An older Wherry release fails the whole request if it cannot check one
-    // image, although that node could still back up its volumes.
+    // Try again without asking about images, because a node whose Docker hangs can still back up its volumes.
     const resultWithoutImages = images.length === 0 ? resultWithImages : await requestPreflight(options, name, []);
     if (resultWithoutImages.nodeProblem?.needsSetup === false && clock.monotonicMs() < deadlineMs) continue;
     // If the node responds now, the first failure may have been temporary, so request the images once more.
@@ -112,9 +110,7 @@ async function requestPreflight(
     const problem = timeout.signal.aborted
       ? `node ${name} did not respond within ${preflightTimeoutMs / 1000}s`
       : describeError(error);
-    // 501 and 404 mean that the node runs an older Wherry release without this RPC, so the user must upgrade it.
-    const needsSetup = error instanceof StatusError && (error.code === 501 || error.code === 404);
-    return { name, nodeProblem: { problem, needsSetup } };
+    return { name, nodeProblem: { problem, needsSetup: false } };
   } finally {
     timeout.cancel();
   }

@@ -310,7 +310,7 @@ function whyContentsUnknown({ name, hasKeyFile }: Backup, { files, manifests, sn
  *
  * An item's last good snapshot is never returned, unless the item is an image or the user has released the backup.
  * Normally, `backupsKeptBeyondPolicy` keeps the backup with that snapshot out of `expired`. The backup can still end up
- * there if a user or an older Wherry release has deleted its archive.
+ * there if a user or a version before 0.2.1 has deleted its archive.
  */
 export function expiredSnapshots(
   snapshots: readonly Snapshot[],

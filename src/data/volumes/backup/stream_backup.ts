@@ -12,7 +12,7 @@ import { childAbortController } from "../../../lib/abort.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { itemKeyOf, type SnapshotLabel } from "../repository/tags.ts";
+import { itemKeyOf, type SnapshotLabel, tagsOf } from "../repository/tags.ts";
 import { discardSnapshots, type JobContext, type NodeBackupContext } from "./node_run.ts";
 import type { DumpJob, ImageJob, JobResult } from "./operations.ts";
 import { type CommandDependencies, commandOutput } from "./pod_commands.ts";
@@ -151,7 +151,7 @@ async function saveStream(
 ): Promise<JobResult> {
   const summary = await run.repository
     .backUpStream(label.kind === "dump" ? "dump" : "image.tar", content, {
-      tags: run.tagsOf(label),
+      tags: tagsOf(label),
       onProgress: ({ doneBytes, elapsedSeconds }) => run.report({ subject, doneBytes, elapsedSeconds }),
     })
     .catch(run.rethrow);

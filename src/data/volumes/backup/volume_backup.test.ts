@@ -33,17 +33,10 @@ import { findPassword } from "../repository/password.ts";
 import { type BackupOptions, ResticError, type ResticRepository, type Snapshot } from "../repository/restic.ts";
 import { parseSnapshotLabels } from "../repository/tags.ts";
 import { listSnapshots } from "../restore/operations.ts";
-import { legacyBackupOperation } from "./legacy_rpc.ts";
 import { maintainDestination } from "./maintenance.ts";
 import { readManifest } from "./manifest.ts";
 import { NodeBackup, type NodeBackupEffects } from "./node_backup.ts";
-import {
-  backupNamesOperation,
-  forgetOperation,
-  maintenanceOperation,
-  preflightOperation,
-  saveOperation,
-} from "./operations.ts";
+import { forgetOperation, maintenanceOperation, preflightOperation, saveOperation } from "./operations.ts";
 import type { BackupSettings } from "./plan.ts";
 import { prepareVolumeBackup } from "./prepare_backup.ts";
 import { readItemStatuses, updateItemStatuses } from "./record_status.ts";
@@ -109,8 +102,7 @@ class TestCluster {
   #activeResticRuns = 0;
   #nextId = 0;
 
-  /** Starts a node. With `isOlderRelease`, it simulates an older Wherry release, which lacks the newer RPCs. */
-  startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk, { isOlderRelease = false } = {}): void {
+  startNode(nodeName: string, disk: NodeBackupEffects["disk"] = this.disk): void {
     const { client, clock, steps, files } = this;
     const node = new NodeBackup({
       nodeName,
@@ -187,11 +179,9 @@ class TestCluster {
     });
     const handlers = this.nodes.node(nodeName);
     handlers.handle(preflightOperation, ({ images, file, exactImages }) => node.preflight(images, file, exactImages));
-    handlers.handle(legacyBackupOperation, (request, context) => node.saveLegacyRequest(request, context));
     handlers.handle(listSnapshots, async () => this.snapshots);
-    if (!isOlderRelease) handlers.handle(saveOperation, (request, context) => node.save(request, context));
-    if (!isOlderRelease) handlers.handle(forgetOperation, (request) => node.forget(request, signal));
-    handlers.handle(backupNamesOperation, ({ repository }) => node.backupNames(repository, signal));
+    handlers.handle(saveOperation, (request, context) => node.save(request, context));
+    handlers.handle(forgetOperation, (request) => node.forget(request, signal));
     handlers.handle(maintenanceOperation, (request) => node.maintain(request, signal));
   }
 
@@ -825,20 +815,6 @@ for (const node of ["n1", "n2"])
         if (node === "n1") expect(cluster.maxConcurrentResticRuns).toBe(text === "large hang" ? 2 : 1);
       },
     );
-
-scenario("a node with an older release saves volumes and dumps, but not host paths", async (cluster) => {
-  cluster.startNode("old", cluster.disk, { isOlderRelease: true });
-  await cluster.addVolume("data", { node: "old" });
-  await cluster.addPod(["data"], { "dump-command": "dump" }, { node: "old" });
-  await cluster.addPod(["/srv/app"], {}, { node: "old", isCompose: true });
-  const { backup } = await cluster.backUp();
-  expect(await cluster.manifest(backup)).toMatchObject([
-    { kind: "bind-mount", gap: { cause: "failed", reason: expect.stringContaining("upgrade it") } },
-    { kind: "claim", snapshot: { id: "1", consistency: "frozen" } },
-    { kind: "dump", snapshot: { id: "2" } },
-  ]);
-  expect(parseSnapshotLabels(cluster.snapshots).map(({ label }) => label.item)).toEqual([undefined, undefined]);
-});
 
 test("the progress text includes the rate and the remaining time", () => {
   const progress = { subject: "volume shop/data", doneBytes: 120e6, totalBytes: 1200e6, elapsedSeconds: 3 };

@@ -10,14 +10,12 @@ import { takeInventory } from "../../../cluster/inventory/inventory.ts";
 import type { Item } from "../../../cluster/inventory/item.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
-import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { keyFileName } from "../../backup/names.ts";
 import type { BuiltInSettings } from "../../backup/schedule.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { type Repository, writeSmallFile } from "../repository/repository.ts";
-import { saveOnLegacyNode } from "./legacy_rpc.ts";
 import { writeManifest } from "./manifest.ts";
 import {
   forgetOperation,
@@ -166,7 +164,7 @@ export class VolumeBackup {
       return this.#failRemaining([...itemsByNode.values()].flat(), describeError(error));
     }
     const { commandLimitMs, dumpLimitBytes } = settings;
-    const pendingSaves: Promise<boolean>[] = [];
+    const pendingSaves: Promise<void>[] = [];
     const requests = [...itemsByNode].map(([node, items]) => {
       const jobs = jobsOf(items, this.#plan.statuses, settings.maxFreezeMs);
       const limits = { commandLimitMs, dumpLimitBytes, ...(this.#options.builtIn && { watchesRoom: true }) };
@@ -175,21 +173,14 @@ export class VolumeBackup {
     for (const { node, items, request } of requests) {
       // Start the next node only after this one has opened the repository, so that two nodes never both create it.
       const opened = Promise.withResolvers<void>();
-      pendingSaves.push(this.#saveOnNodeIfSupported(node, items, request, opened.resolve).finally(opened.resolve));
+      pendingSaves.push(this.#saveOnNode(node, items, request, opened.resolve).finally(opened.resolve));
       await opened.promise;
     }
-    const supportsSaveOperation = await Promise.all(pendingSaves);
-    // Nodes with an older Wherry release save their items one node at a time, because they sometimes lock the whole
-    // repository.
-    for (const { node, items, request } of requests.filter((_, index) => !supportsSaveOperation[index]))
-      await this.#saveOnLegacyNode(node, items, request);
+    await Promise.all(pendingSaves);
   }
 
-  /**
-   * Runs the node's jobs and records their outcomes. Returns false only if the node's release is too old to support
-   * this RPC. Never throws.
-   */
-  async #saveOnNodeIfSupported(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
+  /** Runs the node's jobs and records their outcomes. Never throws. */
+  async #saveOnNode(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
     const { nodeRpc, signal, onProgress } = this.#options;
     try {
       const result = await nodeRpc.call(node, saveOperation, request, {
@@ -202,17 +193,8 @@ export class VolumeBackup {
       });
       this.#finishNode(node, items, result);
     } catch (error) {
-      if (error instanceof StatusError && error.code === 501) return false;
       if (!signal.aborted) this.#failRemaining(items, describeError(error));
     }
-    return true;
-  }
-
-  async #saveOnLegacyNode(node: string, items: readonly Item[], request: SaveRequest): Promise<void> {
-    const { nodeRpc, signal, onProgress = () => {} } = this.#options;
-    if (request.commandLimitMs !== undefined || request.dumpLimitBytes !== undefined)
-      this.#warnings.push(`node ${node} runs an earlier release, which ignores --command-limit and --dump-limit`);
-    this.#finishNode(node, items, await saveOnLegacyNode(nodeRpc, node, request, { signal, onProgress }));
   }
 
   #finishNode(node: string, items: readonly Item[], { results, problems, superseded }: SaveResult): void {

@@ -44,12 +44,9 @@ export async function checkConversion(context: CheckContext, request: Conversion
   const found = await Promise.all(claims.map((claim) => memberOf(context, namespace, claim)));
   const members = found.filter((one) => typeof one !== "string");
   const holders = members.map(({ node }) => node);
-  const answers = await Promise.all(
-    [...new Set([...servers, ...holders])].map(async (node) => [node, await roomOn(context, node)] as const),
-  );
-  // Any server can become the leader, so each must know conversions, also if it needs no pool.
+  const nodes = new Set(needsFailover ? [...servers, ...holders] : holders);
   const rooms = new Map(
-    answers.filter(([node, room]) => needsFailover || holders.includes(node) || room === outdated(node)),
+    await Promise.all([...nodes].map(async (node) => [node, await roomOn(context, node)] as const)),
   );
   const problems = [
     ...(needsFailover || needsSyncWrites ? serverCountProblems(servers.length, context.toleratesServerFailure()) : []),
@@ -93,14 +90,13 @@ function watchdogProblems(node: string, room: Room | string | undefined): string
   ];
 }
 
-const outdated = (node: string) => `${node} runs an earlier release of Wherry. Upgrade it first`;
 const unreachable = (node: string) => `the server ${node} does not respond. Start it, or remove it from the cluster`;
 
 /** Returns the problem instead if the node cannot have a pool. */
 function roomOn({ nodeRpc }: CheckContext, node: string): Promise<Room | string> {
   return nodeRpc.call(node, poolRoomOperation, {}, callOptions).then(
     (room) => (room.unsupported === undefined ? room : `${node} cannot store replicated volumes: ${room.unsupported}`),
-    (error: unknown) => (error instanceof StatusError && error.code === 501 ? outdated(node) : unreachable(node)),
+    () => unreachable(node),
   );
 }
 

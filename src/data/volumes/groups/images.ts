@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { Workload } from "../../../cluster/inventory/workloads.ts";
 import type { NodeRpcClient, Operation } from "../../../cluster/rpc/operation.ts";
-import { isForbidden, StatusError } from "../../../kinds/meta/status_error.ts";
+import { isForbidden } from "../../../kinds/meta/status_error.ts";
 import { ExactImage, exactImageOf } from "../../../wherry_api/deploy/exact_images.ts";
 
 const FetchImagesRequest = z.object({
@@ -95,7 +95,7 @@ export function imagesOf(workloads: readonly Workload[]): FetchImagesRequest["im
 /** How long a call may take beyond its `waitMs`. */
 const responseMarginMs = 3000;
 
-/** A node of an earlier release fetches nothing, and reports no problem. Throws if the node does not respond. */
+/** A user without the right fetches nothing, and gets no problem. Throws if the node does not respond. */
 export async function fetchImagesOn(
   nodeRpc: NodeRpcClient,
   node: string,
@@ -107,8 +107,7 @@ export async function fetchImagesOn(
     const { problem, ...state } = await nodeRpc.call(node, fetchImagesOperation, request, options);
     return { ...state, problem: problem && `node ${node} ${problem}` };
   } catch (error) {
-    if (isForbidden(error) || (error instanceof StatusError && [404, 501].includes(error.code)))
-      return { isFetching: false };
+    if (isForbidden(error)) return { isFetching: false };
     throw error;
   }
 }

@@ -109,8 +109,8 @@ async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
 
 /**
  * Requests the health report from each ready node that may have volume data. `copies` describes the node's replicas of
- * other nodes' volumes. Never throws. A node is omitted if it does not respond in time, if it runs an older Wherry
- * release, or if the user lacks permission to query it.
+ * other nodes' volumes. Never throws. A node is omitted if it does not respond in time, or if the user lacks permission
+ * to query it.
  */
 export async function readNodeHealth(
   { nodeRpc, clock }: { readonly nodeRpc: NodeRpcClient; readonly clock: Clock },

@@ -102,7 +102,7 @@ export async function deletePodsOf(
 /** Re-creates the pods that are saved in a hold. Safe to repeat. */
 export async function recreateSavedPods(api: Api, subject: string, hold: VolumeHold | undefined): Promise<void> {
   for (const { uid, manifest } of hold?.pods ?? []) {
-    // The hold of an earlier release has the whole manifest.
+    // The hold of a version before 0.6.0 has the whole manifest.
     if (manifest.spec !== undefined) {
       await recreatePod(api, subject, { uid, manifest });
       continue;

@@ -13,7 +13,7 @@ const Request = z.object({
       excludes: z.array(z.string()).optional(),
     }),
   ),
-  /** Stops measuring a path at this size, and applies `excludes`. An earlier release measures everything. */
+  /** Stops measuring a path at this size, and applies `excludes`. */
   upToBytes: z.number().optional(),
 });
 

@@ -14,9 +14,7 @@ const MoveRecord = z.object({
   fromPath: z.string(),
   to: z.string(),
   toPath: z.string(),
-  /**
-   * The comma-separated names of all volumes that move together. Absent if an older Wherry release started the move.
-   */
+  /** The comma-separated names of all volumes that move together. Absent if a version before 0.2.1 started the move. */
   volumes: z.string().optional(),
   /** The move's ID, which is the same for all volumes that move together. */
   id: z.string().optional(),

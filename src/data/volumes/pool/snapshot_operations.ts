@@ -69,7 +69,7 @@ export const deleteSnapshotOperation: Operation<SnapshotRequest, object> = {
 
 const RollbackRequest = SnapshotRequest.extend({
   /** The name of the snapshot that preserves the replaced data. If the name is in use, a number is appended. */
-  keepAs: z.string().startsWith(safetyPrefix).optional(),
+  keepAs: z.string().startsWith(safetyPrefix),
 });
 
 /**
@@ -183,12 +183,8 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     const nameInPool = await findNameInPool(volumeName, name);
     if (nameInPool === undefined)
       throw conflictError(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
-    // An older Wherry CLI omits `keepAs`. Reject its request, because that CLI would not roll back the other volumes in
-    // the set.
-    if (keepAs === undefined && setSuffix.test(nameInPool))
-      throw conflictError(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
     const keptAs = unusedName(
-      keepAs ?? `${safetyPrefix}rollback-${timestampForName(clock.now())}`,
+      keepAs,
       (await pool.snapshots(volumeName)).map((snapshot) => snapshot.name),
     );
     await pool.clone(volumeName, nameInPool, { keepAs: keptAs, limitBytes: capacityBytesOf(volume) });

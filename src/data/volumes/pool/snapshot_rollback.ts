@@ -96,12 +96,9 @@ export async function rollBack(
     options,
   );
 
-  let keptAs = keepAs;
   try {
     for (const { volumeName } of members) {
-      const result = await cluster.nodeRpc.call(holder, rollbackOperation, { volumeName, name: snapshotName, keepAs });
-      // A node that runs an older Wherry release ignores `keepAs` and chooses the name itself.
-      if (!result.keptAs.startsWith(keepAs)) keptAs = result.keptAs;
+      await cluster.nodeRpc.call(holder, rollbackOperation, { volumeName, name: snapshotName, keepAs });
     }
   } catch (error) {
     // Undo only if the node definitely rejected the request. After any other error, the node may still be replacing the
@@ -119,7 +116,7 @@ export async function rollBack(
     volumeName: group.target.volumeName,
     holder,
   });
-  return { claims: members.map(({ claimName }) => claimName), keptAs, replicationProblem };
+  return { claims: members.map(({ claimName }) => claimName), keptAs: keepAs, replicationProblem };
 }
 
 async function chooseMembers(

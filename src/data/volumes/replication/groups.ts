@@ -80,7 +80,7 @@ export function volumesCopiedWith(
 ): GroupMember[] | undefined {
   const { group, holder, standby } = subject.record;
   // A volume is copied alone if its record has no `group` field. A volume that does belong to a group can lack the
-  // field too, because older Wherry releases drop the field when they rewrite the record.
+  // field too, because versions before 0.2.1 dropped the field when they rewrote the record.
   const members = (group ?? [subject.name])
     .flatMap((name) => (name === subject.name ? subject : (toGroupMember(find(name)) ?? [])))
     .filter((member) => member === subject || (member.record.holder === holder && member.record.group !== undefined));

@@ -62,7 +62,7 @@ export function lineageAt(lineage: Lineage, source: SnapshotPosition): Lineage {
 }
 
 /**
- * Reads the volume's lineage. The file may be unreadable, or missing because an older Wherry release did not write it.
+ * Reads the volume's lineage. The file may be unreadable, or missing because a version before 0.2.1 did not write it.
  * In that case, the result contains only `localSnapshots`, the snapshots that this node has.
  */
 export async function readLineage(

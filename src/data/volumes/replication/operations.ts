@@ -30,12 +30,8 @@ export const CopyStatus = z.object({
   isInterrupted: z.boolean().optional(),
   /** Snapshots of the data as it was before a failover or a rollback replaced it. */
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
-  /**
-   * The snapshots that the node's data descends from. The holder also uses this field to detect an older Wherry
-   * release, which omits it. A standby with such a release cannot keep the copies of several volumes consistent with
-   * each other.
-   */
-  lineage: Lineage.optional(),
+  /** The snapshots that the node's data descends from. */
+  lineage: Lineage,
   /**
    * A file that failed checksum verification (a btrfs scrub), and the path of the subvolume that contains it. `copies`
    * omits a damaged copy.
@@ -74,7 +70,7 @@ const SyncRequest = z.object({
    */
   ageMs: z.number().nonnegative(),
   /** The earlier snapshots that this snapshot descends from. */
-  lineage: Lineage.optional(),
+  lineage: Lineage,
   /**
    * The name of an earlier copy that the standby must not delete yet. Volumes that the same pods use form a group, and
    * their snapshots are sent one at a time. Until the last snapshot has arrived, the earlier copies are the standby's

@@ -27,6 +27,7 @@ const standbyStatus: CopyStatus = {
   copies: [{ name: "copy-1-01", id: "1" }],
   ageMs: 0,
   kept: [],
+  lineage: { spans: [] },
 };
 const healthyNode = {
   isServer: true,

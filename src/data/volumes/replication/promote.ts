@@ -196,8 +196,8 @@ export async function promote(
   options: WaitOptions = {},
 ): Promise<void> {
   const { node, members, inconsistencyWarning, highestEpoch: afterEpoch } = promotion;
-  // Send a request for every volume. Normally the first request already promotes the whole group, but a leader that
-  // runs an older Wherry release promotes only one volume per request.
+  // The first request promotes the whole group, and the later rounds wait for its
+  // other volumes.
   for (const [index, { name, source, record: preparedRecord }] of members.entries()) {
     const snapshot = source.kind === "kept" ? source.snapshot : undefined;
     const request = {

@@ -13,23 +13,11 @@ import { descendsFrom, readLineage, writeLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
 import { type CopyStatus, type SyncRequest, snapshotDownload } from "./operations.ts";
 import { pruneCopies } from "./prune.ts";
-import { type Copy, copiesOf, dataTimeMsOf, parseCopyName } from "./snapshot_names.ts";
+import { copiesOf, dataTimeMsOf } from "./snapshot_names.ts";
 
 export function isAddressedTo(nodeName: string, request: SyncRequest, record: ReplicaRecord | undefined): boolean {
   if (record === undefined || record.state === "Conflict") return false;
   return record.epoch === request.epoch && record.holder === request.holder && record.standby === nodeName;
-}
-
-/**
- * Whether `copy` is an ancestor of the new snapshot. The request's `lineage` normally lists the ancestors.
- *
- * Older Wherry releases send no lineage. In that case, the ancestors are assumed to be the incremental stream's parent
- * and all older copies. If this node already had the new snapshot, that snapshot takes the place of the parent.
- */
-function isAncestor(copy: Copy, { lineage, parent, snapshot }: SyncRequest, alreadyHadSnapshot: boolean): boolean {
-  if (lineage !== undefined) return descendsFrom(lineage, copy);
-  const base = parseCopyName(alreadyHadSnapshot ? snapshot.name : (parent ?? ""));
-  return base !== undefined && (copy.epoch - base.epoch || copy.takenAtMs - base.takenAtMs) <= 0;
 }
 
 export class Receiver {
@@ -96,13 +84,12 @@ export class Receiver {
     this.#confirmedAtMs.set(volume, new Map([...earlierConfirmations, [snapshot.id, confirmedAtMs]]));
     const hasOlderCopies = copies.some(({ name }) => name !== snapshot.name);
     return async () => {
-      if ((!alreadyHadSnapshot || hasOlderCopies) && request.lineage !== undefined)
-        await writeLineage(pool, volume, request.lineage);
+      if (!alreadyHadSnapshot || hasOlderCopies) await writeLineage(pool, volume, request.lineage);
       if (isFailingOver || !hasOlderCopies) return;
       await pruneCopies(this.#context, volume, {
         namesToKeep: [snapshot.name, request.retain],
         replacedAtMs: clock.now() - request.ageMs,
-        descendsFrom: (copy) => isAncestor(copy, request, alreadyHadSnapshot),
+        descendsFrom: (copy) => descendsFrom(request.lineage, copy),
       });
     };
   }

@@ -39,7 +39,7 @@ async function keptSnapshotName({ pool, clock }: NodeContext, { name, record }: 
 }
 
 /**
- * Deletes the copies that are earlier versions of this node's live data. Any other copies become "kept-" snapshots. The
+ * Deletes the copies that are earlier states of this node's live data. Any other copies become "kept-" snapshots. The
  * copy `nameToKeep` is left unchanged.
  */
 async function pruneAncestorCopies(context: NodeContext, name: string, nameToKeep: string | undefined): Promise<void> {
@@ -225,10 +225,7 @@ export async function removeFormerStandbyCopy(context: NodeContext, { name, reco
   await pruneCopies(context, name, {
     namesToKeep: [],
     replacedAtMs: context.clock.now() - standbyStatus.ageMs,
-    descendsFrom: (copy) =>
-      holderStatus.lineage === undefined
-        ? holderStatus.copies.some(({ id }) => id === copy.id)
-        : descendsFrom(holderStatus.lineage, copy),
+    descendsFrom: (copy) => descendsFrom(holderStatus.lineage, copy),
   });
   await removeIfEmpty(context, name);
   return true;

@@ -64,11 +64,6 @@ interface VolumeState {
 export class RoundCopier {
   /** The last round that the standby has stored completely. */
   confirmedRound: ConfirmedRound | undefined;
-  /**
-   * Whether the standby keeps all snapshots of one round until the next round is complete. A standby on an older Wherry
-   * release keeps only the newest snapshot of each volume.
-   */
-  standbyKeepsRounds = false;
   readonly #context: NodeContext;
   readonly #standby: string;
   readonly #volumeStates: readonly VolumeState[];
@@ -99,7 +94,7 @@ export class RoundCopier {
   async run({ hasChanged, onSnapshot }: RoundOptions, signal: AbortSignal): Promise<ConfirmedRound> {
     const { clock } = this.#context;
     const states = this.#volumeStates;
-    const wasStandbyStateKnown = this.#isStandbyStateKnown && (this.standbyKeepsRounds || states.length === 1);
+    const wasStandbyStateKnown = this.#isStandbyStateKnown;
     this.#isStandbyStateKnown = false;
     for (const state of states) await this.#load(state);
     // Query the standby first. If the standby is down, the query throws before any snapshot is taken.
@@ -150,8 +145,6 @@ export class RoundCopier {
     const states = this.#volumeStates;
     const volumes = states.map(({ volume }) => volume);
     const statuses = await readGroupStatus(this.#context, this.#standby, volumes);
-    // Releases that keep complete rounds also report a lineage.
-    this.standbyKeepsRounds = statuses.every(({ lineage }) => lineage !== undefined);
     // Ignore volumes that have no copy on the standby, because they have just joined the group.
     const completeRoundSnapshots = newestRound(statuses.filter(({ copies }) => copies.length > 0))?.snapshots ?? [];
     for (const [index, state] of states.entries()) {

@@ -25,7 +25,7 @@ export function newestRound(statuses: readonly Pick<CopyStatus, "copies" | "ageM
       const copy = copies.findLast((each) =>
         roundId === undefined ? each.name === name : roundIdOf(each.name) === roundId,
       );
-      // A node on an older Wherry release reports no age per snapshot, only the age of its newest snapshot.
+      // If the newest snapshot has no age of its own, the volume's age applies.
       const ageMs = copy?.ageMs ?? (copy === copies.at(-1) ? newestAgeMs : undefined);
       return copy === undefined || ageMs === undefined ? [] : [{ name: copy.name, ageMs }];
     });

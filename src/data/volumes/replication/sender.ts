@@ -270,7 +270,7 @@ export class Sender {
       const isIdle = copy !== undefined && nowMs - copy.takenAtMs > this.#maxLossMs - commitMarginMs;
       return {
         copiedAt: this.#msUntilStalled() > 0 ? undefined : this.#lastCopyTimestamp(),
-        copiedTogether: (group?.length === members.length && this.#copier.standbyKeepsRounds) || undefined,
+        copiedTogether: group?.length === members.length || undefined,
         idleCopy: isIdle && replicationParameters(volume).failoverAfterMs !== undefined ? copy.name : undefined,
       };
     };

@@ -16,7 +16,7 @@ export interface Copy extends Snapshot {
 /**
  * Returns the name of a replication snapshot. If the snapshot is part of a round, its time gets a leading zero, as in
  * "copy-3-01767323045678". Without this marker, unrelated snapshots that happen to have the same time would look like a
- * round. A zero is used because older Wherry releases still parse the result as the same number.
+ * round. A zero is used because versions before 0.2.1 still parse the result as the same number.
  */
 export const copyName = (epoch: number, takenAtMs: number, isPartOfRound = false) =>
   `${snapshotPrefixes.replication}${epoch}-${isPartOfRound ? "0" : ""}${Math.floor(takenAtMs)}`;

@@ -33,8 +33,8 @@ export async function waitForReplicationRound(
     const record = replicaRecordOf(await client.get(persistentVolumeKind, { name: volume }));
     if (record?.standby === undefined) return undefined;
     const { holder, standby, state, reason } = record;
-    // Ask the node that serves the volumes (`holder`) to send a round now. The request can fail, for example if that
-    // node runs an older Wherry release. That is harmless, because the node also sends rounds periodically.
+    // Ask the node that serves the volumes (`holder`) to send a round now. A failure is harmless, because the node also
+    // sends rounds periodically.
     if (attempt === 0) await nodeRpc.call(holder, startRoundOperation, { volume }).catch(() => undefined);
     const elapsedMs = clock.monotonicMs() - startedMs;
     let problem = reason ?? `the volume is ${state}, and the copy is still in progress`;

@@ -97,7 +97,7 @@ export interface TransferProgress {
 
 export interface RestoreOptions {
   readonly path?: string | undefined;
-  /** Called about once a second by restic 0.16 and later. Older releases report nothing. */
+  /** Called about once a second by restic 0.16 and later. Older versions of restic report nothing. */
   readonly onProgress?: (progress: TransferProgress) => void;
 }
 

@@ -17,7 +17,7 @@ const commonFields = {
   /** The name of the backup. The archive file that holds the backup's API objects has the same name. */
   backup: z.string(),
   node: z.string(),
-  /** The stable ID of the volume, path, dump or image. Absent in snapshots from older Wherry releases. */
+  /** The stable ID of the volume, path, dump or image. Absent in snapshots from versions before 0.2.1. */
   item: z.string().optional(),
 };
 
@@ -31,10 +31,10 @@ export const SnapshotLabel = z.discriminatedUnion("kind", [
     /** The PVC, as "NAMESPACE/NAME". Absent if the volume had no claim. */
     claim: z.string().optional(),
     consistency: Consistency,
-    /** The ID of the set of volumes that were captured together. Absent in snapshots from older Wherry releases. */
+    /** The ID of the set of volumes that were captured together. Absent in snapshots from versions before 0.2.1. */
     group: z.string().optional(),
   }),
-  /** A bind mount or host path: a directory, or a single file. Older Wherry releases ignore these snapshots. */
+  /** A bind mount or host path: a directory, or a single file. Versions before 0.2.1 ignore these snapshots. */
   z.object({
     kind: z.literal("path"),
     ...commonFields,

@@ -399,7 +399,7 @@ export class BackupContents {
     if (snapshot !== undefined)
       return missingBecause(`its snapshot ${snapshot.id} is no longer in the repository`, false);
     if (gap !== undefined) return missingBecause(`its backup failed: ${gap.reason}`, false);
-    // Treat a missing host path as left out on purpose, because older Wherry releases saved no host paths.
+    // Treat a missing host path as left out on purpose, because versions before 0.2.1 saved no host paths.
     return missingBecause("this backup did not save it", item.volume === undefined);
   }
 

@@ -32,7 +32,7 @@ export interface RestoreSource {
    */
   readonly repository: Repository | undefined;
   /**
-   * The lists of saved volume data, for this backup and for earlier backups. Older Wherry releases wrote no such lists.
+   * The lists of saved volume data, for this backup and for earlier backups. Versions before 0.2.1 wrote no such lists.
    */
   readonly manifests?: DataManifests | undefined;
   /**

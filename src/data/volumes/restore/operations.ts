@@ -149,10 +149,7 @@ const StageRequest = z.object({
 });
 export type StageRequest = z.infer<typeof StageRequest>;
 
-/**
- * The result of staging. `keepsExcluded` confirms that the node supports `excludes`. Older Wherry releases do not set
- * it.
- */
+/** The result of staging. A coordinator of 0.6.0 requires `keepsExcluded`, which nothing else reads. */
 const StageResult = z.object({
   stageId: z.string(),
   bytes: z.number(),

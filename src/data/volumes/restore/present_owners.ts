@@ -122,7 +122,7 @@ export async function describeHostAndPortConflicts(client: Client, namespace: st
 /** The Ingresses and Gateway routes of all namespaces, with their hosts. */
 async function listRoutes(client: Client) {
   const gatewayRoutes = [httpRouteKind, grpcRouteKind, tlsRouteKind].map(async (kind: Kind<Route<unknown>>) => {
-    // The kind is not served if an earlier version of its definition is installed.
+    // The kind is not served if another version of its definition is installed.
     const listing = client
       .listAll(kind)
       .catch((error: unknown) => (isNotFound(error) ? { items: [] } : Promise.reject(error)));

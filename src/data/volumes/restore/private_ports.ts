@@ -1,5 +1,5 @@
 /**
- * Closes the private ports that are open in an earlier release's backup, because the owner may have closed them since.
+ * Closes the private ports that are open in a backup from before 0.7.0, because the owner may have closed them since.
  * See "Local ports" in apps/plan/DESIGN.md.
  */
 import type { Client } from "../../../client/client.ts";

@@ -49,7 +49,6 @@ import {
 } from "./operations.ts";
 import {
   directoryName,
-  displayName,
   manifestOfVolume,
   nodeOfVolume,
   restoreTargetOf,
@@ -145,14 +144,6 @@ export async function stageVolume(
     if (stage !== undefined) await nodeRpc.call(nodeName, discardStage, { target, stageId: stage.stageId });
   };
   if (stage !== undefined) await requireReplayed(cluster, replay, stage, nodeName, discard);
-  if (stage !== undefined && excludes !== undefined && stage.keepsExcluded !== true) {
-    await discard().catch(() => undefined);
-    throw new StatusError(
-      501,
-      "NotImplemented",
-      `node ${nodeName} runs an earlier release, which would remove the files of volume ${displayName(volume)} that backups exclude (${excludes.join(", ")}). Upgrade that node, or restore with --new-name`,
-    );
-  }
   const bytes = stage?.bytes ?? Number(earlierHoldData?.bytes ?? 0);
   const commitMarker = { committed: `${sourceId}@${nodeName}`, bytes: String(bytes) };
   return {

@@ -131,7 +131,7 @@ export function hasDataOf(volume: Volume, { key, claim, oldVolume }: DeletedClai
   if (volume.metadata.name !== claim.spec.volumeName || originOf(volume) !== undefined) return false;
   // The name matches, but the volume has no origin annotation to identify its data. Accept the volume in two cases:
   // - The data was retained, and an administrator re-created its PersistentVolume.
-  // - An older Wherry release began this undelete.
+  // - A version before 0.2.1 began this undelete.
   const wasRetained = key === claim.metadata.uid && oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain";
   return (wasRetained && !volume.spec.claimRef?.uid) || recoveryOf(volume) !== undefined;
 }
@@ -154,7 +154,7 @@ export function planClaimData(state: ClaimState, context: PlanContext): ClaimDat
     return planRecovery(state, entry, secondaryCopies, context);
   const isComposeImageVolume = imageVolumeOf(entry.volume) !== undefined && Boolean(entry.volume.spec.claimRef?.name);
   if (currentVolume !== undefined && (isComposeImageVolume || currentVolume.spec.local?.path === entry.originalPath))
-    return planSwap(currentVolume, entry, trash);
+    return planSwap(currentVolume, entry);
   if (isComposeImageVolume) return planRecovery(state, entry, secondaryCopies, context);
   return missingBecause(`this data cannot be bound again; copy it from ${entry.path} on node ${entry.nodeName}`);
 }
@@ -244,7 +244,7 @@ function planMissing({ claim, oldVolume }: ClaimState, trash: TrashContents): Cl
   );
 }
 
-function planSwap(volume: Volume, entry: NodeTrashEntry, { outdatedNodes }: TrashContents): ClaimDataPlan {
+function planSwap(volume: Volume, entry: NodeTrashEntry): ClaimDataPlan {
   const { nodeName } = entry;
   const node = nodeOfVolume(volume);
   const claim = volume.spec.claimRef;
@@ -252,8 +252,6 @@ function planSwap(volume: Volume, entry: NodeTrashEntry, { outdatedNodes }: Tras
     return missingBecause(
       `its data is on node ${nodeName}, but the volume that replaced it is on node ${node}. First run "wherry volume move ${claim?.name} -n ${claim?.namespace} --to ${nodeName}"`,
     );
-  if (outdatedNodes.has(nodeName))
-    return missingBecause(`node ${nodeName} must be upgraded before it can replace this volume`);
   return { action: "swap", volume, entry };
 }
 
@@ -299,7 +297,7 @@ function planFromFallback(
   const record = oldVolume && replicaRecordOf(oldVolume);
   const fallbacks = secondaryCopies.flatMap((entry): FallbackCopy[] => {
     const { nodeName, trashedAtMs, pool } = entry;
-    // An entry without `pool` comes from an older Wherry release. Such an entry always contains the standby's copy.
+    // An entry without `pool` comes from a version before 0.2.1. Such an entry always contains the standby's copy.
     if (pool === undefined) return [{ nodeName, entry, timeMs: trashedAtMs }];
     const copy = newestConsistentCopy(entry, trash);
     if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];

@@ -62,8 +62,6 @@ export interface TrashContents {
   readonly savedFiles: readonly NodeTrashedFiles[];
   /** The trash retention period of each node that responded. */
   readonly retentionMsByNode: ReadonlyMap<string, number>;
-  /** The nodes that run an older Wherry release. On these nodes, no trash entry is exempt from expiry. */
-  readonly outdatedNodes: ReadonlySet<string>;
   /** The error of each node that did not respond. */
   readonly unreachableNodes: ReadonlyMap<string, string>;
 }
@@ -76,22 +74,16 @@ export async function listDeletions(
   const [{ summaries }, nodes] = await Promise.all([listDeletionRecords(client), client.listAll(nodeKind)]);
   const retentionMsByNode = new Map<string, number>();
   const unreachableNodes = new Map<string, string>();
-  const outdatedNodes = new Set<string>();
   const savedFiles: NodeTrashedFiles[] = [];
   const listings = nodes.items.map(async ({ metadata: { name: nodeName } }) => {
     try {
       const listing = await nodeRpc.call(nodeName, listTrash, { sizes: withSizes }, signal && { signal });
       retentionMsByNode.set(nodeName, listing.retentionMs);
-      if (!listing.keepsData) outdatedNodes.add(nodeName);
       savedFiles.push(...(listing.savedFiles ?? []).map((files) => ({ ...files, nodeName })));
       return listing.entries.map((entry) => ({ ...entry, nodeName }));
     } catch (error) {
       if (error instanceof StatusError && error.code === 403) throw error;
-      // 501 means that the node's Wherry release is too old to have a trash.
-      if (error instanceof StatusError && error.code === 501) {
-        retentionMsByNode.set(nodeName, 0);
-        outdatedNodes.add(nodeName);
-      } else unreachableNodes.set(nodeName, describeError(error));
+      unreachableNodes.set(nodeName, describeError(error));
       return [];
     }
   });
@@ -102,7 +94,7 @@ export async function listDeletions(
       ? listedEntries.filter(({ nodeName }) => nodeName === holder)
       : undefined;
     const entryState = { isEmpty: entry.isEmpty, holder: holderStateOf(entry, holderEntries) };
-    return { ...entry, keptBecause: outdatedNodes.has(entry.nodeName) ? undefined : whyKeepEntry(entry, entryState) };
+    return { ...entry, keptBecause: whyKeepEntry(entry, entryState) };
   });
   const byKey = Map.groupBy(
     entries.toSorted((a, b) => Number(isSecondaryCopy(a)) - Number(isSecondaryCopy(b))),
@@ -150,7 +142,6 @@ export async function listDeletions(
     deletions: deletions.map(ungroupIfRepeated),
     savedFiles,
     retentionMsByNode,
-    outdatedNodes,
     unreachableNodes,
   };
 }

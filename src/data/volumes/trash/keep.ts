@@ -97,7 +97,7 @@ function plannedDeletionOf(entry: TrashEntry, { isEmpty, holder }: EntryState): 
   // Keep data that was replaced by something unknown, because it may have writes that the new data lacks. There are two
   // cases:
   // - `hasKeptData`: the entry includes data that a failover, a rollback or a restore set aside.
-  // - The entry was replaced without a record of the replacement, for example by a restore in an older Wherry release.
+  // - The entry was replaced without a record of the replacement, for example by a restore in a version before 0.2.1.
   if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isSecondaryCopy(entry)))
     return replacedBy(target.timeMs, false);
   if (!isSecondaryCopy(entry)) return { target, remainingCopies: [], isDeletionRequested: true };

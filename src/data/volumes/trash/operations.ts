@@ -34,10 +34,7 @@ export interface FilesTrash {
 
 const TrashListing = z.object({
   retentionMs: z.number(),
-  /**
-   * True if this node's trash keeps replaced data indefinitely. Replaced data is what a volume held before a restore or
-   * an undelete overwrote it. Nodes on older Wherry releases omit this field, and they also lack `swapWithTrash`.
-   */
+  /** Always true. 0.6.0 takes a node without it for one whose trash lets replaced data expire. */
   keepsData: z.boolean().optional(),
   entries: z.array(
     TrashEntry.extend({
@@ -46,7 +43,7 @@ const TrashListing = z.object({
       disk: z.object({ sizeBytes: z.number(), availableBytes: z.number() }).optional(),
     }),
   ),
-  /** They are apart from `entries`, so that neither an undelete nor an older release takes them for volumes. */
+  /** They are apart from `entries`, so that no undelete takes them for volumes. */
   savedFiles: z.array(TrashedFiles).optional(),
 });
 export type TrashListing = z.infer<typeof TrashListing>;

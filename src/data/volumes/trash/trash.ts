@@ -98,10 +98,7 @@ export const TrashEntry = z.object({
   /** Where the data is. */
   path: z.string(),
   trashedAtMs: z.number(),
-  /**
-   * The volume that the data belonged to. A host path gets a placeholder, because older Wherry releases require the
-   * field.
-   */
+  /** The volume that the data belonged to. A host path gets a placeholder, because 0.6.0 requires the field. */
   volume: z.custom<Observed<PersistentVolume>>(isVolume),
   hostPath: HostPath.optional(),
   file: VolumeFile.optional(),

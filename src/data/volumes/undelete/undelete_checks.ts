@@ -184,12 +184,9 @@ function checkReplaceable(
   if (currentVolume?.spec.persistentVolumeReclaimPolicy !== "Delete") return [];
   const nodeName = trashNodeOf(currentVolume) ?? "";
   const retentionMs = trash.retentionMsByNode.get(nodeName);
-  const isOutdated = trash.outdatedNodes.has(nodeName);
-  if (retentionMs === undefined || (isOutdated && retentionMs === 0))
+  if (retentionMs === undefined)
     throw undeleteError(
       `and its volume ${currentVolume.metadata.name} might not go to a trash. Set its reclaim policy to Retain, or delete the claim`,
     );
-  return isOutdated
-    ? [`the replaced data of claim ${name} will expire, unless node ${nodeName} is upgraded first`]
-    : [];
+  return [];
 }

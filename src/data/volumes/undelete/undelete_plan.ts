@@ -253,9 +253,9 @@ async function readSource(
   const deletedClaims = claimsIn(objects)
     .filter(({ spec }) => spec.volumeName)
     .map((claim) => {
-      // `key` identifies the claim's data in the trash. It is normally the claim's recorded UID. But if an older Wherry
-      // release began to undelete the claim, the deletion has the same ID as one of its trash entries. The key then
-      // comes from that entry.
+      // `key` identifies the claim's data in the trash. It is normally the claim's recorded UID. But if a version
+      // before 0.2.1 began to undelete the claim, the deletion has the same ID as one of its trash entries. The key
+      // then comes from that entry.
       const entry = kind === "pvc" ? deletion.entries.find(({ id }) => id === deletion.id) : undefined;
       const recordedUid =
         recordSummary.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;

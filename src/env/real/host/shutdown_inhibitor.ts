@@ -18,7 +18,7 @@ const dbusMatchRule = `type='signal',interface='${logindManager[2]}',member='Pre
  * makes this file override "unattended-upgrades-logind-maxdelay.conf", which would limit the delay to 30 seconds.
  */
 export const logindDropInPath = "/etc/systemd/logind.conf.d/zz-wherry.conf";
-/** The path of the same drop-in file in older versions of Wherry. */
+/** The path of the same drop-in file in versions before 0.2.1. */
 export const oldLogindDropInPath = "/etc/systemd/logind.conf.d/99-wherry.conf";
 const maxReloadChecks = 10;
 const reloadCheckIntervalMs = 200;

@@ -13,7 +13,7 @@ export async function hasLegacyTables(family: "ip" | "ip6" = "ip"): Promise<bool
   return /^filter$/m.test(await readFile(`/proc/net/${family}_tables_names`, "utf8").catch(() => ""));
 }
 
-/** The tools for all filter tables in use, including the legacy ones. */
+/** The iptables tools for all filter tables in use, including the legacy ones. */
 export async function iptablesTools(): Promise<IptablesTool[]> {
   return (await hasLegacyTables()) ? ["iptables", "iptables-legacy"] : ["iptables"];
 }

@@ -134,11 +134,12 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       this.#dialers.delete(key);
     }
     for (const [key, pair] of [...this.#pairs]) {
-      if (this.#handler.admits(key)) continue;
+      const reason = this.#handler.admits(key) ? this.#refusalOf(pair.inUse?.connection) : "no longer admitted";
+      if (reason === undefined) continue;
       const wasInUse = pair.inUse !== undefined;
-      for (const { connection } of pair.connections()) connection.end("no longer admitted");
+      for (const { connection } of pair.connections()) connection.end(reason);
       this.#pairs.delete(key);
-      if (wasInUse) queueMicrotask(() => this.#notifyLost(key, "no longer admitted"));
+      if (wasInUse) queueMicrotask(() => this.#notifyLost(key, reason));
     }
     for (const [key, { addresses }] of targets) {
       const dialer = this.#dialers.get(key) ?? this.#newDialer(key);
@@ -197,6 +198,10 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     this.#pairs.clear();
     await Promise.all([connectionsClosed, serverClosed]);
     lingerTimer.cancel();
+  }
+
+  #refusalOf(connection: PeerConnection | undefined): string | undefined {
+    return connection?.hello && this.#handler.refusesProcess?.(connection.publicKey, connection.hello);
   }
 
   #wasRejectedAsClone(key: string): boolean {
@@ -318,6 +323,13 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
       if (!connection.isOutgoing) this.#logRejection(publicKey, address, reason);
       connection.end(`this is cluster ${localClusterId}, not ${peerClusterId}`);
       this.onConnectionLost(connection, reason);
+      return;
+    }
+    const refusal = this.#refusalOf(connection);
+    if (refusal !== undefined) {
+      if (!connection.isOutgoing) this.#logRejection(publicKey, address, refusal);
+      connection.end(refusal);
+      this.onConnectionLost(connection, refusal);
       return;
     }
     this.#getOrCreatePair(publicKey).helloReceived(candidate);

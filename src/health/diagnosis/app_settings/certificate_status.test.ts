@@ -55,7 +55,7 @@ test("a certificate failure for one host does not affect another host", () => {
       withManagedCertificate,
       {},
       ["CertificateMade", `for ${host}`],
-      ["CertificateWaits", `www.${host} has no address`],
+      ["CertificateWaits", `www.${host} has no address`, `www.${host}`],
     ),
   ).toBe("ready");
 });

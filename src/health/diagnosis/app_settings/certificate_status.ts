@@ -47,8 +47,8 @@ export function certificateStatus(input: CertificateInput): CertificateStatus {
   // How Wherry issues the certificate. Undefined if the user or cert-manager provides the Secret.
   const issuerMode = annotations[tlsAnnotation];
   const otherHosts = [...(ingress.spec.rules ?? []).flatMap((rule) => rule.host || []), ...siblingHosts];
-  const isAboutHost = ({ metadata, message = "" }: Observed<Event>) => {
-    const hosts = metadata.annotations?.[eventHostsAnnotation]?.split(",") ?? legacyHostsIn(message);
+  const isAboutHost = ({ metadata }: Observed<Event>) => {
+    const hosts = metadata.annotations?.[eventHostsAnnotation]?.split(",") ?? [];
     return hosts.includes(host) || !otherHosts.some((other) => hosts.includes(other));
   };
   const failureReasons = issuerMode === undefined ? secretFailureReasons : issuanceFailureReasons;
@@ -85,5 +85,3 @@ export function certificateStatus(input: CertificateInput): CertificateStatus {
   const isReady = secret !== null && !isUnconfirmed && (secret.labels?.[tlsAnnotation] ?? issuerMode) === issuerMode;
   return { state: isReady ? "ready" : "pending" };
 }
-
-const legacyHostsIn = (message: string) => message.split(/[^a-z0-9.*-]+/).map((word) => word.replace(/\.$/, ""));

@@ -26,7 +26,7 @@ export function hasIssuerAnnotation({ metadata: { annotations = {} } }: Observed
   return [tlsAnnotation, "cert-manager.io/issuer", "cert-manager.io/cluster-issuer"].some((key) => key in annotations);
 }
 
-/** Leaves out what `failedChecks` already show. A server of an earlier release gives no checks. */
+/** Leaves out what `failedChecks` already show. */
 export function ingressProblems(input: ReachabilityInput, failedChecks: readonly DomainCheck[]): ReachabilityProblem[] {
   return (input.ingresses ?? []).flatMap((ingress) => {
     const isShown = (wanted: DomainCheck["cause"]) =>

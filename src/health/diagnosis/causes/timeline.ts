@@ -185,7 +185,7 @@ function eventTextForOwner(event: Observation["events"][number]) {
   return type === "Warning" || reason === crashReason ? message : undefined;
 }
 
-/** Converts a crash message from an older Wherry version to the current wording, so that duplicates are recognised. */
+/** Converts a crash message from a version before 0.2.1 to the current wording, so that duplicates are recognised. */
 const updateOldWording = (message: string) =>
   message.replace(" ended: ", " exited: ").replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
 

@@ -9,7 +9,6 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Service } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { legacyNetworkFix } from "../../../wherry_api/node/legacy_text.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { networkFixAnnotation } from "../../../wherry_api/node/pod_network.ts";
 import { type BuiltInSummary, scheduleCommand } from "../../../wherry_api/storage/built_in_backups.ts";
@@ -207,7 +206,7 @@ function nodeFindings({ metadata: { name, annotations }, status, spec }: Observe
       "PodsCutOff",
       `a network problem on ${name} blocks container traffic: ${network.message}`,
       "containers cannot reach each other, Services or external hosts",
-      annotations?.[networkFixAnnotation] ?? legacyNetworkFix(network.message) ?? "nft list ruleset",
+      annotations?.[networkFixAnnotation] ?? "nft list ruleset",
     );
   if (condition("DiskPressure")?.status === "True")
     add(

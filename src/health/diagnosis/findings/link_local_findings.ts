@@ -6,7 +6,7 @@ import { appsThatKeepLinkLocal } from "../../../wherry_api/networking/link_local
 import { namespaceToName, wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 
-/** Reports the running apps that reach link-local addresses only because an earlier version has deployed them. */
+/** Reports the running apps that reach link-local addresses only because a version before 0.7.0 has deployed them. */
 export function linkLocalFindings(
   namespaces: readonly Observed<Namespace>[],
   pods: readonly Observed<Pod>[],

@@ -52,5 +52,4 @@ test("pod traffic to a public address is reported unless it is encrypted", () =>
 test.each([
   [{ poolProblem: "any words", lacksBtrfsProgs: true }, "apt-get install btrfs-progs"],
   [{ poolProblem: "btrfs-progs is there, but no driver", lacksBtrfsProgs: false }, "wherry doctor --nodes"],
-  [{ poolProblem: "an earlier release says: install btrfs-progs" }, "apt-get install btrfs-progs"],
 ])("the command for %j", (check, command) => expect(findingsOf(check)[0]?.command).toStartWith(command));

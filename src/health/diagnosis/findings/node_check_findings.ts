@@ -3,7 +3,6 @@
 import type { Node } from "../../../kinds/core/node.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { isPrivateIpv4 } from "../../../lib/ipv4.ts";
-import { legacyLacksBtrfsProgs } from "../../../wherry_api/node/legacy_text.ts";
 import type { NodeCheck } from "../../../wherry_api/node/node_check.ts";
 import { checkNodesCommand, pathCommand, pathProblems } from "../../../wherry_api/node/pod_network.ts";
 import { checkHandshakeCommand } from "../../../wherry_api/node/wireguard.ts";
@@ -84,7 +83,7 @@ function prerequisiteFindings(checks: readonly NodeCheck[]): Finding[] {
         about,
         finding: `${about} cannot keep copies of volumes: ${problem}`,
         risk: "apps with volumes cannot fail over there",
-        command: group.some((check) => check.lacksBtrfsProgs ?? legacyLacksBtrfsProgs(problem))
+        command: group.some((check) => check.lacksBtrfsProgs)
           ? `apt-get install btrfs-progs   # on ${about}`
           : `${checkNodesCommand}   # checks again`,
       }),

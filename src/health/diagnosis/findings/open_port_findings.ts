@@ -1,4 +1,4 @@
-/** Reports the ports that should be private, and that an earlier release has opened to every host. */
+/** Reports the ports that should be private, and that a version before 0.7.0 has opened to every host. */
 import {
   type ComposePort,
   composePortsOf,

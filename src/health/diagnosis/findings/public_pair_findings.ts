@@ -8,7 +8,7 @@ import {
 } from "../../../wherry_api/node/wireguard.ts";
 import type { Finding } from "../finding.ts";
 
-/** Reports the nodes that an earlier version has joined at public addresses. They keep their network until told. */
+/** Reports the nodes that a version before 0.7.0 has joined at public addresses. They keep their network until told. */
 export function publicPairFindings(nodes: readonly Observed<Node>[]): Finding[] {
   const names = unencryptedPublicNodes(nodes).map((node) => `${node.metadata.name} (${internalIpOf(node)})`);
   if (names.length === 0) return [];

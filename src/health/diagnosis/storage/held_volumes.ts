@@ -7,7 +7,6 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { legacyPathHold } from "../../../wherry_api/node/legacy_text.ts";
 import { pathHoldAnnotation, ShownPathHold } from "../../../wherry_api/storage/path_hold.ts";
 import type { Cause, Diagnosis } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
@@ -52,7 +51,7 @@ function heldPaths({ pods, events = [] }: StorageState) {
       ({ involvedObject }) => involvedObject.uid === metadata.uid,
     );
     const stored = event?.metadata.annotations?.[pathHoldAnnotation];
-    const hold = tryParseJsonAs(ShownPathHold, stored) ?? legacyPathHold(event?.message);
+    const hold = tryParseJsonAs(ShownPathHold, stored);
     if (hold === undefined) return [];
     const summary = `the host path ${hold.path} is held because ${hold.reason}`;
     return [{ ...hold, summary, sinceMs: timeMs(metadata.creationTimestamp) ?? 0 }];

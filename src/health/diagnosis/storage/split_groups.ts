@@ -1,6 +1,6 @@
 /**
- * Finds volumes that a workload uses together but that are on different nodes. `wherry volume move` in earlier releases
- * could cause this.
+ * Finds volumes that a workload uses together but that are on different nodes. `wherry volume move` in versions before
+ * 0.2.1 could cause this.
  */
 
 import { groupsOf, takeInventory } from "../../../cluster/inventory/inventory.ts";

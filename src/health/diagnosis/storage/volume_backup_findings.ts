@@ -164,11 +164,7 @@ function notBackedUpFindings(allItems: readonly ItemProtection[]): Finding[] {
   ];
 }
 
-/**
- * Reports a failure of the last scheduled backup if no individual item (volume, bind mount, dump or image) shows that
- * failure. Either the failure is not specific to an item, or the leader runs an older release that records results only
- * for volumes.
- */
+/** Reports a backup that failed without a failure of any item. */
 function incompleteBackupFindings({ volumeProblem }: ScheduleState): Finding[] {
   if (volumeProblem === undefined) return [];
   return [

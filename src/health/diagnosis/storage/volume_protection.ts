@@ -188,8 +188,8 @@ function overdueBaselineMs(
   const attemptMs = timeMs(attempt?.time);
   if (item.volume !== undefined) return Math.max(attemptMs ?? 0, timeMs(item.volume.metadata.creationTimestamp) ?? 0);
   // Other items have no creation time, so only the last recorded attempt is known. That record may be out of date,
-  // because a leader on an older release backs up these items without recording the result. To avoid a false alarm,
-  // such an item can be overdue only if the schedule also reports a problem.
+  // because versions before 0.2.1 backed up these items without recording the result. To avoid a false alarm, such an
+  // item can be overdue only if the schedule also reports a problem.
   const hasProblem = typeof backups === "object" && (backups.problem ?? backups.state?.volumeProblem) !== undefined;
   return hasProblem && attempt?.result === "good" ? attemptMs : undefined;
 }

@@ -160,7 +160,7 @@ export class RealNodeLogs implements NodeLogs {
       await mkdir(spool, { recursive: true, mode: 0o700 });
       const sourcePath = join(spool, sourceFileName);
       const stored = tryParseJson(await readFile(sourcePath, "utf8").catch(() => ""));
-      // It is not synced, so it may be empty after a power cut. One from an earlier release lacks `isRun`.
+      // It is not synced, so it may be empty after a power cut. One from a version before 0.6.0 lacks `isRun`.
       if (stored === undefined || (origin.isRun !== undefined && fieldOf(stored, "isRun") === undefined)) {
         await writeFile(`${spool}.new`, JSON.stringify({ ...origin, path }), { mode: 0o600 });
         await rename(`${spool}.new`, sourcePath);

@@ -1,6 +1,6 @@
 /**
- * Supports the legacy AppArmor annotations, which predate the `appArmorProfile` field. An annotation is still accepted,
- * and is copied to the field.
+ * Supports Kubernetes' legacy AppArmor annotations, which predate the `appArmorProfile` field. An annotation is still
+ * accepted, and is copied to the field.
  */
 
 import { type FieldError, forbiddenValue, invalidValue } from "../../meta/status_error.ts";

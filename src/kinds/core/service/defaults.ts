@@ -70,8 +70,8 @@ export function prepareServiceForUpdate(service: ServiceLike, old: DeepReadonly<
   if (!isLoadBalancer(spec) && service.status !== undefined) service.status.loadBalancer = {};
   if (spec.type === "ExternalName") return;
   if (oldSpec.type !== "ExternalName") {
-    // An older client may change clusterIP without changing clusterIPs. Copy the new value to clusterIPs, because
-    // validation checks that field to reject a changed IP.
+    // An older Kubernetes client may change clusterIP without changing clusterIPs. Copy the new value to clusterIPs,
+    // because validation checks that field to reject a changed IP.
     if (
       spec.clusterIP &&
       spec.clusterIP !== oldSpec.clusterIP &&
@@ -112,7 +112,7 @@ const conditionalFields: readonly (readonly [(spec: Spec) => boolean, readonly (
  */
 function dropUnusedFields(spec: ServiceSpec, oldSpec: Spec): void {
   if (!spec.clusterIP) {
-    // If an older client clears only clusterIP, clear clusterIPs too.
+    // If an older Kubernetes client clears only clusterIP, clear clusterIPs too.
     delete spec.clusterIP;
     if (sameValue(spec.clusterIPs, oldSpec.clusterIPs)) delete spec.clusterIPs;
   }

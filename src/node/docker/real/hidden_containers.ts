@@ -101,7 +101,7 @@ export class HiddenContainers {
 
   /**
    * Terminates the containers in `expectedIds` that Docker no longer lists. Also starts tracking running containers
-   * that have no marker, such as those started by an earlier Wherry release.
+   * that have no marker, such as those started by a version before 0.2.1.
    */
   async reconcile(expectedIds: readonly string[], listedByDocker: readonly ContainerSummary[]): Promise<void> {
     const ids = new Set(listedByDocker.map(({ Id }) => Id));

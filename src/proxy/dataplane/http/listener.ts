@@ -140,7 +140,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
 
   /**
    * Listens on IPv6 with a separate socket. This keeps IPv4 working on hosts without IPv6, and lets the IPv4 socket
-   * share its port with an older proxy process that listens only on IPv4.
+   * share its port with a proxy before 0.2.0 process that listens only on IPv4.
    */
   async #listenIpv6(port: number): Promise<ListeningSocket[]> {
     try {

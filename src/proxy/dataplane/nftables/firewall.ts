@@ -49,7 +49,7 @@ function missingRules(ruleset: string, address?: string): string[] {
   return desiredRules.filter((rule) => !lines.includes(`-A ${rule}`));
 }
 
-/** Returns the INPUT rules from earlier Wherry versions, which accepted any source. */
+/** Returns the INPUT rules from versions before 0.2.0, which accepted any source. */
 function outdatedRules(ruleset: string): string[] {
   return ownRules(ruleset).filter(
     (rule) => rule.startsWith("INPUT ") && !rule.includes(`/${externalClientMark} `) && !rule.includes(`/${markMask} `),

@@ -1,7 +1,6 @@
 /** Tests continuous backups through the command line, with a simulated PostgreSQL. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
 import { recordLabel } from "../../../apps/model/record/keys.ts";
-import { NodeRpcServer } from "../../../cluster/rpc/handlers.ts";
 import { NodeBackup } from "../../../data/volumes/backup/node_backup.ts";
 import { WalArchive } from "../../../data/volumes/wal/archive.ts";
 import { rfc3339, sleep } from "../../../env/clock.ts";
@@ -586,30 +585,6 @@ test("a server without the archives' key forks to a second, but not to one befor
     expect(await shop.rows("past")).toEqual(["first", "early"]);
     const at = await upgrade(sim, shop);
     expect(await shop.wherry(`fork shop older --at ${at} --timeout 0`, 2)).toContain("as before a major upgrade");
-  }));
-
-test("a node of an earlier release raises the alert, and stores the log once it is upgraded (slow)", () =>
-  simulate(1, async (sim) => {
-    const { handle } = NodeRpcServer.prototype;
-    const earlier = spyOn(NodeRpcServer.prototype, "handle").mockImplementation(function (
-      this: NodeRpcServer,
-      operation,
-      handler,
-    ) {
-      if (!operation.name.startsWith("wal-")) handle.bind(this)(operation, handler);
-    });
-    const shop = createHost(sim, "n1");
-    await shop.start().finally(() => earlier.mockRestore());
-    await shop.wherry("backup schedule @yearly --to /mnt/backups");
-    await shop.wherry("apply -f -", 0, shopObjects(onClaim("data")));
-    const { problem } = await shop.until("the alert", async () => (await shop.status())?.problem && shop.status(), 420);
-    expect(problem?.message).toContain("upgrade Wherry");
-
-    await sim.clock.complete(shop.node.stop(), 60_000);
-    await shop.start();
-    await shop.untilPeriods(1);
-    await shop.wherry(`fork shop past --at ${await shop.insert("order")} --timeout 0`);
-    expect(await shop.rows("past")).toEqual(["order"]);
   }));
 
 test("an extra backup saves another app only if that was deployed since its last copy (slow)", () =>

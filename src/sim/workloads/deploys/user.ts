@@ -28,7 +28,7 @@ export interface AttemptOptions {
   readonly killAfterMs?: number | undefined;
 }
 
-/** The response to a deploy preview. Older Wherry versions send no digest and no hazards. */
+/** The response to a deploy preview. */
 const PreviewResponse = z.object({
   problem: z.string().optional(),
   message: z.string().optional(),
@@ -168,7 +168,7 @@ export class User {
   ): Promise<Outcome> {
     const files = Object.entries(filesOf(project, this.#projectSettings)).map(([path, text]) => ({ path, text }));
     const variables = project.password === undefined ? {} : { PASSWORD: project.password };
-    let prunes = wantsPruning;
+    const prunes = wantsPruning;
     const request = () => ({
       files,
       variables,
@@ -177,12 +177,7 @@ export class User {
     });
     const requestPreview = async () =>
       PreviewResponse.parse(JSON.parse(await this.#cluster.post(`${deployPath}/preview`, request())));
-    let { preview, problem, message } = await requestPreview();
-    // Retry without `prune`, because older Wherry versions reject that field.
-    if (prunes && message?.includes("prune")) {
-      prunes = false;
-      ({ preview, problem, message } = await requestPreview());
-    }
+    const { preview, problem, message } = await requestPreview();
     const title = `POST ${deployPath}`;
     if (preview === undefined || preview.problems.length > 0) {
       const output = preview?.problems.join("\n") ?? problem ?? message ?? "";

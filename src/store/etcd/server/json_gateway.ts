@@ -54,7 +54,7 @@ const httpStatusByGrpcCode: Readonly<Record<number, number>> = {
 };
 const statusOf = (code: number) => httpStatusByGrpcCode[code] ?? 500;
 
-/** Maps HTTP paths to methods. Older clients use the /v3beta prefix. */
+/** Maps HTTP paths to methods. Older etcd clients use the /v3beta prefix. */
 function routesOf(handlers: GrpcMethods): ReadonlyMap<string, Route> {
   const routes = new Map<string, Route>();
   for (const method of Object.values<Method>(methods)) {

@@ -24,7 +24,7 @@ export interface AppState {
 export const runningImageOf = ({ record }: AppState, service: string): string | undefined =>
   record?.services.find(({ name }) => name === objectName(service))?.image;
 
-/** Returns the build of the image that runs. Undefined if it was not recorded, as by an earlier version of Wherry. */
+/** Returns the build of the image that runs. Undefined if it was not recorded, as by a version before 0.7.0. */
 export function recordedBuild(app: AppState, service: string): LastBuild | undefined {
   const { builds } = app.history;
   const buildOf = (image: string, name: string) =>

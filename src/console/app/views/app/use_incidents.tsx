@@ -9,7 +9,7 @@ import type { ProjectDetails } from "../project/use_project.ts";
 export function useIncidents(subject: MetricsSubject, nowMs: number): IncidentList {
   const sinceMs = (Math.floor(nowMs / dayMs) - incidentDays) * dayMs;
   const { value } = usePolled<IncidentList>(incidentsUrl({ ...subject, sinceMs }), 30_000);
-  return value?.incidents ? { ...value, incidents: incidentsOf(value.incidents, subject.scope) } : {};
+  return value?.incidents ? { ...value, incidents: incidentsOf(value.incidents, subject.scope) } : { incidents: [] };
 }
 
 export function UptimeLine({ project, nowMs }: { readonly project: ProjectDetails; readonly nowMs: number }) {

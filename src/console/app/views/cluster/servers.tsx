@@ -5,7 +5,7 @@ import { isReady, isSucceededOrDeleting } from "../../../../health/diagnosis/pod
 import { integerValue, milliValue, parseQuantity } from "../../../../kinds/machinery/quantity.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { wherryVersionFromKubeletVersion } from "../../../../lib/version.ts";
-import { type Forecast, legacyForecastPath } from "../../../../wherry_api/metrics/forecast.ts";
+import { type Forecast, forecastPath } from "../../../../wherry_api/metrics/forecast.ts";
 import { type NodeMemory, roomText } from "../../../../wherry_api/metrics/node_memory.ts";
 import { isNodeReady } from "../../../../wherry_api/node/node_ready.ts";
 import type { Cluster } from "../../cluster.ts";
@@ -35,7 +35,7 @@ export function Servers({ cluster, members }: ServersProps) {
     10_000,
   );
   // The forecast response also has the data from which each server's replication lag is computed.
-  const { value: forecast } = usePolled<Forecast>(legacyForecastPath, 10_000);
+  const { value: forecast } = usePolled<Forecast>(forecastPath, 10_000);
   const membersWithoutNode = members.value?.members.filter(
     ({ name }) => !nodes.items.some(({ metadata }) => metadata.name === name),
   );

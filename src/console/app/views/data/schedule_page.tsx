@@ -72,8 +72,8 @@ function ScheduleForm({ schedule: polled, hasLostBackups, hadSchedule }: Schedul
   const [values, setValues] = useState(initialValues(scheduleAtOpen));
   const [createDirectory, setCreateDirectory] = useState(false);
   const [includeVolumes, setIncludeVolumes] = useState(scheduleAtOpen?.volumes ?? true);
-  // `bindMounts` stays undefined until the user clicks its checkbox. A schedule from an earlier Wherry version lacks
-  // this setting, and saving must not add it silently.
+  // `bindMounts` stays undefined until the user clicks its checkbox. A schedule from a version before 0.2.1 lacks this
+  // setting, and saving must not add it silently.
   const [bindMounts, setBindMounts] = useState<boolean>();
   // Whether the user agrees to continue although earlier backups are missing from the destination.
   const [acceptMissing, setAcceptMissing] = useState(false);
@@ -124,7 +124,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups, hadSchedule }: Schedul
     const retention = Object.fromEntries(retentionKeys.map((unit) => [unit, Number(merged[unit])]));
     const includeVolumesToSend =
       includeVolumes === scheduleAtOpen?.volumes ? (latest?.volumes ?? includeVolumes) : includeVolumes;
-    // Omit the optional fields unless they are needed, because a server on an earlier release rejects unknown fields.
+    // An omitted field keeps its stored value.
     const bindMountsToSend = scheduleAtOpen === undefined ? (bindMounts ?? true) : bindMounts;
     const optionalFields = {
       bindMounts: includeVolumesToSend ? bindMountsToSend : undefined,

@@ -60,7 +60,7 @@ export function DeployImage({ cluster, nowMs }: ViewProps) {
       const link = await findAppLink(cluster.apps, name, name);
       if (link !== undefined) return refuseName(link);
       const { preview, problem = "" } = await previewFiles(request);
-      // An app of an earlier release may run in the namespace "default".
+      // An app of a version before 0.5.0 may run in the namespace "default".
       if (preview && (preview.namespace !== name || preview.changes.some(replacesService)))
         refuseName(linkTo("project", preview.namespace, name));
       else if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);

@@ -12,9 +12,9 @@ import { findSavedApp, parseSavedJson } from "../deploy/deploy_api.ts";
 type SavedSecret = ConfigObject & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
 
 /**
- * Returns the ID (namespace and name) of a project's saved files, if an earlier Wherry version deployed the project.
- * Those versions stored no deployment record, which normally provides the ID. However, each Secret with saved files
- * lists the objects that were deployed, so this hook searches for the Secret that lists the project's apps.
+ * Returns the ID (namespace and name) of a project's saved files, if a version before 0.2.1 deployed the project. Those
+ * versions stored no deployment record, which normally provides the ID. However, each Secret with saved files lists the
+ * objects that were deployed, so this hook searches for the Secret that lists the project's apps.
  */
 export function useLegacyFilesId({ namespace, apps }: Project, isEnabled: boolean) {
   const path = isEnabled ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;

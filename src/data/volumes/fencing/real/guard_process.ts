@@ -99,7 +99,7 @@ export class GuardProcess implements Guard {
     }
     const { result, detail } = await this.#send("run", orders);
     if (result !== "no-watchdog") return;
-    // A guard from an older Wherry release reports the cause only in its error file.
+    // A guard from a version before 0.6.0 reports the cause only in its error file.
     const cause =
       (detail || readTextOrEmpty(this.#path("error"))).split(": ").at(-1) || "the guard did not report the cause";
     throw new Error(

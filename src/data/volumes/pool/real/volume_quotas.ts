@@ -58,8 +58,8 @@ export class VolumeQuotas {
 
   /**
    * Punches holes in the files at `path` if they exceed the volume's size. `path` is a clone: a writable copy of a
-   * snapshot that is about to become the volume's data. Its files can be too large because older versions of Wherry and
-   * btrfs-progs filled the holes of sparse files with zeros when they received a snapshot.
+   * snapshot that is about to become the volume's data. Its files can be too large because versions of Wherry before
+   * 0.2.1, and older ones of btrfs-progs, filled the holes of sparse files with zeros when they received a snapshot.
    */
   async makeSparseIfOversized(path: string, sizeBytes: number): Promise<void> {
     if ((await showQuota(path)).usedBytes <= sizeBytes) return;

@@ -132,7 +132,7 @@ const isClusterRestoreHold = (hold: VolumeHold | undefined): boolean =>
 const keyOf = (pending: PendingVolume | PendingPath) =>
   "volume" in pending ? pending.volume.metadata.name : pending.id;
 
-/** Groups the plan's volumes and paths. In a plan written by an older Wherry release, each volume is its own group. */
+/** Groups the plan's volumes and paths. In a plan written by a version before 0.2.1, each volume is its own group. */
 export function groupsIn({ volumes, paths }: ClusterPlan): PendingGroup[] {
   const idOf = (each: PendingVolume | PendingPath) => each.group ?? keyOf(each);
   const deepestFirst = paths.toSorted((a, b) => b.path.length - a.path.length);
@@ -163,9 +163,7 @@ export async function restorePendingGroup(context: GroupContext, group: PendingG
   // Make the node search for its trash directories, because a reinstalled node no longer knows them. Those that a
   // practice cluster would find are the original's.
   for (const { pending } of plan.isPractice ? [] : volumes)
-    await context.nodeRpc
-      .call(defaultNode, locateTrash, { volume: pending.volume }, { signal: context.signal })
-      .catch(ignoreNotImplemented);
+    await context.nodeRpc.call(defaultNode, locateTrash, { volume: pending.volume }, { signal: context.signal });
   const mayHaveMoved = group.paths.length === 0 && !group.volumes.some((each) => context.hasCommitStarted(keyOf(each)));
   const movedTo = mayHaveMoved
     ? await findMovedData(
@@ -307,18 +305,12 @@ async function protectTrashedData(context: GroupContext, pending: Member["pendin
   if (entries.length === 0) return;
   for (const { nodeName, reason, volume } of entries) {
     const claimUid = volume.spec.claimRef?.uid;
-    if (reason === "deleted" && claimUid)
-      await nodeRpc.call(nodeName, markRestoredInTrash, { claimUid }, { signal }).catch(ignoreNotImplemented);
+    if (reason === "deleted" && claimUid) await nodeRpc.call(nodeName, markRestoredInTrash, { claimUid }, { signal });
   }
   log.warn(`the trash has later data of this claim than the backup; see "wherry undelete --list"`, {
     item: titleOf(pending),
     directories: entries.map(({ path, nodeName, reason }) => `${path} on ${nodeName} (${reason})`).join(", "),
   });
-}
-
-/** Rethrows the error, unless it means that the node runs an older Wherry release, which lacks the operation. */
-function ignoreNotImplemented(error: unknown): undefined {
-  if (!(error instanceof StatusError && error.code === 501)) throw error;
 }
 
 /** Whether the item has no backup and is still on its original node and host. */
@@ -333,12 +325,9 @@ const isOnOriginalHostWithoutBackup = (
  * the restored API. Such a pod keeps writing to its volumes until the kubelet stops it.
  */
 async function checkNoOrphanedPods({ nodeRpc, signal }: GroupContext, nodeName: string): Promise<void> {
-  // The path is arbitrary, because the RPC reports orphaned pods for any path. A node that runs an older Wherry release
-  // responds with 501.
-  const pathUsers = await nodeRpc
-    .call(nodeName, findHostPathUsers, { path: "/dev/null" }, { signal })
-    .catch(ignoreNotImplemented);
-  if (pathUsers?.orphaned !== undefined)
+  // The path is arbitrary, because the RPC reports orphaned pods for any path.
+  const pathUsers = await nodeRpc.call(nodeName, findHostPathUsers, { path: "/dev/null" }, { signal });
+  if (pathUsers.orphaned !== undefined)
     throw new NotReadyError(
       `pod ${pathUsers.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`,
     );
@@ -516,8 +505,8 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
   const { contains, exists } = await nodeRpc
     .call(nodeName, inspectHostPath, scope, { signal })
     .catch((error: unknown) => {
-      // Ignore a rejected path (403) or an older Wherry release (501) if nothing would be written to the path anyway.
-      if (!(isOriginalWithoutBackup && error instanceof StatusError && [403, 501].includes(error.code))) throw error;
+      // Ignore a rejected path (403) if nothing would be written to the path anyway.
+      if (!(isOriginalWithoutBackup && error instanceof StatusError && error.code === 403)) throw error;
       return { contains: "nothing", exists: true };
     });
   const release = async () => {
@@ -575,8 +564,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   const member: Member = {
     pending,
     volume,
-    // If `hold.data.pool` names this node, an older Wherry release started a restore here. The data on the node may
-    // then be incomplete, so it does not count.
+    // If `hold.data.pool` names this node, a version before 0.2.1 started a restore here. The data on the node may then
+    // be incomplete, so it does not count.
     hasData: isEmptyOriginal || (contains !== "nothing" && hold?.data?.pool !== nodeName),
     async adopt() {
       const request = {

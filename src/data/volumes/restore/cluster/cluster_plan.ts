@@ -19,7 +19,7 @@ const StringMap = z.record(z.string(), z.string());
 const Manifests = z.array(z.record(z.string(), z.unknown()));
 
 /**
- * The fields shared by volumes and paths. Plans from older Wherry releases lack all optional fields except `snapshot`.
+ * The fields shared by volumes and paths. Plans from versions before 0.2.1 lack all optional fields except `snapshot`.
  */
 const PendingItem = z.object({
   /** The node that had the item when the backup was taken. */
@@ -74,7 +74,7 @@ const ExpectedNode = z.object({
 
 export const ClusterPlan = z.object({
   /**
-   * A plan with host paths has version 2, so that an older Wherry release rejects the plan instead of ignoring the
+   * A plan with host paths has version 2, so that a version before 0.2.1 rejects the plan instead of ignoring the
    * paths. One with a replay has version 3.
    */
   version: z.literal([1, 2, 3]),

@@ -5,7 +5,6 @@
 import { abortAfter } from "../../../../env/clock.ts";
 import { nodeKind } from "../../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../../kinds/core/persistent_volume.ts";
-import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import { isReplicated } from "../../../../kinds/storage/replicated.ts";
 import { isNodeReady } from "../../../../wherry_api/node/node_ready.ts";
 import { imageVolumeOf } from "../../../../wherry_api/storage/image_volumes.ts";
@@ -40,11 +39,7 @@ export async function findNewerData(
   const { client } = context;
   const found: { readonly path: string; readonly node: string }[] = [];
   for (const { metadata } of (await client.list(nodeKind)).items.filter(isNodeReady)) {
-    const paths = await candidatesOn(context, metadata.name, volume).catch((error: unknown) => {
-      // 501 means that the node runs an older release that lacks the operation.
-      if (!(error instanceof StatusError && error.code === 501)) throw error;
-      return [];
-    });
+    const paths = await candidatesOn(context, metadata.name, volume);
     found.push(...paths.map((path) => ({ path, node: metadata.name })));
   }
   if (found.length === 0) return [];

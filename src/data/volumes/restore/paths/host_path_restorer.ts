@@ -165,7 +165,7 @@ export class HostPathRestorer {
         );
       if (!(await isHeld(path)))
         throw nothingChangedError(
-          `node ${nodeName} finds no hold on ${path}: another command released it, or a server runs an earlier release. Upgrade all servers, and run the restore again`,
+          `node ${nodeName} finds no hold on ${path}, because another command released it. Run the restore again`,
         );
       const { running: runningPod } = await findPodsUsingPath(path);
       if (runningPod !== undefined)

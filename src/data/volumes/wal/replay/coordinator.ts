@@ -57,12 +57,8 @@ export async function requireReplayed(
     await discard().catch(() => undefined);
     throw error;
   };
-  // A node of an earlier release ignores `replay`, and stages the base alone.
-  if (replayed === undefined) {
-    const problem = `node ${node} runs an earlier release, which replays no log`;
-    const advice = `Upgrade it, or use the backup ${replay.backup} by its name`;
-    return fail(new StatusError(501, "NotImplemented", `${problem}. ${advice}`));
-  }
+  if (replayed === undefined)
+    return fail(new StatusError(500, "InternalError", `node ${node} has not replayed the log`));
   const { problem, damagedSegment: name = "", time } = replayed;
   if (problem === undefined) return;
   const { series, capturedAt } = replay.wal;
