@@ -4,7 +4,7 @@
  */
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { z } from "zod";
 import { newestOlderRelease, olderReleases } from "../../scripts/earlier_releases.ts";
 import { replicaRecordOf } from "../../src/kinds/storage/replicated.ts";
@@ -51,8 +51,8 @@ const startNode = (host: DockerInNamespace, ...flags: string[]) =>
 const untilReady = (host: DockerInNamespace) =>
   until(`${host.name} to be ready`, async () => (await host.kubectl(["get", "--raw", "/readyz"])).code === 0);
 
-async function checksumFlag(): Promise<string> {
-  return `--sha256=${(await must("sha256sum", [executable], { timeoutMs })).slice(0, 64)}`;
+async function checksumFlag(path: string): Promise<string> {
+  return `--sha256=${(await must("sha256sum", [path], { timeoutMs })).slice(0, 64)}`;
 }
 
 async function containersOf(hosts: readonly DockerInNamespace[]): Promise<string[]> {
@@ -118,7 +118,14 @@ describe.skipIf(!hasHistory)(`a single server of ${from} (needs the git history)
       await startNode(host);
     } else {
       const soak = from === "8bff029" ? [] : ["--soak", "2s"];
-      const output = await mustRun(host, earlier, "upgrade", executable, await checksumFlag(), ...soak);
+      // 0.2.0 accepts no plain executable.
+      const archive = join(host.directory, "wherry.tar");
+      await must(
+        "tar",
+        ["-cf", archive, "--transform=s,.*,wherry-current/wherry,", "-C", dirname(executable), basename(executable)],
+        { timeoutMs },
+      );
+      const output = await mustRun(host, earlier, "upgrade", archive, await checksumFlag(archive), ...soak);
       expect(output).toEndWith("The upgrade is complete.\n");
     }
     await untilReady(host);
@@ -219,7 +226,7 @@ describe.skipIf(!hasHistory || process.env.UPGRADE_FROM === undefined)(
     }, 240_000);
 
     test("wherry upgrade gives the steps, and uploads nothing", async () => {
-      const { code, stderr } = await first.client(executable, ["upgrade", executable, await checksumFlag()], {
+      const { code, stderr } = await first.client(executable, ["upgrade", executable, await checksumFlag(executable)], {
         timeoutMs,
       });
       expect(stderr).toContain("restart them together");
