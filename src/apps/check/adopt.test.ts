@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readRecord } from "../model/record/store.ts";
-import { Cluster, service } from "../plan/cluster.test_support.ts";
 import { writeRecordFromBundle } from "./adopt.ts";
+import { Cluster, service } from "./cluster.test_support.ts";
 
 test("a deployment record for an app from an older Wherry version does not mark a still-empty generated variable as set", async () => {
   const cluster = new Cluster();

@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { findProjectNamespace } from "../load/project/project_namespace.ts";
 import {
   Cluster,
   claim,
@@ -10,7 +9,8 @@ import {
   service,
   serviceWithVolumes,
   workload,
-} from "./cluster.test_support.ts";
+} from "../check/cluster.test_support.ts";
+import { findProjectNamespace } from "../load/project/project_namespace.ts";
 
 const serviceWithPort = (name: string, portMapping = "80:80", image = "app:1") =>
   service(name, `ports: ["${portMapping}"]`, image);

@@ -1,6 +1,12 @@
 import { expect, test } from "bun:test";
+import {
+  Cluster,
+  dropDeploymentRecords,
+  planAfter,
+  type ScenarioStep,
+  service,
+} from "../check/cluster.test_support.ts";
 import { observe } from "../check/observe/observe.ts";
-import { Cluster, dropDeploymentRecords, planAfter, type ScenarioStep, service } from "./cluster.test_support.ts";
 import { allowsIpv6ByDefault } from "./ipv6_default.ts";
 import { planRemoval } from "./removal.ts";
 

@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import { readFile } from "node:fs/promises";
 import { parse } from "yaml";
 import { type Note, noteOf, textsOf } from "../../wherry_api/deploy/note.ts";
+import { type AppVersion, Cluster, planAfter } from "../check/cluster.test_support.ts";
 import type { Bundle } from "../model/bundle.ts";
-import { type AppVersion, Cluster, planAfter } from "./cluster.test_support.ts";
 import type { ClusterSnapshot } from "./facts/plan.ts";
 import { newNotes } from "./new_notes.ts";
 

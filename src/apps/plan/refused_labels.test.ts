@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { textsOf } from "../../wherry_api/deploy/note.ts";
+import { planAfter } from "../check/cluster.test_support.ts";
 import { readInThisProcess } from "../load/resolve_bundle.ts";
 import type { DeployInput } from "../model/deploy_input.ts";
 import { openRoutesOf, routesOf } from "../model/objects/exposure.ts";
-import { planAfter } from "./cluster.test_support.ts";
 
 const router = "traefik.http.routers.a";
 const labels = { [`${router}.rule`]: "Host(`a.test`)" };

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { fieldOf } from "../../lib/record.ts";
+import { type AppVersion, Cluster, planAfter, type ScenarioStep } from "../check/cluster.test_support.ts";
 import { startFirstOnVolumes } from "../compose/service/mounts.ts";
 import { containersOf, isKind } from "../model/objects/workloads.ts";
-import { type AppVersion, Cluster, planAfter, type ScenarioStep } from "./cluster.test_support.ts";
 
 const built = (tag: string) => ({ image: `wherry.invalid/shop/web:${tag}`, ports: [{ port: 80, protocol: "TCP" }] });
 const version = (fields: string, tag = "1", others = ""): AppVersion => ({

@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
 import { accessRestrictionTypes } from "../../wherry_api/networking/access_restrictions.ts";
-import { routePortsOf } from "../model/record/route_ports.ts";
 import {
   type AppVersion,
   Cluster,
@@ -8,7 +7,8 @@ import {
   dropDeploymentRecords,
   planAfter,
   type ScenarioStep,
-} from "./cluster.test_support.ts";
+} from "../check/cluster.test_support.ts";
+import { routePortsOf } from "../model/record/route_ports.ts";
 
 const rule = 'traefik.http.routers.a.rule: "Host(`shop.test`)"';
 const built = (...ports: number[]) => ({

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
+import { Cluster, planAfter, type ScenarioStep, service, serviceWithVolumes } from "../check/cluster.test_support.ts";
 import { planRunStateOrThrow } from "../deploy/lifecycle/stop_start.ts";
 import { HazardError } from "../model/api/context.ts";
-import { Cluster, planAfter, type ScenarioStep, service, serviceWithVolumes } from "./cluster.test_support.ts";
 import type { RunRequest } from "./facts/plan.ts";
 
 const shop = { namespace: "shop", project: "shop" };

@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { parse } from "yaml";
+import { Cluster } from "../../apps/check/cluster.test_support.ts";
 import { loadRequest } from "../../apps/deploy/route/load_request.ts";
 import { seededRandom } from "../../apps/deploy/route/seed.ts";
 import { readInThisProcess } from "../../apps/load/resolve_bundle.ts";
@@ -9,7 +10,6 @@ import type { Bundle } from "../../apps/model/bundle.ts";
 import { toStoredFile } from "../../apps/model/settings/definition.ts";
 import { settingsLabel } from "../../apps/model/settings/saved.ts";
 import type { AppSettings, SettingsChange } from "../../apps/model/settings/schema.ts";
-import { Cluster } from "../../apps/plan/cluster.test_support.ts";
 import { withCommit } from "../../apps/sources/commit/load_commit.ts";
 import type { SourceContext } from "../../apps/sources/definition/context.ts";
 import { defaultSettings } from "../../apps/sources/definition/source.ts";

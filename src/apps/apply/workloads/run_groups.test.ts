@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { simulate } from "../../../sim/simulation.ts";
+import { Cluster, planAfter, service } from "../../check/cluster.test_support.ts";
 import { planRunStateOrThrow } from "../../deploy/lifecycle/stop_start.ts";
-import { Cluster, planAfter, service } from "../../plan/cluster.test_support.ts";
 import { runStopsThenStarts } from "./run_groups.ts";
 
 test("if a service fails to stop during a restart, its dependencies keep running and unrelated services still restart", async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { CreatedFork } from "../../../wherry_api/storage/fork_api.ts";
-import { Cluster, service } from "../../plan/cluster.test_support.ts";
+import { Cluster, service } from "../../check/cluster.test_support.ts";
 import { requireConsistentBackup } from "./undo.ts";
 
 test("a volume that changed during its backup stops a rehearsed deploy, but not an upgrade", async () => {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import { Cluster } from "../../check/cluster.test_support.ts";
 import type { Bundle } from "../../model/bundle.ts";
-import { Cluster } from "../../plan/cluster.test_support.ts";
 import { treeBuildFiles } from "../builds/files/build_files.ts";
 import { readInThisProcess, resolveBundle } from "../resolve_bundle.ts";
 import { examineDebugging } from "./examine.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Cluster } from "../../plan/cluster.test_support.ts";
+import { Cluster } from "../../check/cluster.test_support.ts";
 import { treeBuildFiles } from "../builds/files/build_files.ts";
 import { readInThisProcess, resolveBundle } from "../resolve_bundle.ts";
 import { examineDebugging } from "./examine.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
+import { Cluster } from "../../check/cluster.test_support.ts";
 import { djangoKey } from "../../compose/source_code/frameworks.ts";
 import { seededRandom } from "../../deploy/route/seed.ts";
-import { Cluster } from "../../plan/cluster.test_support.ts";
 import { loadApp } from "../load_app.ts";
 import { readInThisProcess } from "../resolve_bundle.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type AppVersion, Cluster, secret, workload } from "../../plan/cluster.test_support.ts";
+import { type AppVersion, Cluster, secret, workload } from "../../check/cluster.test_support.ts";
 import { appliedByAnnotation } from "./membership.ts";
 import type { DeploymentRecord } from "./record.ts";
 import { writeRecord } from "./store.ts";

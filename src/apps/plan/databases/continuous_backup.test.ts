@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { archiveArgs, hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
+import { type AppVersion, Cluster, service } from "../../check/cluster.test_support.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import { containersOf } from "../../model/objects/workloads.ts";
 import { AppDefinition } from "../../model/settings/definition.ts";
-import { type AppVersion, Cluster, service } from "../cluster.test_support.ts";
 
 const volumes = "volumes: [data:/var/lib/postgresql/data]";
 const compose = (fields = "", image = "postgres:17") => ({ services: service("db", `${volumes}, ${fields}`, image) });

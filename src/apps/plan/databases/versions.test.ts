@@ -2,10 +2,6 @@ import { expect, test } from "bun:test";
 import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
 import { upgradeJob } from "../../apply/databases/upgrade_job.ts";
-import { databaseService, databasesOf } from "../../compose/source_code/databases.ts";
-import type { Bundle } from "../../model/bundle.ts";
-import { containersOf } from "../../model/objects/workloads.ts";
-import { mountsOfWorkload } from "../../model/record/services.ts";
 import {
   type AppVersion,
   Cluster,
@@ -14,7 +10,11 @@ import {
   planAfter,
   type ScenarioStep,
   service,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
+import { databaseService, databasesOf } from "../../compose/source_code/databases.ts";
+import type { Bundle } from "../../model/bundle.ts";
+import { containersOf } from "../../model/objects/workloads.ts";
+import { mountsOfWorkload } from "../../model/record/services.ts";
 import type { Plan } from "../facts/plan.ts";
 
 const oldPath = "/var/lib/postgresql/data";

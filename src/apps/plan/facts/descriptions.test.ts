@@ -2,10 +2,10 @@ import { expect, test } from "bun:test";
 import { hasContinuousBackupMark } from "../../../wherry_api/deploy/databases.ts";
 import { type PostgresImage, postgresImagesCondition } from "../../../wherry_api/deploy/postgres_image.ts";
 import { snapshotOf } from "../../apply/releases/snapshot.ts";
+import { type AppVersion, Cluster, service } from "../../check/cluster.test_support.ts";
 import { observe } from "../../check/observe/observe.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import { AppDefinition } from "../../model/settings/definition.ts";
-import { type AppVersion, Cluster, service } from "../cluster.test_support.ts";
 import type { Plan } from "./plan.ts";
 
 const postgres = (major: number, distribution = "trixie") => ({ major, distribution, command: ["postgres"] });

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
+import { Cluster, service } from "../../check/cluster.test_support.ts";
 import { observe } from "../../check/observe/observe.ts";
 import { isKind } from "../../model/objects/workloads.ts";
-import { Cluster, service } from "../cluster.test_support.ts";
 import { heldServices } from "./held_services.ts";
 
 const volume = 'volumes: ["data:/data"]';

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Cluster } from "../cluster.test_support.ts";
+import { Cluster } from "../../check/cluster.test_support.ts";
 import { keepsDatabaseElsewhere } from "./sql_databases.ts";
 
 const pg = "db: {image: postgres:17}";

@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
-import { observe } from "../../check/observe/observe.ts";
 import {
   Cluster,
   claim,
@@ -15,7 +14,8 @@ import {
   serviceWithVolumes,
   workload,
   workloadWithPvc,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
+import { observe } from "../../check/observe/observe.ts";
 import { planDeploy } from "../deploy.ts";
 
 const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };

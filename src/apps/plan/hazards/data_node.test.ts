@@ -8,7 +8,7 @@ import {
   type ScenarioStep,
   service,
   serviceWithVolumes,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
 
 const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
 const withBindMountOn = (node: string) => ({

@@ -10,7 +10,7 @@ import {
   secret,
   service,
   workload,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
 
 const app = (variables: string, value?: string, name = "app") => ({
   services: service(name, `volumes: ["data:/data"], environment: ${variables}`),

@@ -1,9 +1,15 @@
 import { expect, test } from "bun:test";
+import {
+  Cluster,
+  dropDeploymentRecords,
+  type HazardTestCase,
+  hazardsAfter,
+  service,
+} from "../../check/cluster.test_support.ts";
 import { generatedHeading } from "../../compose/source_code/generated_dockerfile.ts";
 import { readInThisProcess, resolveBundle } from "../../load/resolve_bundle.ts";
 import { generatedLogin } from "../../model/settings/password_hash.ts";
 import type { ConversionSettings } from "../../model/settings/schema.ts";
-import { Cluster, dropDeploymentRecords, type HazardTestCase, hazardsAfter, service } from "../cluster.test_support.ts";
 
 const host = "web=shop.test";
 const web = (variables: string) => service("web", `expose: [80], environment: {${variables}}`);

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import { Cluster, service } from "../../check/cluster.test_support.ts";
 import { observe } from "../../check/observe/observe.ts";
-import { Cluster, service } from "../cluster.test_support.ts";
 import { planDeploy } from "../deploy.ts";
 import { rulesThatMissPods } from "./firewall.ts";
 

@@ -6,7 +6,7 @@ import {
   secret,
   service,
   workload,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
 
 const workloadUsingKey = (extraFields = "") =>
   workload("app", `env: [{name: B, valueFrom: {secretKeyRef: {name: keys, key: b, ${extraFields}}}}]`);

@@ -10,7 +10,7 @@ import {
   service,
   serviceWithVolumes,
   workload,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
 
 const app = (image = "app:1") => ({ services: service("web", "", image) });
 const dbProject = (name: string) => ({ name, services: serviceWithVolumes("db", "data:/data") });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type HazardTestCase, hazardsAfter, service, workload } from "../cluster.test_support.ts";
+import { type HazardTestCase, hazardsAfter, service, workload } from "../../check/cluster.test_support.ts";
 
 const ingress = (name: string, annotation = "", host = "shop.test") =>
   `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: ${name}, annotations: {${annotation && `nginx.ingress.kubernetes.io/${annotation}`}}}, spec: {rules: [{host: ${host}, http: {paths: [{path: /}]}}]}}`;

@@ -7,7 +7,7 @@ import {
   restoreFromBackup,
   type ScenarioStep,
   service,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
 
 const shop = { services: service("db", 'volumes: ["data:/var/lib/postgresql/data"]', "postgres:17") };
 const mark: ScenarioStep = (cluster) => {

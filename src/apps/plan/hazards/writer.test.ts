@@ -10,7 +10,7 @@ import {
   service,
   serviceWithVolumes,
   workloadWithPvc,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
 
 const withVolume = (name: string, volume = "data:/data") => ({ services: serviceWithVolumes(name, volume) });
 const withPort = (name: string, portMapping = "80:80") => ({ services: service(name, `ports: ["${portMapping}"]`) });

@@ -2,10 +2,10 @@ import { describe, expect, test } from "bun:test";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { localPortsOf, portIn } from "../../../wherry_api/networking/local_ports.ts";
+import { type AppVersion, Cluster, service } from "../../check/cluster.test_support.ts";
 import { observe } from "../../check/observe/observe.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import { containersOf } from "../../model/objects/workloads.ts";
-import { type AppVersion, Cluster, service } from "../cluster.test_support.ts";
 import { protectionChanges } from "../hazards/protection_changes.ts";
 
 const db = (port = "5432:5432", image = "postgres:17", name = "db"): AppVersion => ({

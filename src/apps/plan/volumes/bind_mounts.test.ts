@@ -2,9 +2,6 @@ import { expect, test } from "bun:test";
 import { anyObject } from "../../../client/rest/object.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
-import { copyDestinations } from "../../compose/pods/copy_destinations.ts";
-import { changedServerFileNotes } from "../../judge/rollback/server_files.ts";
-import { lastApplied, withLastApplied } from "../../model/patch/last_applied.ts";
 import {
   type AppVersion,
   Cluster,
@@ -12,7 +9,10 @@ import {
   planAfter,
   type ScenarioStep,
   serviceWithVolumes,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
+import { copyDestinations } from "../../compose/pods/copy_destinations.ts";
+import { changedServerFileNotes } from "../../judge/rollback/server_files.ts";
+import { lastApplied, withLastApplied } from "../../model/patch/last_applied.ts";
 
 const mounting = (mount: string, files: Record<string, string> = {}, node?: string): AppVersion => ({
   services: serviceWithVolumes("web", mount),

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { fieldOf } from "../../../lib/record.ts";
-import { planAfter, serviceWithVolumes } from "../cluster.test_support.ts";
+import { planAfter, serviceWithVolumes } from "../../check/cluster.test_support.ts";
 
 const version = (options: string) => ({
   services: serviceWithVolumes("db", "data:/data"),

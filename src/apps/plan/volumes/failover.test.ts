@@ -1,7 +1,13 @@
 import { expect, test } from "bun:test";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
-import { Cluster, planAfter, type ScenarioStep, service, serviceWithVolumes } from "../cluster.test_support.ts";
+import {
+  Cluster,
+  planAfter,
+  type ScenarioStep,
+  service,
+  serviceWithVolumes,
+} from "../../check/cluster.test_support.ts";
 
 const withClass = (name: string) => ({
   services: serviceWithVolumes("db", "data:/data"),

@@ -1,5 +1,4 @@
 import { expect, test } from "bun:test";
-import { podTemplateOf } from "../../model/objects/usage.ts";
 import {
   Cluster,
   composeDown,
@@ -8,7 +7,8 @@ import {
   type ScenarioStep,
   service,
   serviceWithVolumes,
-} from "../cluster.test_support.ts";
+} from "../../check/cluster.test_support.ts";
+import { podTemplateOf } from "../../model/objects/usage.ts";
 
 const withNamedVolume = { services: serviceWithVolumes("db", "data:/data") };
 const withRenamedVolumeKey = { services: serviceWithVolumes("db", "pg:/data"), volumes: "pg: {name: shop_data}" };

@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
 import { textsOf } from "../../../wherry_api/deploy/note.ts";
+import { Cluster, planAfter, type ScenarioStep, serviceWithVolumes } from "../../check/cluster.test_support.ts";
 import { databaseService, databasesOf } from "../../compose/source_code/databases.ts";
 import { containersOf } from "../../model/objects/workloads.ts";
 import { withSyncWritesMark } from "../../model/settings/sync_writes_mark.ts";
-import { Cluster, planAfter, type ScenarioStep, serviceWithVolumes } from "../cluster.test_support.ts";
 
 const on = { failover: true, syncWrites: true, host: "db:80=shop.example.com" };
 const redis = (command?: string) => ({

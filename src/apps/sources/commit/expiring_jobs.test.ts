@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import { Cluster } from "../../check/cluster.test_support.ts";
 import type { LiveWorkload } from "../../model/readiness/workloads.ts";
-import { Cluster } from "../../plan/cluster.test_support.ts";
 import { checkExpiringJobs, failuresOfDeletedWorkloads } from "./expiring_jobs.ts";
 
 test.each([

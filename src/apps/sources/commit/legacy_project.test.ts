@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Cluster, service } from "../../plan/cluster.test_support.ts";
+import { Cluster, service } from "../../check/cluster.test_support.ts";
 import { projectSwitchHazards } from "./commit_check.ts";
 import { replacedLegacyProject } from "./legacy_project.ts";
 

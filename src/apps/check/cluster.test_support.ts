@@ -12,7 +12,6 @@ import { matchesLabels, parseLabelSelector } from "../../kinds/meta/label_select
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { composeProjectLabel, imageVolumeKey } from "../../wherry_api/deploy/compose_label.ts";
-import { observe } from "../check/observe/observe.ts";
 import { projectToObjects } from "../compose/objects.ts";
 import { readProject } from "../compose/project/project.ts";
 import type { BuiltImages } from "../compose/service/context.ts";
@@ -26,9 +25,10 @@ import { appliedByAnnotationToAdd } from "../model/record/membership.ts";
 import { writeRecord } from "../model/record/store.ts";
 import { withFailoverMark } from "../model/settings/failover_mark.ts";
 import { withSyncWritesMark } from "../model/settings/sync_writes_mark.ts";
-import { planDeploy } from "./deploy.ts";
-import type { Plan, PlanOptions } from "./facts/plan.ts";
-import { manualAnnotationsOf } from "./facts/restricted_routes.ts";
+import { planDeploy } from "../plan/deploy.ts";
+import type { Plan, PlanOptions } from "../plan/facts/plan.ts";
+import { manualAnnotationsOf } from "../plan/facts/restricted_routes.ts";
+import { observe } from "./observe/observe.ts";
 
 /** One version of an app's Compose file or manifests, with the options to deploy it with. */
 export interface AppVersion extends PlanOptions {
