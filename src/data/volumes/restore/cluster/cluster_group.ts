@@ -132,13 +132,11 @@ const isClusterRestoreHold = (hold: VolumeHold | undefined): boolean =>
 const keyOf = (pending: PendingVolume | PendingPath) =>
   "volume" in pending ? pending.volume.metadata.name : pending.id;
 
-/** Groups the plan's volumes and paths. In a plan written by a version before 0.2.1, each volume is its own group. */
 export function groupsIn({ volumes, paths }: ClusterPlan): PendingGroup[] {
-  const idOf = (each: PendingVolume | PendingPath) => each.group ?? keyOf(each);
   const deepestFirst = paths.toSorted((a, b) => b.path.length - a.path.length);
-  return [...new Set([...deepestFirst, ...volumes].map(idOf))].map((id) => ({
-    volumes: volumes.filter((each) => idOf(each) === id),
-    paths: deepestFirst.filter((each) => idOf(each) === id),
+  return [...new Set([...deepestFirst, ...volumes].map(({ group }) => group))].map((id) => ({
+    volumes: volumes.filter(({ group }) => group === id),
+    paths: deepestFirst.filter(({ group }) => group === id),
   }));
 }
 

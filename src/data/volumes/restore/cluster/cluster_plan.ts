@@ -18,14 +18,12 @@ import { Repin } from "../repin.ts";
 const StringMap = z.record(z.string(), z.string());
 const Manifests = z.array(z.record(z.string(), z.unknown()));
 
-/**
- * The fields shared by volumes and paths. Plans from versions before 0.2.1 lack all optional fields except `snapshot`.
- */
+/** The fields shared by volumes and paths. */
 const PendingItem = z.object({
   /** The node that had the item when the backup was taken. */
   oldNode: z.string(),
   /** The ID of the item's group: the volumes and paths that the same pods use. */
-  group: z.string().optional(),
+  group: z.string(),
   /**
    * The restic snapshot to restore. Absent if no backup has the item's data, in which case `missing` gives the reason.
    */
@@ -43,8 +41,15 @@ const PendingItem = z.object({
   warnings: z.array(z.string()).readonly(),
 });
 
+const StoredVolume = PendingItem.extend({ group: z.string().optional(), volume: TrashEntry.shape.volume });
+
+/** Versions before 0.2.1 restored no paths, and stored no groups, so each of their volumes is its own group. */
+function upgradeVolume(stored: z.infer<typeof StoredVolume>) {
+  return { ...stored, group: stored.group ?? stored.volume.metadata.name };
+}
+
 /** A volume that remains to be restored. `volume` is the PersistentVolume from the backup. */
-const PendingVolume = PendingItem.extend({ volume: TrashEntry.shape.volume });
+const PendingVolume = StoredVolume.transform(upgradeVolume);
 export type PendingVolume = z.infer<typeof PendingVolume>;
 
 /**
