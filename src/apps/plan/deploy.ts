@@ -45,7 +45,7 @@ import { restoredVariableNotes } from "./restored_variable_notes.ts";
 import { sharedVolumeNotes, updateOrderNotes, updateOrderProblems, withRollingUpdates } from "./rolling_updates.ts";
 import { scaleNotes } from "./scale_notes.ts";
 import { orderedSteps, withUpgradesFirst } from "./steps.ts";
-import { bindMountNotes, hiddenCodeNotes, tooLargeProblems } from "./volumes/bind_mounts.ts";
+import { bindMountNotes, hiddenCodeNotes, movedCopyNotes, tooLargeProblems } from "./volumes/bind_mounts.ts";
 import { withExistingClaimSettings } from "./volumes/claim_settings.ts";
 import { planFailover } from "./volumes/failover.ts";
 import { reuseExistingVolumes } from "./volumes/reuse_volumes.ts";
@@ -151,6 +151,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
       ...lasting.notes,
       ...ports.repeatedNotes.filter((note) => !lasting.notes.includes(note)),
       ...bindMountNotes(comparison),
+      ...movedCopyNotes(comparison),
       ...hiddenCodeNotes(comparison),
       ...reusedVolumeNotes(comparison),
       ...scaleNotes(comparison),

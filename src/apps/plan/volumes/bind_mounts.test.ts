@@ -91,7 +91,9 @@ test("the files of a version before 0.3.0 move from a ConfigMap to a Secret at t
   await cluster.deploy(version("a"));
   expect(copies()).toEqual(["Secret"]);
   moveCopiesToConfigMaps(cluster);
-  await cluster.deploy(version("a"));
+  const moveNotes = async () => (await cluster.deploy(version("a"))).notes.filter(({ code }) => code === "CopiesMoved");
+  expect(textsOf(await moveNotes())).toEqual([expect.stringContaining("web restarts once, because this version")]);
+  expect(await moveNotes()).toEqual([]);
   expect(JSON.stringify(template())).not.toContain("configMap");
   expect(copies()).toEqual(["Secret"]);
 });

@@ -1,7 +1,10 @@
 /** Tells the owner what each bind mount becomes, and rejects one whose files cannot be deployed. */
+import { fieldOf, listAt } from "../../../lib/record.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
+import { podTemplateOf } from "../../model/objects/usage.ts";
 import { findByKindAndName } from "../../model/objects/workloads.ts";
+import { lastApplied } from "../../model/patch/last_applied.ts";
 import type { RecordedMount } from "../../model/record/record.ts";
 import type { Comparison } from "../facts/comparison.ts";
 
@@ -52,6 +55,21 @@ export function bindMountNotes(comparison: Comparison): Note[] {
     .map(
       ({ service, source, mount }) => noteOf`BindMount: services.${service}.volumes: ${source} ${describeKind(mount)}`,
     );
+}
+
+/** Versions before 0.3.0 copied files into ConfigMaps. The volume of an external config differs: it has no `items`. */
+export function movedCopyNotes({ bundle, manifestsToApply, liveOf }: Comparison): Note[] {
+  if (bundle.project === undefined) return [];
+  return manifestsToApply.flatMap((manifest) => {
+    const applied = lastApplied(liveOf(manifest)?.object ?? {});
+    const oldVolumes = listAt(applied, "spec", "template", "spec", "volumes");
+    const oldCopies = oldVolumes.filter((one) => fieldOf(one, "configMap", "items"));
+    const isMoved = podTemplateOf(manifest.object)?.spec.volumes?.some(
+      ({ name, secret }) => secret !== undefined && oldCopies.some((one) => fieldOf(one, "name") === name),
+    );
+    if (!isMoved) return [];
+    return noteOf`CopiesMoved: ${manifest.name} restarts once, because this version of Wherry stores its mounted files as secrets`;
+  });
 }
 
 /** A volume is filled from the image only once, so a new image's files at its path are never seen. */
