@@ -12,7 +12,6 @@ import { composeServiceLabel } from "../../../wherry_api/storage/image_volumes.t
 import { objectName } from "../../compose/project/names.ts";
 import {
   baselineOfChecks,
-  baselineOfTrial,
   compareDomain,
   comparePorts,
   hasAnsweredHttp,
@@ -23,7 +22,7 @@ import {
 import { readPodChecks } from "../../model/readiness/site.ts";
 import { listRecords } from "../../model/record/store.ts";
 import { readReleases } from "../../model/releases/ledger.ts";
-import type { Baseline } from "../../model/releases/release.ts";
+import { type Baseline, baselineOfTrial } from "../../model/releases/release.ts";
 
 /** What a candidate is compared with. */
 export interface Expectation {

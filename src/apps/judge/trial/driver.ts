@@ -11,7 +11,7 @@ import { ingressOrServiceOutcome } from "../../apply/workloads/ingress_service_o
 import { transientProblemGraceMs } from "../../apply/workloads/outcome.ts";
 import type { DeployContext } from "../../model/api/context.ts";
 import { type ObjectRef, pickObjectRefFields } from "../../model/objects/manifest.ts";
-import { baselineOf, baselineOfTrial, hasAnsweredHttp } from "../../model/readiness/baseline.ts";
+import { baselineOf, hasAnsweredHttp } from "../../model/readiness/baseline.ts";
 import type { CrashCount } from "../../model/readiness/crashes.ts";
 import { noSite, readSite } from "../../model/readiness/site.ts";
 import { type LiveWorkload, readWorkloads, workloadKindOf } from "../../model/readiness/workloads.ts";
@@ -22,6 +22,7 @@ import { readReleases, updateRelease, updateReleases } from "../../model/release
 import type { Trial } from "../../model/releases/open_trial.ts";
 import {
   appliedReleases,
+  baselineOfTrial,
   hasYetToServe,
   isOnTrial,
   maxFailureLength,

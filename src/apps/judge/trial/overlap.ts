@@ -6,7 +6,7 @@ import { describeLive } from "../../../wherry_api/deploy/service_description.ts"
 import type { DomainCheck } from "../../../wherry_api/networking/checks.ts";
 import type { DeployContext } from "../../model/api/context.ts";
 import { containersOf } from "../../model/objects/workloads.ts";
-import { baselineOfTrial, compareDomain } from "../../model/readiness/baseline.ts";
+import { compareDomain } from "../../model/readiness/baseline.ts";
 import { readinessOf } from "../../model/readiness/judge.ts";
 import { readPodChecks, type Site } from "../../model/readiness/site.ts";
 import type { LiveWorkload } from "../../model/readiness/workloads.ts";
@@ -14,7 +14,7 @@ import type { DeploymentId } from "../../model/record/record.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../../model/record/store.ts";
 import { updateRelease } from "../../model/releases/ledger.ts";
 import type { Trial } from "../../model/releases/open_trial.ts";
-import { maxFailureLength, type Release } from "../../model/releases/release.ts";
+import { baselineOfTrial, maxFailureLength, type Release } from "../../model/releases/release.ts";
 import { volumesText } from "../../plan/rolling_updates.ts";
 import { hasMetLock, lockAdvice } from "./lock_evidence.ts";
 import { includesRef, type Judgement, type RolloutIssue } from "./rules.ts";

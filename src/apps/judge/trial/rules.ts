@@ -13,13 +13,7 @@ import { keyOf, type ObjectRef } from "../../model/objects/manifest.ts";
 import { isStopped } from "../../model/objects/stopped.ts";
 import { containersOf } from "../../model/objects/workloads.ts";
 import { lastApplied } from "../../model/patch/last_applied.ts";
-import {
-  baselineOfTrial,
-  compareDomain,
-  comparePorts,
-  noBaseline,
-  withImprovements,
-} from "../../model/readiness/baseline.ts";
+import { compareDomain, comparePorts, noBaseline, withImprovements } from "../../model/readiness/baseline.ts";
 import type { CrashVerdict } from "../../model/readiness/crashes.ts";
 import {
   type Failure,
@@ -33,7 +27,7 @@ import type { Site } from "../../model/readiness/site.ts";
 import { type LiveWorkload, workloadKindOf } from "../../model/readiness/workloads.ts";
 import type { DeploymentId } from "../../model/record/record.ts";
 import type { Trial } from "../../model/releases/open_trial.ts";
-import type { Release, StoredTrial } from "../../model/releases/release.ts";
+import { baselineOfTrial, type Release, type StoredTrial } from "../../model/releases/release.ts";
 
 /** Something that is failing, or not ready yet. */
 export interface RolloutIssue {

@@ -10,7 +10,7 @@ import {
 } from "../../../wherry_api/networking/checks.ts";
 import type { RoutePort } from "../../compose/service/deployed_route.ts";
 import type { ObjectRef } from "../objects/manifest.ts";
-import { answers, type Baseline, type Release, type StoredTrial } from "../releases/release.ts";
+import { answers, type Baseline, type Release } from "../releases/release.ts";
 import type { PodPorts, Site } from "./site.ts";
 
 export type Answer = (typeof answers)[number];
@@ -125,11 +125,6 @@ export const hasListened = ({ ports }: Pick<Baseline, "ports">, workload: Object
 /** Whether a service without a domain has answered HTTP. */
 export const hasAnsweredHttp = ({ backends }: Baseline, name: string): boolean =>
   Object.values(backends?.[name] ?? {}).some(isAnswer);
-
-export function baselineOfTrial(trial: Pick<StoredTrial, "baseline" | "domains"> | undefined): Baseline {
-  const entries = Object.entries(trial?.domains ?? {}).map(([key, had]) => [key, had ? "other" : "down"] as const);
-  return trial?.baseline ?? { domains: Object.fromEntries(entries), ports: {} };
-}
 
 /** Returns the baseline of the newest release that has served and not failed. */
 export const keptBaseline = (releases: readonly Release[]): Baseline | undefined =>

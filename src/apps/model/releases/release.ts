@@ -78,6 +78,12 @@ export const StoredTrial = z.object({
 });
 export type StoredTrial = z.infer<typeof StoredTrial>;
 
+/** The stored trial is not rewritten on reading, because the API returns it as it is. */
+export function baselineOfTrial(trial: Pick<StoredTrial, "baseline" | "domains"> | undefined): Baseline {
+  const entries = Object.entries(trial?.domains ?? {}).map(([key, had]) => [key, had ? "other" : "down"] as const);
+  return trial?.baseline ?? { domains: Object.fromEntries(entries), ports: {} };
+}
+
 export const Release = z.object({
   number: z.int().check(z.minimum(1), z.maximum(1e9)),
   /** When the deploy started, as RFC 3339. */

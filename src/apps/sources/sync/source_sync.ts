@@ -36,7 +36,7 @@ export class SourceSync {
   #isRefused = false;
   #pollStartedAtMs = 0;
   /** True once this instance has adopted the objects that a version before 0.2.1 applied. */
-  #hasAdoptedLegacyObjects = false;
+  #hasAdoptedObjects = false;
 
   constructor(context: SyncContext, source: StoredSource) {
     this.#state = new SyncState(context, source);
@@ -83,7 +83,7 @@ export class SourceSync {
     this.#hasPollFailed = true;
     this.#pollStartedAtMs = this.#state.context.clock.now();
     await this.#runAndStoreStatus(source, signal, async () => {
-      await this.#adoptLegacyObjects(source, attempt);
+      await this.#adoptUnrecordedObjects(source, attempt);
       this.#state.failure = await this.#deploy(source, attempt);
       const workloads = await checkWorkloads(this.#state, source, attempt);
       await restoreMembershipAnnotations(attempt, this.#state.status.deployment, appliedObjects(this.#state.status));
@@ -116,9 +116,9 @@ export class SourceSync {
   async reconcilePaused(source: StoredSource, signal: AbortSignal): Promise<void> {
     await this.cancelBuild("the source was paused");
     await this.#state.store(source);
-    if (!this.#hasLegacyObjects) return;
+    if (!this.#hasUnrecordedObjects) return;
     await authorizeSource(this.#state.context, source);
-    await this.#adoptLegacyObjects(source, createAttemptContext(this.#state.context, source.definition, signal));
+    await this.#adoptUnrecordedObjects(source, createAttemptContext(this.#state.context, source.definition, signal));
   }
 
   /** Whether the trial is over and no workload is failing or rolling out. */
@@ -126,20 +126,18 @@ export class SourceSync {
     return (this.#state.status.trial ?? this.#state.status.rollouts) === undefined;
   }
 
-  get #hasLegacyObjects(): boolean {
+  get #hasUnrecordedObjects(): boolean {
     return (
-      !this.#hasAdoptedLegacyObjects &&
-      this.#state.status.deployment === undefined &&
-      this.#state.status.objects.length > 0
+      !this.#hasAdoptedObjects && this.#state.status.deployment === undefined && this.#state.status.objects.length > 0
     );
   }
 
-  async #adoptLegacyObjects(source: StoredSource, attempt: AttemptContext): Promise<void> {
-    if (!this.#hasLegacyObjects) return;
+  async #adoptUnrecordedObjects(source: StoredSource, attempt: AttemptContext): Promise<void> {
+    if (!this.#hasUnrecordedObjects) return;
     this.#state.update({ objects: await withMissingUidsFilledIn(attempt, this.#state.status.objects) });
     const { previous = [] } = this.#state.previewOptions(source);
     this.#state.legacyProject = await adoptLegacyProject(attempt, source, appliedObjects(this.#state.status), previous);
-    this.#hasAdoptedLegacyObjects = true;
+    this.#hasAdoptedObjects = true;
   }
 
   async #runAndStoreStatus(source: StoredSource, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
