@@ -74,6 +74,7 @@ const dbService = (mounts: Mount[]) => ({
   name: "db",
   workload: "db",
   image: "postgres",
+  description: { engine: "postgres", isServer: true, holdsData: true } as const,
   mounts,
   ports: ["5432"],
   routes: [],

@@ -85,7 +85,7 @@ export async function findEarlierChoices(
   const changesVersion = objects
     .flatMap(containersOf)
     .some(({ name = "", image }) => Object.hasOwn(databaseImages, name) && databaseImages[name] !== image);
-  const servers = (record?.services ?? []).filter(({ description }) => description?.isServer);
+  const servers = (record?.services ?? []).filter(({ description }) => description.isServer);
   const serverImages = Object.fromEntries(servers.map(({ name, image }) => [name, image]));
   const changesDatabase = changesVersion || limited.some(({ name = "" }) => Object.hasOwn(serverImages, name));
   const plainHttpHosts = live.objects.flatMap(({ object }) => undecidedHttpsHosts(object));

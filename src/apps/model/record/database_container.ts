@@ -7,7 +7,7 @@ import { sharedNetworkPrefix } from "../../compose/service/networks.ts";
 import type { LiveObject } from "../objects/manifest.ts";
 import { podTemplateOf } from "../objects/usage.ts";
 import { type Container, containersOf } from "../objects/workloads.ts";
-import { descriptionOf, type RecordedMount, type RecordedService } from "./record.ts";
+import type { RecordedMount, RecordedService } from "./record.ts";
 import { withoutTrailingSlash } from "./services.ts";
 import { variablesOf } from "./variables.ts";
 
@@ -23,7 +23,7 @@ export const sharedNetworksOf = (workload: AnyObject): string[] =>
     label.startsWith(sharedNetworkPrefix) ? label.slice(sharedNetworkPrefix.length) : [],
   );
 
-export const isPostgres = (service: RecordedService): boolean => descriptionOf(service).engine === "postgres";
+export const isPostgres = (service: RecordedService): boolean => service.description.engine === "postgres";
 
 export const oldVolumePath = "/var/lib/postgresql/data";
 export const newVolumePath = "/var/lib/postgresql";
@@ -48,7 +48,7 @@ export function postgresDataOf(
   const volume = volumePathOf(major);
   const own = container && variablesOf(container, namespace, objects).get("PGDATA");
   const directory = withoutTrailingSlash(
-    own || description?.postgresImage?.directory || (major < 18 ? volume : `${volume}/${major}/docker`),
+    own || description.postgresImage?.directory || (major < 18 ? volume : `${volume}/${major}/docker`),
   );
   const [path] = [...mounts.map((one) => one.path), volume]
     .filter((one) => isWithin(directory, one))

@@ -68,14 +68,12 @@ export const isWritableBindMount = ({ backing: { type }, isWritable }: Mount): b
 export const RecordedData = z.object({ identity: DataIdentity, backing: Backing });
 export type RecordedData = z.infer<typeof RecordedData>;
 
-/** A service of a Compose project, or a container of a workload in manifests. */
-export const RecordedService = z.object({
+const StoredService = z.object({
   name: z.string(),
   workload: z.string(),
   /** The workload's namespace. */
   namespace: z.optional(z.string()),
   image: z.string(),
-  /** Versions before 0.6.0 did not store it, so read it with `descriptionOf`. */
   description: z.optional(ServiceDescription),
   mounts: z.array(RecordedMount),
   /** Published ports, such as "0.0.0.0:8080/tcp". */
@@ -106,10 +104,16 @@ export const RecordedService = z.object({
   /** True if the service was removed from the files in an earlier deploy. */
   isRemoved: z.optional(z.boolean()),
 });
-export type RecordedService = z.infer<typeof RecordedService>;
 
-export const descriptionOf = ({ description, image, mounts }: RecordedService): ServiceDescription =>
-  description ?? describeService({}, { image }, {}, writesToVolume(mounts));
+/** Versions before 0.6.0 stored no description, so the image's name and the mounts stand in for it. */
+function upgradeService(stored: z.infer<typeof StoredService>) {
+  const { image, mounts, description = describeService({}, { image }, {}, writesToVolume(mounts)) } = stored;
+  return { ...stored, description };
+}
+
+/** A service of a Compose project, or a container of a workload in manifests. */
+export const RecordedService = z.pipe(StoredService, z.transform(upgradeService));
+export type RecordedService = z.infer<typeof RecordedService>;
 
 /** Whether the entry lets a later deploy notice a lost variable. It then outlives the service's workload. */
 export const remembersVariables = ({

@@ -158,7 +158,7 @@ export function withImageVolumes(service: RecordedService, claims: readonly Imag
         backing: { type: "imageVolume" },
       }),
     );
-  const description = service.description && { ...service.description, ...(mounts.length > 0 && { holdsData: true }) };
+  const description = mounts.length > 0 ? { ...service.description, holdsData: true } : service.description;
   return { ...service, description, mounts: [...service.mounts, ...mounts] };
 }
 

@@ -17,7 +17,6 @@ import type { Bundle } from "../../model/bundle.ts";
 import type { Manifest } from "../../model/objects/manifest.ts";
 import { type Container, containersOf, findByKindAndName, isKind, projectOf } from "../../model/objects/workloads.ts";
 import { isPostgres, postgresDataOf } from "../../model/record/database_container.ts";
-import { descriptionOf } from "../../model/record/record.ts";
 import { savedSettingsSecretName } from "../../model/record/secret_names.ts";
 import { withAnnotation } from "../../model/settings/failover_mark.ts";
 import { parseSettingsSecret } from "../../model/settings/saved.ts";
@@ -35,7 +34,7 @@ function databasesAmong(observed: ClusterSnapshot, changes: readonly ServiceChan
     const container = containersOf(manifest.object).find((one) => one.name === next.name && isPostgres(next));
     const live = liveOf(observed, manifest);
     const wasOn = hasContinuousBackupMark(live?.object);
-    const isServer = container !== undefined && (wasOn || descriptionOf(next).isServer);
+    const isServer = container !== undefined && (wasOn || next.description.isServer);
     return isKind(manifest, "Deployment") && isServer ? [{ ...change, container, live, wasOn }] : [];
   });
 }
@@ -101,7 +100,7 @@ const officialTag = /(^|\/)postgres(:(latest|\d+(\.\d+|beta\d|rc\d)?)?-?(alpine[
 
 /** The arguments take the place of the image's CMD, so they repeat it. Undefined if it is not known. */
 function imageCommandOf({ next, live, wasOn }: Database): string[] | undefined {
-  const { command, isEntrypoint } = descriptionOf(next).postgresImage ?? {};
+  const { command, isEntrypoint } = next.description.postgresImage ?? {};
   const plain = officialTag.test(next.image) ? ["postgres"] : undefined;
   // Versions before 0.6.0 went by the tag alone, and what runs must not restart.
   const isKept = plain && wasOn && containersOf(live?.object ?? {}).some((one) => equalJson(ownArgsOf(one), plain));
@@ -110,7 +109,7 @@ function imageCommandOf({ next, live, wasOn }: Database): string[] | undefined {
 
 function obstacleOf({ objects }: ClusterSnapshot, database: Database): string | undefined {
   const { manifest, next, container } = database;
-  const { major = 0 } = descriptionOf(next);
+  const { major = 0 } = next.description;
   const postgresImage = { command: imageCommandOf(database) };
   const command = serverCommandOf({ ...container, args: ownArgsOf(container) }, { engine: "postgres", postgresImage });
   if (command === undefined) return "its command or entrypoint does not start postgres";
@@ -137,7 +136,7 @@ export const continuousBackupRefusal = (service: string, cause: string): string 
 
 /** Whether a service writes to PostgreSQL's data directory, without a command that is known to start the server. */
 function mayRunInScript({ next }: ServiceChange): boolean {
-  const { postgresImage, isServer, isOneShot } = descriptionOf(next);
+  const { postgresImage, isServer, isOneShot } = next.description;
   const hasData = next.mounts.some(
     ({ path, isWritable, backing }) =>
       isWritable && backing.type !== "imageVolume" && /^\/var\/lib\/postgresql(\/|$)/.test(path),

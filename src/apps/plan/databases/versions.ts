@@ -37,7 +37,7 @@ import {
   sharedNetworksOf,
   volumePathOf,
 } from "../../model/record/database_container.ts";
-import { descriptionOf, type RecordedMount, type RecordedService } from "../../model/record/record.ts";
+import type { RecordedMount, RecordedService } from "../../model/record/record.ts";
 import { imageVolumeClaims, isSameBacking, mountsOfWorkload, overlapsData } from "../../model/record/services.ts";
 import { hazard, type ServiceChange, serviceChanges } from "../facts/comparison.ts";
 import { awaitingInspection } from "../facts/descriptions.ts";
@@ -65,8 +65,8 @@ const claimKind = "PersistentVolumeClaim";
 
 /** A script may start the server, so the image counts, whatever the command is. */
 const hasPostgresImage = (service: RecordedService) =>
-  descriptionOf(service).engine === "postgres" || service.description?.postgresImage !== undefined;
-const versionOf = (service: RecordedService) => ({ ...service.description?.postgresImage, ...descriptionOf(service) });
+  service.description.engine === "postgres" || service.description.postgresImage !== undefined;
+const versionOf = (service: RecordedService) => ({ ...service.description.postgresImage, ...service.description });
 
 /** `given` mounts the existing data already. Only the workloads for which `isApplied` is true are compared. */
 export function planVersions(
@@ -107,7 +107,7 @@ function describe(observed: ClusterSnapshot, bundle: Bundle, options: PlanOption
   if (old === undefined) return undefined;
   const isOwner = (one: RecordedService) =>
     one.name !== before.name &&
-    descriptionOf(one).isServer &&
+    one.description.isServer &&
     one.mounts.some(({ backing }) => isSameBacking(backing, old.backing));
   // A backup job mounts no data directory, or that of another service.
   const hasData = old.backing.type !== "imageVolume" || hasServerScript(container);

@@ -38,7 +38,7 @@ export function withDescription(
   const last = before?.description;
   const isSameImage = before?.image === next.image;
   const read = merged(
-    next.description?.postgresImage,
+    next.description.postgresImage,
     isSameImage ? last?.postgresImage : undefined,
     given?.postgresImage,
     exactOf(manifest, container)?.postgres,

@@ -14,7 +14,7 @@ import {
 import type { Hazard } from "../../model/objects/hazard.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { findByKindAndName } from "../../model/objects/workloads.ts";
-import { descriptionOf, type RecordedService } from "../../model/record/record.ts";
+import type { RecordedService } from "../../model/record/record.ts";
 import { savedSettingsSecretName } from "../../model/record/secret_names.ts";
 import { parseSettingsSecret } from "../../model/settings/saved.ts";
 import { type Comparison, hazard, isDeclaredInComposeFiles } from "../facts/comparison.ts";
@@ -72,7 +72,7 @@ function versionHazards({ bundle, options, changes }: Comparison): Hazard[] {
     const from = lookUpImage(before.image);
     const to = lookUpImage(next.image);
     // ../databases/versions.ts knows the version behind a tag such as "latest" only once it is resolved.
-    const isCompared = [before, next].every((one) => descriptionOf(one).engine === "postgres");
+    const isCompared = [before, next].every((one) => one.description.engine === "postgres");
     if (isCompared && from.series !== "latest" && to.series !== "latest") return [];
     const isAdded = isDatabase(before) && before.name === next.name;
     const isFlag = isAdded && bundle.isDockerfileApp;

@@ -138,7 +138,7 @@ function exposuresOf(comparison: Comparison, change: ServiceChange): Exposure[] 
     .map((one) => closers.find((closer) => targetKey(closer) === targetKey(one)) ?? one)
     .map(withFinalAnnotations);
   // A database often shares the app's env file, but does not read its variables.
-  const servesNoPages = next.description?.isOneShot || next.description?.engine;
+  const servesNoPages = next.description.isOneShot || next.description.engine;
   const access = servesNoPages ? noAccess : accessTo(manifest, nextObjects, nextRules);
   const liveObjects = observed.objects.filter((one) => projectOf(one) === bundle.project);
   const liveAccess = accessTo(manifest, liveObjects, liveRules);

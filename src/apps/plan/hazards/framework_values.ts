@@ -16,8 +16,8 @@ export function frameworkValueHazards({ bundle, changes, liveOf, manifestsToAppl
   const hasGeneratedKey = bundle.isDockerfileApp && keyVariables.some((name) => interpolated.includes(name));
   const isDjango = interpolated.includes(djangoKey.generated);
   const possibleKeys = isDjango ? [djangoKey] : frameworkKeys;
-  const keys = description?.recipe === "php" || hasGeneratedKey ? possibleKeys.map(({ name }) => name) : [];
-  if (keys.length === 0 && description?.recipe !== "java") return [];
+  const keys = description.recipe === "php" || hasGeneratedKey ? possibleKeys.map(({ name }) => name) : [];
+  if (keys.length === 0 && description.recipe !== "java") return [];
 
   const webOf = (object = {}) => containersOf(object).find(({ name }) => name === next.name) ?? { name: next.name };
   const oldValues = variablesOf(webOf(liveOf(manifest)?.object), before.namespace, observed.objects);

@@ -3,7 +3,7 @@ import { serviceCommand } from "../../../health/diagnosis/command_text.ts";
 import { databaseSetupOf, hasUnfinishedSetup, isMarkedUnfinished } from "../../../wherry_api/deploy/database_setup.ts";
 import { referencesObject } from "../../model/objects/usage.ts";
 import { isKind } from "../../model/objects/workloads.ts";
-import { descriptionOf, type RecordedService } from "../../model/record/record.ts";
+import type { RecordedService } from "../../model/record/record.ts";
 import { imageVolumeClaims, isSameBacking } from "../../model/record/services.ts";
 import { type Comparison, hazard } from "../facts/comparison.ts";
 import { podsOwnedBy } from "../facts/exited.ts";
@@ -30,7 +30,7 @@ export function unfinishedSetups({ bundle, changes, liveOf, observed }: Comparis
       service?.mounts.find(({ path }) => path === databaseSetupOf(pods[0]?.object)?.path)?.backing;
     const old = backingOf(before);
     const current = backingOf(next);
-    const isServer = descriptionOf(next).isServer;
+    const isServer = next.description.isServer;
     if (!isServer || (claims.length === 0 && !(old && current && isSameBacking(old, current)))) return [];
     const app = { name: projectName, namespace: bundle.namespace };
     const owner = observed.record?.owner;

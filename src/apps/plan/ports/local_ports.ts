@@ -156,10 +156,10 @@ function decidePorts(
   const nextObjects = objectsAfter(live, bundle);
   if (portsOf(bundle, bundle.manifests, nextObjects, []).length === 0) return [];
   const changes = serviceChanges(observed, bundle);
-  const nextEngines = changes.flatMap(({ next }) => (next.description?.engine ? next.name : []));
+  const nextEngines = changes.flatMap(({ next }) => (next.description.engine ? next.name : []));
   // What this deploy learns about an unchanged image was true before it too.
   const liveEngines = changes.flatMap(({ before, next }) =>
-    before?.description?.engine || (before?.image === next.image && next.description?.engine) ? before.name : [],
+    before?.description.engine || (before?.image === next.image && next.description.engine) ? before.name : [],
   );
   const nextApp = { project: bundle.project, debugRules: bundle.debugRules ?? observed.record?.debugRules };
   const liveApp = { project: bundle.project, debugRules: observed.record?.debugRules ?? bundle.debugRules };

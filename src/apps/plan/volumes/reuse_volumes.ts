@@ -207,7 +207,7 @@ class DataLocator {
   #upgradedClaim({ next }: ServiceChange, name: string): Backing | undefined {
     // Its image may not have been inspected yet.
     if (!isPostgres(next) && !next.mounts.some(({ path }) => path.startsWith(newVolumePath))) return undefined;
-    const pattern = new RegExp(`^-pg${next.description?.major ?? "\\d+"}(-\\d+)?$`);
+    const pattern = new RegExp(`^-pg${next.description.major ?? "\\d+"}(-\\d+)?$`);
     const { namespace, project, manifests } = this.#bundle;
     const claim = this.#observed.objects
       .filter((one) => isKind(one, claimKind) && projectOf(one) === project && !one.object.metadata?.deletionTimestamp)

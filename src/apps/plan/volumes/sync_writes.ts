@@ -7,7 +7,6 @@ import { shortList } from "../../../wherry_api/cluster/survival.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../../model/objects/workloads.ts";
-import { descriptionOf } from "../../model/record/record.ts";
 import { withAnnotation } from "../../model/settings/failover_mark.ts";
 import { isSyncWritesOn } from "../../model/settings/sync_writes_mark.ts";
 import type { Comparison, ServiceChange } from "../facts/comparison.ts";
@@ -54,7 +53,7 @@ function obstaclesOf({ observed, bundle }: Comparison, { next }: ServiceChange):
 
 function redisNotes(changes: readonly ServiceChange[]): Note[] {
   const names = changes
-    .filter(({ next }) => descriptionOf(next).engine === "redis")
+    .filter(({ next }) => next.description.engine === "redis")
     .filter(
       ({ manifest }) =>
         !containersOf(manifest.object).some((one) => /appendfsync.always/.test(`${listAt(one, "args")}`)),

@@ -2,7 +2,6 @@
 
 import { recordLabel, releasesKey } from "../../../apps/model/record/keys.ts";
 import type { DeploymentRecord, RecordedService } from "../../../apps/model/record/record.ts";
-import { descriptionOf } from "../../../apps/model/record/record.ts";
 import { parseRecord } from "../../../apps/model/record/store.ts";
 import { parseReleases, type Release, rollbackCommand } from "../../../apps/model/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
@@ -99,7 +98,7 @@ export async function findOtherReleases(
 }
 
 function upgradedService(saved: DeploymentRecord | undefined, { services }: DeploymentRecord): string | undefined {
-  const majorOf = (one: RecordedService) => descriptionOf(one).major ?? Number.NaN;
+  const majorOf = (one: RecordedService) => one.description.major ?? Number.NaN;
   const found = services.find((one) =>
     saved?.services.some((old) => old.name === one.name && majorOf(old) < majorOf(one)),
   );
