@@ -1,10 +1,13 @@
 /** Decides how a stop, a start or a restart treats the files that services have changed. Pure. */
 
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { conditionsOf, mainStatusesOf } from "../../model/objects/fields.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { startPatch } from "../../model/objects/stopped.ts";
 import { writableVolumeKeys } from "../../model/objects/usage.ts";
 import { isKind, replicasOf } from "../../model/objects/workloads.ts";
+import { podsOwnedBy } from "../../plan/facts/exited.ts";
 import type { ClusterSnapshot, RunRequest } from "../../plan/facts/plan.ts";
 import { namesDatabaseServer } from "../../plan/facts/sql_databases.ts";
 import { overlapsVersions } from "../../plan/rolling_updates.ts";
@@ -24,16 +27,30 @@ export const endedWorkloads = (steps: readonly RunStep[]): LiveObject[] => [
   ...new Set(steps.flatMap((step) => (step.type === "stop" || step.replacesPods ? step.target : []))),
 ];
 
+/** Requests are held for 30 s, which must also cover the old container's stop. */
+const quickStartMs = 20_000;
+
+/** Whether a running pod of the workload needed long to become ready. */
+function startsSlowly(workload: LiveObject, observed: ClusterSnapshot): boolean {
+  return podsOwnedBy(observed, workload.object).some(({ object: pod }) => {
+    const ready = conditionsOf(pod).find(({ type, status }) => type === "Ready" && status === "True");
+    const readyAtMs = timeMs(ready?.lastTransitionTime) ?? 0;
+    const starts = mainStatusesOf(pod).flatMap(({ state }) => timeMs(state?.running?.startedAt) ?? []);
+    return starts.some((startedAtMs) => readyAtMs - startedAtMs > quickStartMs);
+  });
+}
+
 /**
- * A service may keep its data in memory until it stops, so it does not matter whether it has changed files yet. The
- * exception is one that updates start-first and has a volume or a database: it must go on serving through a slow start.
+ * A service may keep its data in memory until it stops, so it stops first even if it has changed no files yet. One that
+ * updates start-first goes on serving instead, if it has a volume or a database, or if visitors would notice its start.
  */
-function mayWriteDataAsItStops(workload: LiveObject, { objects }: ClusterSnapshot): boolean {
+function mayWriteDataAsItStops(workload: LiveObject, observed: ClusterSnapshot): boolean {
   const { object, namespace } = workload;
   if (!isKind(workload, "Deployment") || replicasOf(object) > 1) return false;
   if (!overlapsVersions(workload)) return true;
-  const ofNamespace = objects.filter((one) => one.namespace === namespace).map((one) => one.object);
-  return writableVolumeKeys(object).length === 0 && !namesDatabaseServer(ofNamespace, object);
+  const ofNamespace = observed.objects.filter((one) => one.namespace === namespace).map((one) => one.object);
+  const keepsDataElsewhere = writableVolumeKeys(object).length > 0 || namesDatabaseServer(ofNamespace, object);
+  return !keepsDataElsewhere && !startsSlowly(workload, observed);
 }
 
 export function planRestarts(

@@ -1,6 +1,6 @@
 /** Removes a Compose project or individual apps, for `compose down`, `delete -f` and the web console. */
 
-import { noteOf } from "../../../wherry_api/deploy/note.ts";
+import { type Note, noteOf, textsOf } from "../../../wherry_api/deploy/note.ts";
 import type { TrashAppRequest } from "../../../wherry_api/storage/app_trash.ts";
 import { type ApplyResult, requireApproved, withErrorCollection } from "../../apply/apply.ts";
 import { endPauses } from "../../apply/databases/pause.ts";
@@ -9,7 +9,7 @@ import { withLock } from "../../apply/workloads/lock.ts";
 import { type CheckedPlan, checkPlan } from "../../check/dry_run.ts";
 import { observeRemoval } from "../../check/observe/observe.ts";
 import { copyAdvice } from "../../check/outside_data/advice.ts";
-import { askInBackground, dataNotes } from "../../check/outside_data/notes.ts";
+import { askForData, dataNotes } from "../../check/outside_data/notes.ts";
 import type { Preview, PreviewOptions } from "../../check/preview.ts";
 import { objectName } from "../../compose/project/names.ts";
 import { judge } from "../../judge/trial/apply_bundle.ts";
@@ -35,7 +35,12 @@ export interface RemovalResult extends Omit<ApplyResult, "isComplete"> {
 }
 
 export async function previewRemoval(context: DeployContext, request: RemovalRequest): Promise<Preview> {
-  return (await checkRemoval(context, request, {})).preview;
+  const [{ preview }, onData] = await Promise.all([checkRemoval(context, request, {}), notesOnData(context, request)]);
+  return {
+    ...preview,
+    notes: [...preview.notes, ...textsOf(onData)],
+    codedNotes: [...(preview.codedNotes ?? []), ...onData],
+  };
 }
 
 /** Performs the removal. Throws DeployError, and changes nothing, if the preview has problems. */
@@ -47,17 +52,13 @@ export async function applyRemoval(
   const { context, errors } = withErrorCollection(baseContext);
   const { namespace, project: name } = given;
   const app = name === undefined ? undefined : { namespace, name };
-  const readData = askInBackground(context, given.workloads ? undefined : app);
+  const dataLeft = notesOnData(context, given);
   return withLock(context, app, async (lockedContext) => {
     if (name !== undefined) await endPauses(lockedContext, { namespace, name });
     const { request, ...checked } = await checkRemoval(lockedContext, given, options);
     const checkedPlan = requireApproved(checked, options.digest);
     for (const note of checkedPlan.preview.codedNotes ?? []) await context.report(note);
-    const data = await readData();
-    const lost = data?.apps.flatMap((one) =>
-      one.notices.flatMap((notice) => (notice.code === "DataToRestore" ? [] : { ...notice, ...copyAdvice(one) })),
-    );
-    for (const note of data && lost ? dataNotes(data, lost) : []) await context.report(note);
+    for (const note of await dataLeft) await context.report(note);
     const removed = fullyRemovedDeployments(checkedPlan, request);
     const apps = request.forgets ? removed.map((id) => id.name) : [];
     const forgotten = forgottenApp(checkedPlan, request, removed);
@@ -79,6 +80,22 @@ export async function applyRemoval(
       return { isOk: errors.length === 0, errors, preview: checkedPlan.preview, record, isInTrash };
     });
   });
+}
+
+/**
+ * Names the data that the app has outside its volumes. The owner must know before agreeing, so this waits for the
+ * nodes.
+ */
+async function notesOnData(
+  { api }: DeployContext,
+  { namespace, project: name, workloads }: RemovalRequest,
+): Promise<Note[]> {
+  const data = await askForData(api, name === undefined || workloads ? undefined : { namespace, name }, 2000);
+  if (data === undefined) return [];
+  const lost = data.apps.flatMap((one) =>
+    one.notices.flatMap((notice) => (notice.code === "DataToRestore" ? [] : { ...notice, ...copyAdvice(one) })),
+  );
+  return dataNotes(data, lost);
 }
 
 /** Describes the app that the request removes permanently, if it does. */

@@ -70,6 +70,7 @@ export type ContainerStatus = ItemOf<PodStatus["containerStatuses"]>;
 
 /** The fields that the conditions of all kinds share. */
 export interface Condition {
+  readonly lastTransitionTime?: string;
   readonly type: string;
   readonly status: string;
   readonly reason?: string;

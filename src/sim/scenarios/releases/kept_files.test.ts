@@ -100,6 +100,24 @@ scenario("the question about a directory counts the database in it", async (shop
   expect((await withVolume(shop, "uploads:/data/uploads")).stderr).toContain("--allow data:web:/data");
 });
 
+scenario("a slow starter without changed files serves through its restart", async (shop, cluster) => {
+  const { docker } = cluster.node;
+  const web = service("web", { expose: [80], command: "sim sleep 40000 listen 0.0.0.0:80 200" });
+  await cluster.writeProjectFiles(projectDir, composeFile(web));
+  await shop.mustRun("deploy --host shop.example.com --update-order web=start-first --wait");
+  const running = () => [...docker.containers].flatMap(([id, { state }]) => (state === "running" ? id : []));
+  const [old = ""] = running();
+  const overlaps: boolean[] = [];
+  docker.onStart = () => void overlaps.push(running().includes(old));
+  await shop.mustRun("restart shop");
+  expect(overlaps.at(-1)).toBe(true);
+});
+
+scenario("the question before a removal names the data outside volumes", async (shop) => {
+  await setUp(shop);
+  expect((await shop.run("remove shop --volumes -o json")).stdout).toContain("/data");
+});
+
 scenario("a restart that stops first holds the service's requests", async (shop, { node }) => {
   await setUp(shop, written, " --port 80 --host shop.example.com");
   const holds: unknown[] = [];

@@ -88,8 +88,10 @@ function RemovalEffects(props: EffectsProps) {
   const isProject = request.project !== undefined;
   const objects = objectsDeletedBy(choice).filter(({ kind }) => kind !== claimKind);
   const services = objects.flatMap(({ kind, name }) => (workloadKinds.includes(kind) ? name : []));
-  const { kept, hazards, notes } = choice.preview;
-  const trashed = notes.length === 0 ? volumesDeletedBy(choice) : [];
+  const { kept, hazards, notes, codedNotes = [] } = choice.preview;
+  // Any other note may say that a volume has no trash.
+  const areAllOfFiles = codedNotes.every(({ code }) => code === "DataOutsideVolumes" || code === "DataAtRisk");
+  const trashed = areAllOfFiles ? volumesDeletedBy(choice) : [];
   const choose = (option: RemovalOption) => {
     setChoice(option);
     onChoose(option);
