@@ -78,3 +78,10 @@ test("YAML whose bytes are no text is refused, and a written replacement charact
   expect(() => decodeExactly("a.yaml", Buffer.from("a:\n b: é", "latin1"))).toThrow("a.yaml, line 2: the text is not");
   expect(decodeExactly("a.yaml", Buffer.from("a: \uFFFD"))).toBe("a: \uFFFD");
 });
+
+test("a Compose file in Latin-1 is refused for a value, but not for a comment", async () => {
+  const diskWith = (text: string) => ({ readFile: async () => Buffer.from(text, "latin1") });
+  expect(await readUserText(diskWith("# Grüße\na: b # é\n"), "compose.yaml")).toContain("a: b");
+  const damaged = readUserText(diskWith("a:\n  b: Grüße\n"), "compose.yaml");
+  await expect(damaged).rejects.toThrow("compose.yaml, line 2: the text is not UTF-8");
+});

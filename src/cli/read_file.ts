@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import { type Disk, DiskError } from "../env/disk.ts";
 import { decodeFile } from "../lib/user_files/decode.ts";
 import { maxTextBytes, tooLargeText } from "../lib/user_files/limit.ts";
@@ -20,7 +21,15 @@ export async function readUserFile(disk: Pick<Disk, "readFile">, path: string): 
 /** Decodes a configuration file. Throws if it is too large to parse in a moment. */
 export function decodeUserFile(path: string, bytes: Uint8Array): string {
   requireConfigurationSize(path, bytes);
-  return decodeFile(bytes);
+  const text = decodeFile(bytes);
+  if (/\.ya?ml$/.test(path) && !isUtf8(bytes)) requireExactValues(path, text);
+  return text;
+}
+
+/** A comment in another encoding does no harm, but a value would reach the app damaged. */
+function requireExactValues(path: string, text: string): void {
+  const line = text.split(/\r\n?|\n/).findIndex((one) => one.replace(/(^|\s)#.*/, "").includes("\uFFFD")) + 1;
+  if (line > 0) throw new Error(`${path}, line ${line}: the text is not UTF-8. Save the file as UTF-8`);
 }
 
 export function requireConfigurationSize(path: string, bytes: Uint8Array): void {

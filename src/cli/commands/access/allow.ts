@@ -21,6 +21,7 @@ import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts
 import { linkLocalDecision } from "../../../wherry_api/networking/link_local.ts";
 import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
+import { requireNodesToEnforce } from "../../client/node_versions.ts";
 import { UsageError } from "../../errors.ts";
 import { commaSeparated } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
@@ -55,6 +56,7 @@ export function define(cli: Cli) {
       const { name, namespace } = id;
       if (linkLocal === false && id.type !== "compose")
         throw new Error(`${app} consists of Kubernetes manifests, whose connections only a NetworkPolicy can limit`);
+      if (linkLocal === false) await requireNodesToEnforce(api, "close link-local addresses");
       const inAnyNamespace = { ...cli, flags: { ...cli.flags, namespace: undefined } };
       const added = [...new Set([...access, ...(linkLocal ? [linkLocalAccess] : [])])];
       for (const other of connectTo) added.push(await connectionAccess(inAnyNamespace, other));

@@ -1,5 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
+import { localPortsAnnotation } from "../../../wherry_api/networking/local_ports.ts";
 import type { Cli } from "../../cli.ts";
+import { requireNodesToEnforce } from "../../client/node_versions.ts";
 import {
   allNamespacesOption,
   collect,
@@ -33,6 +35,8 @@ export function metadataCommand(cli: Cli, verb: string, field: "labels" | "annot
       const { targets, changes } =
         flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
       const parsed = parseMetadataChanges(changes);
+      if (field === "annotations" && changes.some((change) => change.startsWith(`${localPortsAnnotation}=`)))
+        await requireNodesToEnforce((await cli.session()).api, "close a port");
       await patchEach(cli, targets, verb, flags, `kubectl-${verb}`, (object) =>
         buildMetadataPatch(object, field, parsed, flags.overwrite === true),
       );

@@ -143,6 +143,21 @@ scenario("no port is closed while a node would keep serving it", async (shop, cl
   expect(await reachOf(shop, 5432)).toBe("nobody");
 });
 
+scenario("the client sets no protection that a server or a node of 0.6.0 would ignore", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, database());
+  await shop.mustRun("deploy");
+  const status = { nodeInfo: { kubeletVersion: "v1.37.0+wherry.0.6.0" } };
+  await cluster.post("/api/v1/nodes", { apiVersion: "v1", kind: "Node", metadata: { name: "old" }, status });
+  for (const command of [
+    "annotate service/db-published wherry.io/local-ports=5432/TCP --overwrite -n shop",
+    "access allow shop --no-link-local",
+  ])
+    expect(await shop.run(command)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('node "old" runs 0.6.0, which would ignore that setting'),
+    });
+});
+
 scenario("a push keeps an inherited port open, and a closed one closed", async (shop, cluster) => {
   await shop.mustRun(`source add ${await cluster.push("app", database())} -e OTHER=1`);
   expect(await reachOf(shop, 5432)).toBe("server");
