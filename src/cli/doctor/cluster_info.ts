@@ -19,6 +19,7 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { clientOf, findBackupState, findBuiltInState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
+import { readAgents } from "../status/agents.ts";
 import { readMembers } from "../status/members.ts";
 import { readLastKnownVolumes, readNodeStorage, readNonExpiringTrash } from "./volume_info.ts";
 
@@ -44,7 +45,7 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   // Skip the list requests if the cluster has no quorum. They would time out, because the server cannot confirm that
   // its data is current.
   if (servers?.hasQuorum === false)
-    return { ...emptySnapshot, nowMs, servers, volumes: await readLastKnownVolumes(cli) };
+    return { ...emptySnapshot, nowMs, servers, connections: servers.members, volumes: await readLastKnownVolumes(cli) };
   const emptyList = () => [];
   const [nodes, leases, pods, claims, volumes, events, services, backups, certificates] = await Promise.all([
     readList(api, nodeKind, undefined).catch(emptyList),
@@ -61,14 +62,27 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
     ),
     readTlsSecretCertificates(cli).catch(emptyList),
   ]);
-  const [nodeStorage, keptData, backupObjects] = await Promise.all([
+  const [nodeStorage, keptData, backupObjects, agents] = await Promise.all([
     readNodeStorage(cli, nodes, volumes),
     readNonExpiringTrash(cli).catch(emptyList),
     readBackupObjects(clientOf(api)),
+    readAgents(api),
   ]);
+  const connections = [...(servers?.members ?? []), ...agents];
   const objects = { nodes, leases, pods, claims, volumes, events, services };
   const builtInBackups = backups === "none" ? await findBuiltInState(api).catch(() => undefined) : undefined;
-  return { nowMs, servers, ...objects, backups, builtInBackups, backupObjects, certificates, nodeStorage, keptData };
+  return {
+    nowMs,
+    servers,
+    connections,
+    ...objects,
+    backups,
+    builtInBackups,
+    backupObjects,
+    certificates,
+    nodeStorage,
+    keptData,
+  };
 }
 
 /** The certificates in TLS Secrets. The list response includes the private keys, but they are not used. */

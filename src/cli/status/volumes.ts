@@ -47,7 +47,16 @@ export interface VolumesReport {
 
 type Input = Pick<
   ClusterSnapshot,
-  "nowMs" | "nodes" | "pods" | "volumes" | "claims" | "backups" | "backupObjects" | "servers" | "nodeStorage"
+  | "nowMs"
+  | "nodes"
+  | "pods"
+  | "volumes"
+  | "claims"
+  | "backups"
+  | "backupObjects"
+  | "servers"
+  | "nodeStorage"
+  | "connections"
 >;
 
 /** Returns the findings of high and medium severity. A restore is shown at once, because Ctrl-C may have cut it. */

@@ -3,7 +3,7 @@ import { readCeilings } from "../../client/rest/memory_ceilings.ts";
 import { type AnyObject, findObject, readAnyList, readList } from "../../client/rest/object.ts";
 import { readLines } from "../../client/rest/watch.ts";
 import { listVolumes } from "../../data/volumes/listing/list_volumes.ts";
-import { hasDiskPressure } from "../../health/diagnosis/causes/node_causes.ts";
+import { hasDiskPressure, isUnreachable } from "../../health/diagnosis/causes/node_causes.ts";
 import { linesToRead, logExcerpt } from "../../health/diagnosis/log_excerpt.ts";
 import type { ConfigObject, LastLogLines, Observation, WorkloadView } from "../../health/diagnosis/observation.ts";
 import { containerStatusesOf, isPodFailing, lastTermination } from "../../health/diagnosis/pod_view.ts";
@@ -34,6 +34,8 @@ import type { Cli, Session } from "../cli.ts";
 import { readEventHistory } from "../client/event_history.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
+import { readAgents } from "../status/agents.ts";
+import { readMembers } from "../status/members.ts";
 import { readMetrics } from "../top/metrics.ts";
 import { connectVolumeCluster } from "../volumes/volume_cluster.ts";
 import { readClosedRoutes } from "./closed_routes.ts";
@@ -113,6 +115,7 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
     events,
     pastEvents: eventHistory,
     nodes,
+    connections: nodes.some(isUnreachable) ? await readConnections(api) : undefined,
     ceilings: nodes.length === 0 ? await readCeilings(api, namespace) : undefined,
     services: relatedServices,
     ingresses,
@@ -145,6 +148,12 @@ export async function readDiagnosisInput(cli: Cli, { kind, object }: DiagnosisTa
       })),
     ),
   };
+}
+
+/** Reads the members and agents. Empty if the user may not list them. */
+async function readConnections(api: Session["api"]): Promise<Observation["connections"]> {
+  const [membership, agents] = await Promise.all([readMembers(api).catch(() => undefined), readAgents(api)]);
+  return [...(membership?.members ?? []), ...agents];
 }
 
 async function findLargestVolume(cli: Cli, node: string) {

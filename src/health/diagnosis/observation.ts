@@ -34,6 +34,8 @@ export interface Observation {
    */
   readonly pastEvents: readonly Observed<Event>[];
   readonly nodes: readonly Observed<Node>[];
+  /** The members and agents. Read only if a node is unreachable. */
+  readonly connections?: readonly NodeConnection[] | undefined;
   /** Only for a user who may not read `nodes`. */
   readonly ceilings?: readonly CeilingNode[] | undefined;
   /** The Services that select the pods or have the subject's name. */
@@ -62,6 +64,13 @@ export interface Observation {
   readonly usage: readonly ContainerUsage[];
   /** All Git sources in the cluster. The diagnosis ignores sources that do not deploy this app. */
   readonly sources?: readonly SourceView[] | undefined;
+}
+
+/** A server, witness or agent, as the responding server reports it. */
+export interface NodeConnection {
+  readonly name: string;
+  /** Set while the node is refused. */
+  readonly refusedVersion?: string | undefined;
 }
 
 /** The object to diagnose. */

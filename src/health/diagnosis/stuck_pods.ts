@@ -1,4 +1,5 @@
 /** Finds pods that stay Terminating because their node is unreachable and cannot confirm that they have stopped. */
+
 import { matchesNodeSelection } from "../../kinds/core/pod/node_fit.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -6,6 +7,7 @@ import { isUnreachable } from "./causes/node_causes.ts";
 import { wherryCommand } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
+import { jointRestartCommand, jointRestartRemedy, refusalOf } from "./refused_nodes.ts";
 import { localVolumes, usesVolume } from "./storage/local_volumes.ts";
 import { lostHolderProblems } from "./storage/lost_holders.ts";
 import type { StorageState } from "./storage/storage_state.ts";
@@ -14,7 +16,8 @@ const outOfServiceTaintKey = "node.kubernetes.io/out-of-service";
 const maxListedPods = 5;
 
 export function stuckPodCauses(state: StorageState): Cause[] {
-  return stuckPodsByNode(state).map(({ node, pods, summary, taintCommand }) => {
+  return stuckPodsByNode(state).map(({ node, pods, summary, taintCommand, isRefused }) => {
+    if (isRefused) return { id: "PodStuckOnLostNode", summary, remedy: jointRestartRemedy };
     const otherNodes = state.nodes.filter(({ metadata }) => metadata.name !== node);
     const isPinned = pods.some(
       (pod) => !isOwnedBy(pod, "DaemonSet") && !otherNodes.some((other) => matchesNodeSelection(pod.spec, other)),
@@ -39,13 +42,15 @@ export function stuckPodCauses(state: StorageState): Cause[] {
 }
 
 export function stuckPodFindings(state: StorageState): Finding[] {
-  return stuckPodsByNode(state).map(({ node, pods, summary, taintCommand }) => ({
+  return stuckPodsByNode(state).map(({ node, pods, summary, taintCommand, isRefused }) => ({
     id: "PodStuckOnLostNode",
     about: node,
     severity: pods.some(isStatefulSetPod) ? "high" : "medium",
     finding: summary,
     risk: "a StatefulSet, or a Deployment with the Recreate strategy, starts no replacement until it is gone",
-    command: `${taintCommand}   # only if ${node} is powered off: otherwise two copies of a container could write to the same data`,
+    command: isRefused
+      ? jointRestartCommand
+      : `${taintCommand}   # only if ${node} is powered off: otherwise two copies of a container could write to the same data`,
     autoFixable: false,
   }));
 }
@@ -69,12 +74,14 @@ function stuckPodsByNode(state: StorageState) {
     const more = pods.length > maxListedPods ? ` and ${pods.length - maxListedPods} more` : "";
     const subject =
       pods.length === 1 ? `the container ${names[0]} is` : `the containers ${names.join(", ")}${more} are`;
-    const summary = `${subject} stuck in Terminating on the server ${node}, which is unreachable`;
+    const refusal = refusalOf(node, state);
+    const summary = `${subject} stuck in Terminating on the server ${node}, which is ${refusal ?? "unreachable"}`;
     return [
       {
         node,
         pods,
         summary,
+        isRefused: refusal !== undefined,
         taintCommand: wherryCommand(["taint", "node", node, `${outOfServiceTaintKey}=nodeshutdown:NoExecute`]),
       },
     ];

@@ -62,7 +62,7 @@ import { backupNoteLines, otherDataLines, otherDataReport } from "../../status/o
 import { outsideDataLines, outsideDataReport, readOutsideData } from "../../status/outside_data.ts";
 import { readOwnApps } from "../../status/own_apps.ts";
 import { recoveryLines } from "../../status/recovery.ts";
-import { refusedNodeLines } from "../../status/refused_nodes.ts";
+import { lostQuorumLines, refusedNodeLines } from "../../status/refused_nodes.ts";
 import { withSharedReads } from "../../status/shared_reads.ts";
 import { readSurvivalSection } from "../../status/survival.ts";
 import { updateLines } from "../../status/updates.ts";
@@ -147,11 +147,12 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       const agents = await readAgents(api);
       if (agents.length > 0) lines.push(`Agents:\t${agentsText(agents)}`);
       isClusterHealthy = isClusterHealthy && agents.every((agent) => agent.servers.length > 0);
-      const refusedLines = refusedNodeLines([...(membership?.members ?? []), ...agents]);
+      const connections = [...(membership?.members ?? []), ...agents];
+      const refusedLines = refusedNodeLines(connections);
       lines.push(...refusedLines);
       isClusterHealthy = isClusterHealthy && refusedLines.length === 0;
       // A "clone" is a second host that presents an existing node's key, such as a copied VM.
-      const clones = cloneReports([...(membership?.members ?? []), ...agents], cli.env.clock.now());
+      const clones = cloneReports(connections, cli.env.clock.now());
       if (clones.length > 0) report.clones = clones;
       lines.push(...clones.map(({ node, message }) => `Clone of ${node}:\t${message}`));
       isClusterHealthy = isClusterHealthy && !clones.some(({ isProblem }) => isProblem);
@@ -174,13 +175,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
             ? "Impact:\tpods keep running unless their volumes have automatic failover, but failed pods cannot be replaced"
             : `Impact:\tthe pods that use ${frozenVolumes.map(({ about }) => about).join(", ")} are frozen (automatic failover);\n\tother pods keep running, but failed pods cannot be replaced`,
         );
-        lines.push(
-          "Next step:\tstart the unreachable members or restore the network; the cluster then recovers automatically",
-        );
-        lines.push(
-          'Last resort:\tif they are permanently lost, restart this server with "wherry up --recover majority"',
-          "\tto continue as a one-server cluster; recent writes may be lost",
-        );
+        lines.push(...lostQuorumLines(membership));
         return printReport(false);
       }
       // The nodes take longest, so they are asked first. The calls below get the same responses.
@@ -299,6 +294,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       const reportInput = {
         nowMs: now,
         servers: membership,
+        connections,
         nodes,
         pods,
         volumes: volumes.filter((volume) => !isFork(volume)),

@@ -6,7 +6,7 @@ import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Observation } from "../observation.ts";
 import { isReady, isSucceededOrDeleting } from "../pod_view.ts";
-import type { Terms } from "../terms.ts";
+import { jointRestartRemedy, refusalOf } from "../refused_nodes.ts";
 
 /**
  * Returns node problems. If a node is being diagnosed, checks that node. If a workload or a pod is being diagnosed,
@@ -30,7 +30,7 @@ export function nodeCauses(observation: Observation): Cause[] {
   return [
     ...removedNodeCauses,
     ...relevantNodes.flatMap((node) => [
-      ...unavailableNodeCauses(node, terms),
+      ...unavailableNodeCauses(node, observation),
       ...diskPressureCauses(node, observation),
     ]),
   ];
@@ -43,7 +43,8 @@ export function isUnreachable(node: Observed<Node>): boolean {
   return findCondition(node, "Ready")?.status === "Unknown";
 }
 
-function unavailableNodeCauses(node: Observed<Node>, terms: Terms): Cause[] {
+function unavailableNodeCauses(node: Observed<Node>, observation: Observation): Cause[] {
+  const { terms } = observation;
   const { name } = node.metadata;
   const ready = findCondition(node, "Ready");
   if (ready?.status === "True") {
@@ -58,6 +59,9 @@ function unavailableNodeCauses(node: Observed<Node>, terms: Terms): Cause[] {
       },
     ];
   }
+  const refusal = refusalOf(name, observation);
+  if (refusal !== undefined)
+    return [{ id: "NodeLost", summary: `the ${terms.node} ${name} is ${refusal}`, remedy: jointRestartRemedy }];
   // The Ready condition is Unknown only if heartbeats have stopped. A reachable node that is not ready reports False,
   // with a message.
   const hasNoHeartbeat = ready === undefined || ready.status === "Unknown";

@@ -16,6 +16,7 @@ import { quoted, wherryCommand } from "../command_text.ts";
 import type { Finding } from "../finding.ts";
 import { outsideForks } from "../outside_forks.ts";
 import { isPodFailing, isReady, isSucceededOrDeleting, isWaitingToStart } from "../pod_view.ts";
+import { jointRestartCommand, type RefusalState, refusalOf } from "../refused_nodes.ts";
 import { heldVolumeFindings } from "../storage/held_volumes.ts";
 import { type KeptData, keptDataFindings } from "../storage/kept_data_findings.ts";
 import type { NodeStorage } from "../storage/node_storage_findings.ts";
@@ -29,7 +30,7 @@ import { imageCopyFindings } from "./image_copy_findings.ts";
 import { publicPairFindings } from "./public_pair_findings.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
-export interface ClusterSnapshot {
+export interface ClusterSnapshot extends RefusalState {
   readonly nowMs: number;
   /** The state of the control plane's Raft cluster. */
   readonly servers:
@@ -89,7 +90,7 @@ export function clusterChecks(all: ClusterSnapshot) {
   const snapshot = { ...all, pods: outsideForks(all.pods, namespaces), claims: outsideForks(all.claims, namespaces) };
   return {
     members: [...memberFindings(snapshot), ...memberDiskFullFindings(snapshot)],
-    nodes: snapshot.nodes.flatMap(nodeFindings),
+    nodes: snapshot.nodes.flatMap((node) => nodeFindings(node, snapshot)),
     imageCopies: imageCopyFindings(snapshot.nodes),
     publicPairs: publicPairFindings(snapshot.nodes),
     volumes: [...outsideForks(volumeFindings(snapshot), namespaces), ...heldVolumeFindings(snapshot)],
@@ -120,20 +121,27 @@ export function requestedHostPorts({ pods, services }: ClusterSnapshot): number[
   return [...podPorts, ...servicePorts];
 }
 
-function memberFindings({ servers }: ClusterSnapshot): Finding[] {
+function memberFindings(snapshot: ClusterSnapshot): Finding[] {
+  const { servers } = snapshot;
   if (servers === undefined) return [];
   const voting = servers.members.filter(({ role }) => role !== "learner");
   const unreachableNames = voting.filter(({ connected }) => !connected).map(({ name }) => name);
+  const lostNames = unreachableNames.filter((name) => refusalOf(name, snapshot) === undefined);
+  const refusals = unreachableNames
+    .filter((name) => !lostNames.includes(name))
+    .map((name) => `${name} is ${refusalOf(name, snapshot)}`);
+  const lostText = `${lostNames.join(" and ")} ${lostNames.length === 1 ? "is" : "are"} unreachable`;
+  const lostCommand = `wherry member list   # start ${lostNames[0]}; if it is permanently lost: wherry member remove ${lostNames[0]}`;
   if (unreachableNames.length > 0)
     return [
       {
         id: "MemberLost",
         severity: "high",
-        finding: `${unreachableNames.join(" and ")} ${unreachableNames.length === 1 ? "is" : "are"} unreachable`,
+        finding: (lostNames.length > 0 ? [...refusals, lostText] : refusals).join("; "),
         risk: servers.hasQuorum
           ? "if another server fails, the cluster may lose quorum"
           : "quorum is lost: writes are rejected until another server is back; containers keep running, but freeze if their volumes have automatic failover",
-        command: `wherry member list   # start ${unreachableNames[0]}; if it is permanently lost: wherry member remove ${unreachableNames[0]}`,
+        command: refusals.length > 0 ? jointRestartCommand : lostCommand,
         autoFixable: false,
       },
     ];
@@ -186,19 +194,24 @@ function memberDiskFullFindings({ servers }: ClusterSnapshot): Finding[] {
 export const lastContactMs = (leases: ClusterSnapshot["leases"], node: string | undefined) =>
   timeMs(leases.find(({ metadata }) => metadata.name === node)?.spec.renewTime);
 
-function nodeFindings({ metadata: { name, annotations }, status, spec }: Observed<Node>): Finding[] {
+function nodeFindings(
+  { metadata: { name, annotations }, status, spec }: Observed<Node>,
+  state: RefusalState,
+): Finding[] {
   const condition = (type: string) => status.conditions?.find((one) => one.type === type);
   const ready = condition("Ready");
   const findings: Finding[] = [];
   const add = (id: Finding["id"], finding: string, risk: string, commandLine: string) =>
     findings.push({ id, about: name, severity: "high", finding, risk, command: commandLine, autoFixable: false });
   const cause = ready?.status === "Unknown" ? "it does not respond" : ready?.message;
+  const notReadyText = cause ? `not ready: ${cause}` : "not ready";
+  const refusal = refusalOf(name, state);
   if (ready?.status !== "True")
     add(
       "NodeNotReady",
-      `the server ${name} is not ready${cause ? `: ${cause}` : ""}`,
+      `the server ${name} is ${refusal ?? notReadyText}`,
       "its containers are unavailable, or will be re-created on other servers",
-      wherryCommand(["why", `node/${name}`]),
+      refusal === undefined ? wherryCommand(["why", `node/${name}`]) : jointRestartCommand,
     );
   const network = condition("NetworkProblem");
   if (network?.status === "True")

@@ -2,12 +2,14 @@
  * Finds replicated volumes whose holder is unreachable or removed. The holder is the node with the writable data, and
  * the standby is the node that receives copies of it.
  */
+
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { estimateReplicationLagMs, isUnprotected, replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { isUnreachable } from "../causes/node_causes.ts";
 import { volumeCommand, wherryCommand } from "../command_text.ts";
+import { jointRestartHint, jointRestartRemedy, refusalOf } from "../refused_nodes.ts";
 import { appOfClaim, podsUsing, restoreCommand } from "./local_volumes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
@@ -22,7 +24,7 @@ function failsOverAutomatically(volume: Observed<PersistentVolume>): boolean {
   return state === "Fencing" || (state === "Protected" && armed === true && !isUnprotected(volume));
 }
 
-const repairs = ["restore", "mixed", "promote", "automatic"] as const;
+const repairs = ["restore", "upgrade", "mixed", "promote", "automatic"] as const;
 type Repair = (typeof repairs)[number];
 type RankedProblem = VolumeProblem & { readonly rank: number };
 
@@ -34,6 +36,7 @@ export function lostHolderProblems({
   volumes = [],
   nodeStorage = [],
   nowMs,
+  connections,
 }: StorageState): VolumeProblem[] {
   // The node list is empty if the user may not list nodes. Report nothing then, because every node would appear to be
   // removed.
@@ -49,7 +52,8 @@ export function lostHolderProblems({
     // case.
     if (state === "Conflict" || (holderNode !== undefined && !isUnreachable(holderNode))) return [];
     const about = `${namespace}/${name}`;
-    const holderStatus = holderNode === undefined ? "no longer in the cluster" : "unreachable";
+    const refusal = holderNode && refusalOf(holder, { connections });
+    const holderStatus = holderNode === undefined ? "no longer in the cluster" : (refusal ?? "unreachable");
     const blockedReason = record.requested?.action === "promote" ? undefined : record.failoverBlocked;
     const obstacleSuffix =
       record.standbyObstacle && `, and its containers would not start on ${standby}: ${record.standbyObstacle}`;
@@ -99,6 +103,10 @@ export function lostHolderProblems({
         listCommand,
         "it fails over automatically",
       );
+    }
+    if (refusal !== undefined) {
+      const { text, command } = jointRestartRemedy;
+      return problem("upgrade", `it is ${state}`, text, command, jointRestartHint);
     }
     const copiesReportedBy = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
     // Look for copies on all nodes, not only on the current standby, because a former standby may have a better copy.

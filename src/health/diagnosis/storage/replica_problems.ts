@@ -26,11 +26,12 @@ import { isUnreachable } from "../causes/node_causes.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Finding, Severity } from "../finding.ts";
+import { jointRestartHint, jointRestartRemedy, type RefusalState, refusalOf } from "../refused_nodes.ts";
 import { podsUsing } from "./local_volumes.ts";
 import type { NodeCopies } from "./storage_state.ts";
 import { listVolumeProtections, type ProtectionInput, type VolumeProtection } from "./volume_protection.ts";
 
-export interface ReplicaInput extends ProtectionInput {
+export interface ReplicaInput extends ProtectionInput, RefusalState {
   readonly nowMs: number;
   /** Empty if the user may not list nodes. */
   readonly nodes: readonly Observed<Node>[];
@@ -190,7 +191,7 @@ function standbyFindings(protection: VolumeProtection, record: ReplicaRecord, in
   const isLost = standby !== undefined && isNodeLost(standby, input);
   const lag = isShuttingDown(standby, input) ? "is shutting down" : "has not caught up";
   const cause = isLost
-    ? `its standby ${standby} is unreachable`
+    ? `its standby ${standby} is ${refusalOf(standby, input) ?? "unreachable"}`
     : `${standby ? `its standby ${standby} ${lag}` : "it has no standby"}${reasonSuffix(reason)}`;
   const unprotected: Finding = {
     id: "AppUnprotected",
@@ -199,7 +200,9 @@ function standbyFindings(protection: VolumeProtection, record: ReplicaRecord, in
     finding: `the volume ${about} is unprotected, because ${cause}`,
     subjects: subjectsOf(about),
     risk: `only ${holder} has the newest confirmed writes, so the app does not fail over if that server is lost`,
-    command: isLost ? restartCommand(standby) : (risks[0]?.command ?? wherryCommand(["volume", "list"], namespace)),
+    command: isLost
+      ? restartCommand(standby, input)
+      : (risks[0]?.command ?? wherryCommand(["volume", "list"], namespace)),
     autoFixable: false,
   };
   return [unprotected, ...risks];
@@ -210,8 +213,11 @@ const isShuttingDown = (name: string | undefined, { nodes }: ReplicaInput) =>
 
 const subjectsOf = (about: string) => ({ data: `the volume ${about}` });
 
-const restartCommand = (node: string) =>
-  `systemctl restart wherry   # on ${node}, after you check its power and network`;
+function restartCommand(node: string, input: ReplicaInput): string {
+  const refusal = refusalOf(node, input);
+  if (refusal !== undefined) return `${jointRestartRemedy.command}   # ${node} is ${refusal}: ${jointRestartHint}`;
+  return `systemctl restart wherry   # on ${node}, after you check its power and network`;
+}
 
 function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input: ReplicaInput): Finding[] {
   const { about, volume, claim, namespace } = protection;
@@ -246,7 +252,7 @@ function riskFindings(protection: VolumeProtection, record: ReplicaRecord, input
       `the standby copy of the volume ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${reasonSuffix(reason)}`,
       ageMs === undefined ? onlyCopyRisk : `if ${holder} fails, later writes are lost${noFailoverNote}`,
       standby !== undefined && isNodeLost(standby, input)
-        ? restartCommand(standby)
+        ? restartCommand(standby, input)
         : `${wherryCommand(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
     );
   }

@@ -1,4 +1,5 @@
 /** The input and result types of the health checks for volumes. */
+
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -7,8 +8,9 @@ import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
+import type { RefusalState } from "../refused_nodes.ts";
 
-export interface StorageState {
+export interface StorageState extends RefusalState {
   readonly nowMs: number;
   readonly nodes: readonly Observed<Node>[];
   readonly pods: readonly Observed<Pod>[];

@@ -1,4 +1,5 @@
 /** Finds local volumes that pods cannot use: their node is unreachable or removed, or their directory is missing. */
+
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
@@ -15,6 +16,7 @@ import { quoted, wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import { containerStatusesOf, eventsOf, isReady, isSucceededOrDeleting, lastSeenMs } from "../pod_view.ts";
+import { jointRestartHint, jointRestartRemedy, refusalOf } from "../refused_nodes.ts";
 import {
   type ClaimRef,
   hostnameLabel,
@@ -57,7 +59,8 @@ export function volumeFindings(state: StorageState): Finding[] {
 const usersOf = (pods: VolumeProblem["pods"]) =>
   pods.map(({ metadata }) => metadata.name).join(", ") || "containers that use it";
 
-function unavailableNodeProblems({ nodes, pods, volumes = [] }: StorageState): VolumeProblem[] {
+function unavailableNodeProblems(state: StorageState): VolumeProblem[] {
+  const { nodes, pods, volumes = [] } = state;
   // The node list is empty if the user may not list nodes. Report nothing then, because every node would appear to be
   // removed.
   if (nodes.length === 0) return [];
@@ -75,7 +78,7 @@ function unavailableNodeProblems({ nodes, pods, volumes = [] }: StorageState): V
           removedNodeProblem(volume, volume.claim, claimPods, restoreCommandLine),
           persistentVolume && holdOf(persistentVolume),
         )
-      : unreachableNodeProblem(volume, volume.claim, claimPods, volumeNode.metadata.name, restoreCommandLine);
+      : unreachableNodeProblem(volume, volume.claim, claimPods, volumeNode.metadata.name, restoreCommandLine, state);
   });
 }
 
@@ -105,6 +108,7 @@ function unreachableNodeProblem(
   pods: VolumeProblem["pods"],
   node: string,
   restoreCommandLine: string,
+  state: StorageState,
 ): VolumeProblem {
   const about = `${claim.namespace}/${claim.name}`;
   const states = pods.map(({ metadata: { name, deletionTimestamp }, spec }) => {
@@ -112,13 +116,14 @@ function unreachableNodeProblem(
     return deletionTimestamp === undefined ? `${name} cannot move to another node` : `${name} is stuck in Terminating`;
   });
   const subject = `the data of the volume ${about}`;
-  return {
+  const refusal = refusalOf(node, state);
+  const problem: VolumeProblem = {
     about,
     subject,
     pods,
     cause: {
       id: "VolumeOnLostNode",
-      summary: `${subject} is on the server ${node}, which is unreachable`,
+      summary: `${subject} is on the server ${node}, which is ${refusal ?? "unreachable"}`,
       evidence: [`the volume is ${path} on ${node}`, ...states].join("; "),
       remedy: {
         text:
@@ -131,6 +136,8 @@ function unreachableNodeProblem(
     riskSuffix: ` until ${node} is back, because no other server has ${path}`,
     hint: `on ${node}, after you check its power and network`,
   };
+  if (refusal === undefined) return problem;
+  return { ...problem, cause: { ...problem.cause, remedy: jointRestartRemedy }, hint: jointRestartHint };
 }
 
 function removedNodeProblem(
