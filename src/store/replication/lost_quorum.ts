@@ -1,3 +1,4 @@
+import { jointRestartSteps } from "../../lib/peers/oldest_peer.ts";
 import type { Member, MemberConnection } from "../cluster.ts";
 
 /** Formats a duration for messages, rounded to one unit: "12 min". */
@@ -27,9 +28,10 @@ export function lostQuorumText(
   const unreachable = votingMembers.flatMap(({ id, name, role }) => {
     const connection = connections.find((other) => other.id === id);
     if (id === self || connection?.connected === true) return [];
-    const { missing: disconnection } = connection ?? {};
+    const { missing: disconnection, refusedVersion } = connection ?? {};
     const notes = role === "witness" ? ["witness"] : [];
-    if (disconnection !== undefined) {
+    if (refusedVersion !== undefined) notes.push(`refused because its Wherry ${refusedVersion} is too old`);
+    else if (disconnection !== undefined) {
       const durationText = roundedDuration(disconnection.forMs);
       notes.push(disconnection.wasEverConnected ? durationText : `since this server started ${durationText} ago`);
     }
@@ -39,6 +41,11 @@ export function lostQuorumText(
   const reachableCount = votingMembers.length - unreachable.length;
   const summary = `${reachableCount} of ${votingMembers.length} voting members ${reachableCount === 1 ? "is" : "are"} reachable, and quorum requires ${quorum}`;
   if (unreachable.length === 0) return `${summary}. A leader election is in progress`;
+  // Refused members may have a quorum of their own, so a recovery would create a second cluster.
+  const hasRefusedVoter = connections.some(
+    ({ id, refusedVersion }) => refusedVersion !== undefined && votingMembers.some((member) => member.id === id),
+  );
+  if (hasRefusedVoter) return `${summary}. Unreachable: ${unreachable.join(", ")}. ${jointRestartSteps}`;
   return (
     `${summary}. Unreachable: ${unreachable.join(", ")}. The cluster recovers automatically when you start them or restore the network. ` +
     'If they are permanently lost, restart this server with "wherry up --recover majority"'
