@@ -4,7 +4,7 @@ import { type ContainerRuntime, RuntimeError } from "../../../node/container/run
 import { archiveOf, type OpenFound, treeHeadersOf } from "./archive.ts";
 import type { AppContainers } from "./containers.ts";
 import type { Layers } from "./layers.ts";
-import { type FoundFile, returningOf, type TreeEntry } from "./records.ts";
+import { type FoundFile, needsPutBack, type TreeEntry } from "./records.ts";
 import type { SavedSets } from "./saved_sets.ts";
 import type { Scan } from "./scan.ts";
 
@@ -38,9 +38,9 @@ export function readersOf(options: EarlierFilesOptions, id: string): Reader[] {
   const fromSet: Reader = async (use) => {
     await trackedOf(options, id)?.saving;
     const set = sets.has(id) ? await sets.read(id) : undefined;
+    if (set === undefined) return false;
     // Restored files give way without an alert, so what is left of them must not pass for the whole.
-    if (set === undefined || (set.gaps.length > 0 && returningOf(set.files).every(({ isRestored }) => isRestored)))
-      return false;
+    if (set.gaps.length > 0 && set.files.filter(needsPutBack).every(({ isRestored }) => isRestored)) return false;
     await use(set, ({ digest = "" }) => sets.open(digest));
     return true;
   };

@@ -15,11 +15,17 @@ const scriptsMs = { before: 120_000, after: 10_000 };
 
 export type IsInstalled = (path: string, entry: LayerEntry) => boolean;
 
-export async function findInstalled(layers: Layers, layer: string, createdMs: number): Promise<IsInstalled> {
+export async function findInstalled(
+  layers: Layers,
+  layer: string,
+  { createdMs, startEndMs }: { readonly createdMs: number; readonly startEndMs: number },
+): Promise<IsInstalled> {
   const times = await Promise.all(packageLists.map((path) => layers.changedMs(layer, path)));
   const installedMs = Math.max(...times.filter((time) => time !== undefined));
   return (path, { modifiedMs, changedMs }) => {
     if (!packageDirectory.test(path) || changedMs > installedMs + scriptsMs.after) return false;
+    // A later installation does not claim what the start wrote, or what Wherry put back.
+    if (changedMs <= startEndMs && installedMs > startEndMs) return false;
     // A package's own files keep the time of its build.
     return modifiedMs < createdMs || changedMs >= installedMs - scriptsMs.before;
   };

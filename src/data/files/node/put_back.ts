@@ -1,4 +1,5 @@
 /** Gives a restarted service its changed files before its process starts. See "Putting back" in ../DESIGN.md. */
+import { posix } from "node:path";
 import { describeError } from "../../../env/log.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -10,7 +11,8 @@ import type { OpenFound } from "./archive.ts";
 import { isServiceContainer, versionOf } from "./containers.ts";
 import { awaitStop, type EarlierFilesOptions, putContents, readersOf } from "./earlier_files.ts";
 import { latestFirst } from "./lineage.ts";
-import { lastingPlacesOf, type Origin, returningOf } from "./records.ts";
+import { parentOf } from "./paths.ts";
+import { type FoundFile, lastingPlacesOf, needsPutBack, type Origin, returningOf, type TreeEntry } from "./records.ts";
 import type { Scan } from "./scan.ts";
 
 export interface PutBackOptions extends EarlierFilesOptions {
@@ -111,9 +113,17 @@ async function copy(
   open: OpenFound,
 ): Promise<void> {
   const isOwn = ({ path }: { readonly path: string }) => !mountPaths.some((mountPath) => isWithin(path, mountPath));
-  const files = returningOf(scan.files).filter(isOwn);
+  // If a mount's path leads through a link, the layer has its empty mount point under another path, with the same name.
+  const mountNames = new Set(mountPaths.map((path) => posix.basename(path)));
+  const hasMountName = ({ path }: { readonly path: string }) => mountNames.has(posix.basename(path));
+  const isMountedFile = (file: FoundFile) => hasMountName(file) && file.bytes === 0 && !needsPutBack(file);
+  const files = returningOf(scan.files.filter(isOwn)).filter((file) => !isMountedFile(file));
   if (files.length === 0) return;
-  const tree = scan.tree?.filter(isOwn) ?? [];
+  const ownTree = scan.tree?.filter(isOwn) ?? [];
+  const parents = new Set([...files, ...ownTree].map(({ path }) => parentOf(path)));
+  const isMountedDirectory = (entry: TreeEntry) =>
+    hasMountName(entry) && entry.target === undefined && entry.uid === 0 && !parents.has(entry.path);
+  const tree = ownTree.filter((entry) => !isMountedDirectory(entry));
   await putContents(options, runtime, origin.id, { files, tree, open });
   const inherited = [...tree, ...files.filter(({ isFromStart }) => !isFromStart)].map(({ path }) => path);
   const isWhole = !scan.gaps.some(({ isData }) => isData);

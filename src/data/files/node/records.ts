@@ -10,6 +10,8 @@ import { parentOf } from "./paths.ts";
 
 export const FoundFile = z.extend(WrittenFile, {
   isFromStart: z.boolean(),
+  /** Whether a package manager has installed it. */
+  isInstalled: z.optional(z.boolean()),
   /** Present for data. */
   place: z.optional(z.object({ path: z.string(), isBesideCode: z.boolean() })),
 });
@@ -146,11 +148,12 @@ export async function makeDurableDirectory(disk: Disk, path: string): Promise<vo
 export const totalBytesOf = (files: readonly { readonly bytes: number }[]): number =>
   files.reduce((sum, { bytes }) => sum + bytes, 0);
 
-/** The files that a restarted service finds again: its data, what is beside that, and its other changes. */
+/** Whether the file is data or has changed after the start. A service without such a file starts from its image. */
+export const needsPutBack = ({ place, isFromStart }: FoundFile): boolean => place !== undefined || !isFromStart;
+
+/** The files that a restarted service finds again. Without its markers and keys, a start could reset the data. */
 export function returningOf(files: readonly FoundFile[]): FoundFile[] {
-  const changed = files.filter(({ place, isFromStart }) => place?.isBesideCode && !isFromStart);
-  const besideData = new Set(changed.map(({ path }) => parentOf(path)));
-  return files.filter(({ path, place, isFromStart }) => place || !isFromStart || besideData.has(parentOf(path)));
+  return files.some(needsPutBack) ? files.filter((file) => needsPutBack(file) || !file.isInstalled) : [];
 }
 
 const isInDirectoryPlace = ({ path, place }: FoundFile) => path.startsWith(`${place?.path}/`);

@@ -16,6 +16,7 @@ import { digestOf, Objects } from "./objects.ts";
 import {
   type FoundFile,
   isSameService,
+  needsPutBack,
   type Origin,
   otherPlacesOf,
   placesOf,
@@ -391,7 +392,7 @@ export class SavedSets {
     const restoredCount = files.filter(({ isRestored }) => isRestored).length;
     const places = { places: placesOf(files), otherPlaces: otherPlacesOf(files) };
     const summary = { ...set, ...places, count: files.length, bytes: totalBytesOf(files), restoredCount };
-    const hasFilesToPutBack = !set.origin.isReplaced && returningOf(files).some(({ isRestored }) => !isRestored);
+    const hasFilesToPutBack = !set.origin.isReplaced && files.some((file) => needsPutBack(file) && !file.isRestored);
     this.#summaries.set(set.origin.id, { ...summary, hasFilesToPutBack });
   }
 }

@@ -164,13 +164,14 @@ test("Node-RED's /data is taken whole once a flow is saved, with its directories
   const used = { ...files, "/data/flows.json": "[{}]" };
   const { places, returning, tree } = await scan(used, { image, prepare, inherited: ["/data/flows.json"] });
   expect(places).toEqual(["/data"]);
-  expect(returning).toEqual(["/data/empty", "/data/flows.json", "/data/node_modules/a/a.js", "/data/settings.js"]);
+  expect(returning).toEqual(Object.keys(used).sort());
   expect(tree).toMatchObject([
     { path: "/data" },
     { path: "/data/lib", mode: 0o700 },
     { path: "/data/node_modules" },
     { path: "/data/node_modules/a" },
     { path: "/data/node_modules/b", target: "a" },
+    { path: "/etc" },
   ]);
 });
 
@@ -193,9 +194,32 @@ test.each([
   expect((await scan(files, { inherited: [later] })).places).toEqual([]);
 });
 
-test("what the start wrote beside a changed database comes back with it", async () => {
-  const files = { "/app/db": sqlite, "/app/.key": "secret", "/app/static/a.css": "a" };
-  expect((await scan(files, { inherited: ["/app/db"] })).returning).toEqual(["/app/.key", "/app/db"]);
+const fromStart = { "/app/.initialized": "", "/app/static/a.css": "a", "/etc/shop/key": "secret" };
+
+test.each([
+  ["/app/db", sqlite, ["/app/db"]],
+  ["/app/instance/db", sqlite, ["/app/instance/db"]],
+  ["/data/notes", "milk", ["/data"]],
+  ["/app/state.json", "{}", []],
+])("all that the start wrote comes back with %s, and is not data", async (path, text, places) => {
+  const files = { ...fromStart, [path]: text };
+  const skipped = { "/tmp/a": "a", "/app/logs/a": "a", "/app/server.pid": "7" };
+  const prepare = (upper: string) => {
+    mkdirSync(`${upper}/app/uploads`);
+    symlinkSync("static", `${upper}/app/link`);
+  };
+  const { returning, asked, tree } = await scan({ ...files, ...skipped }, { inherited: [path], prepare });
+  expect([returning, asked]).toEqual([Object.keys(files).sort(), places]);
+  expect(tree?.map((entry) => entry.path)).toEqual(expect.arrayContaining(["/app/link", "/app/uploads"]));
+});
+
+test("a service that has changed nothing after its start gets no files", async () => {
+  expect(await scan(fromStart, { isStarting: true })).toMatchObject({ returning: [], tree: [] });
+});
+
+test("installed packages do not come back with the data", async () => {
+  const files = { "/usr/bin/nano": "a", "/var/lib/dpkg/status": "Package: nano", "/data/a": "a" };
+  expect((await scan(files)).returning).toEqual(["/data/a"]);
 });
 
 test("a reader does not change a database of the start", async () => {
@@ -226,7 +250,7 @@ test("of what a container made as it started, only databases are data", async ()
     { "/app/static/a.png": png, "/app/db": sqlite, "/sbin/mounted": "" },
     { isStarting: true },
   );
-  expect(kinds).toEqual({ "/app/static/a.png": "other", "/app/db": "database" });
+  expect(kinds).toEqual({ "/app/static/a.png": "other", "/app/db": "database", "/sbin/mounted": "other" });
 });
 
 test("a journal counts with its database, even if that is still empty", async () => {

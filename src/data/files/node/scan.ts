@@ -15,7 +15,7 @@ import { ImageContents, type UnplacedFile } from "./image_contents.ts";
 import { type LayerEntry, type Layers, mapInBatches, type Overlay, readHead } from "./layers.ts";
 import { findInstalled } from "./packages.ts";
 import { ancestorsOf } from "./paths.ts";
-import { type FoundFile, returningOf, type TreeEntry } from "./records.ts";
+import { type FoundFile, needsPutBack, returningOf, type TreeEntry } from "./records.ts";
 import { type Walk, walk } from "./walk.ts";
 
 export interface Scan {
@@ -97,7 +97,7 @@ export class Scanner {
       walk(this.#layers, layer, roots, { maxEntries, maxDepth: this.#limits.depth, isLate, skips });
     const inherited = new Set(history.inherited);
     const inheritedPlaces = new Set(history.inheritedPlaces);
-    const isInstalled = await findInstalled(this.#layers, layer, history.createdMs);
+    const isInstalled = await findInstalled(this.#layers, layer, history);
     const isMadeByStart = (path: string, entry: LayerEntry) =>
       (entry.changedMs <= history.startEndMs || isInstalled(path, entry)) && !inherited.has(path);
     const isFromStart = (path: string, entry: LayerEntry, database = path) =>
@@ -124,20 +124,22 @@ export class Scanner {
     const others = (await describe(new Map([...rest.entries, ...locks])))
       .filter(({ path }) => !placedPaths.has(path))
       .map(({ database: _, ...file }) => file);
-    const files = [...placed, ...others].flatMap((file): FoundFile[] => {
+    const written = [...placed, ...others].map((file): FoundFile => {
       const place = file.place === undefined ? directoryOf(file.path) : undefined;
-      if (place !== undefined) return [{ ...file, place, kind: isInStore(file.path) ? "database" : file.kind }];
-      // Docker makes an empty file for each file that it mounts.
-      return file.isFromStart && file.bytes === 0 && file.place === undefined ? [] : [file];
+      if (place !== undefined) return { ...file, place, kind: isInStore(file.path) ? "database" : file.kind };
+      const entry = main.entries.get(file.path);
+      return entry !== undefined && isInstalled(file.path, entry) ? { ...file, isInstalled: true } : file;
     });
+    // An empty file is a mount point or a marker, and matters only if the files are put back.
+    const files = written.some(needsPutBack) ? written : written.filter(({ bytes }) => bytes > 0);
 
     const entries = new Map([...main.entries, ...main.skipped, ...searched.entries, ...rest.entries]);
     const needed = new Set(returningOf(files).flatMap(({ path }) => ancestorsOf(path)));
     const tree = [...entries].flatMap(([path, entry]): TreeEntry[] => {
       const { type, mode, uid, gid, target } = entry;
       if (type === "file" || needed.size === 0) return [];
-      const isChanged = main.entries.has(path) && !isFromStart(path, entry);
-      return isChanged || needed.has(path) || directoryOf(path) ? [{ path, mode, uid, gid, target }] : [];
+      const isWritten = main.entries.has(path) && !(isFromStart(path, entry) && isInstalled(path, entry));
+      return isWritten || needed.has(path) || directoryOf(path) ? [{ path, mode, uid, gid, target }] : [];
     });
     for (const path of this.#contents.keys()) if (!entries.has(path)) this.#contents.delete(path);
     const gaps = this.#gapsOf([main, rest]);

@@ -59,6 +59,20 @@ scenario("changed files come back after crashes, a reboot, a restart, and a stop
   expect(await findings()).not.toContain("SavedDataExpires");
 });
 
+scenario("what the start wrote comes back with the data, and raises no question", async (shop, cluster) => {
+  const { write, currentFiles, crash } = await setUp(shop, {}, " --volume other:/other");
+  const fromStart = { "/app/.initialized": "", "/etc/shop/key": "secret" };
+  await shop.mustRun("restart shop");
+  write({ ...fromStart, "/linked/other": "" });
+  await cluster.sleep(20_000);
+  write({ "/data/a": "a" });
+  for (let count = 0; count < 2; count++) {
+    await crash();
+    expect(currentFiles()).toEqual([{ ...fromStart, "/data/a": "a" }]);
+  }
+  expect(await shop.mustRun("env shop LEVEL=2 --allow data:web:/data")).not.toContain(".initialized");
+});
+
 scenario("data stays data if each start renames its files", async (shop, cluster) => {
   const { layers, currentFiles, crash, findings } = await setUp(shop, { "/data/1": "order" });
   cluster.node.docker.onPutFile = (id, path, text) => layers.write(id, `${path}1`, text);
