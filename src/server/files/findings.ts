@@ -18,22 +18,27 @@ export async function savedDataFindings(client: Client, sets: readonly Unclaimed
     for (const { scope, record, configMap } of await listCurrentApps(client, namespace)) {
       const dismissed = dismissedPathsOf(configMap);
       const isWanted = (path: string) => !dismissed.some((directory) => isWithin(path, directory));
-      const own = sets
-        .filter((set) => set.namespace === namespace && set.app === scope.app && set.createdMs >= scope.sinceMs)
+      const wanted = sets
+        .filter((set) => set.namespace === namespace && set.app === scope.app)
         .filter(({ paths }) => (paths.length === 0 ? dismissed.length === 0 : paths.some(isWanted)));
-      if (own.length === 0) continue;
+      if (wanted.length === 0) continue;
+      // An undeleted app has a new record. So has another owner's app of that name, which must not learn the paths.
+      const own = wanted.filter(({ createdMs }) => createdMs >= scope.sinceMs);
+      const hasEarlier = own.length < wanted.length;
+      const earlier = hasEarlier ? ". An administrator can get the data from before its removal" : "";
+      const flags = hasEarlier ? ["--earlier"] : [];
       const paths = [...new Set(own.flatMap((set) => set.paths))].filter(isWanted);
       const more = paths.length > maxNamed ? ` and ${paths.length - maxNamed} more` : "";
       const where = paths.length === 0 ? "" : `: ${visibleText(paths.slice(0, maxNamed).join(", "))}${more}`;
       const loss = own.find((set) => set.loss !== undefined)?.loss;
-      const expiry = rfc3339(Math.min(...own.map(({ expiresMs }) => expiresMs))).slice(0, 10);
+      const expiry = rfc3339(Math.min(...wanted.map(({ expiresMs }) => expiresMs))).slice(0, 10);
       findings.push({
         id: "SavedDataExpires",
         about: `${namespace}/${scope.app}`,
         severity: loss === undefined ? "medium" : "high",
-        finding: `${record.id.name} no longer has data that it wrote outside its volumes${where}`,
+        finding: `${record.id.name} no longer has data that it wrote outside its volumes${where}${earlier}`,
         risk: `the saved copy is deleted on ${expiry}${loss === undefined ? "" : `, and is incomplete: ${visibleText(loss)}`}`,
-        command: `${appCommand("files", record.id)}   # then --to DIR, --restore or --dismiss PATH`,
+        command: `${appCommand("files", record.id, ...flags)}   # then --to DIR, --restore or --dismiss PATH`,
         autoFixable: false,
       });
     }

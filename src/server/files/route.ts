@@ -15,7 +15,7 @@ import { authorizeFiles, type FilesRouteOptions } from "./access.ts";
 import { askNodes, freshList } from "./ask_nodes.ts";
 import { listCurrentApps } from "./current_apps.ts";
 import { bodyOptions, servePlan, serveRestore } from "./restore.ts";
-import { summarize } from "./summary.ts";
+import { hasEarlierData, summarize } from "./summary.ts";
 
 type Action = (options: FilesRouteOptions, request: Request, caller: Caller) => Promise<Response>;
 
@@ -38,12 +38,18 @@ const list: Action = async (options, request, caller) => {
 
 const summary: Action = async (options, request, { identity }) => {
   const { authorizer } = options.core;
-  const { namespace, app, ...limits } = parametersOf(request, OfSummary);
+  const { namespace, app, includesEarlier, ...limits } = parametersOf(request, OfSummary);
   const status = { identity, verb: "list", group: "", resource: "pods" };
   if (namespace !== undefined) authorize(authorizer, { ...status, namespace });
   const apps = await listCurrentApps(options.client, namespace, app);
   const visible = apps.filter(({ scope }) => authorizer.decide({ ...status, namespace: scope.namespace }).allowed);
-  return jsonResponse(200, await summarize(options, visible, limits, request.signal));
+  const shell = { ...status, verb: "create", subresource: "exec" };
+  const mayAskEarlier = includesEarlier === true && authorizer.decide(shell).allowed;
+  const [answer, isEarlierFound] = await Promise.all([
+    summarize(options, visible, limits, request.signal),
+    mayAskEarlier && hasEarlierData(options, visible, limits, request.signal),
+  ]);
+  return jsonResponse(200, { ...answer, ...(isEarlierFound && { hasEarlierData: true }) });
 };
 
 const dismiss: Action = async (_, request, { api }) => {

@@ -130,6 +130,23 @@ async function describeApp(
   return [{ ...app, data, ...details, notices: [...risks, ...notices, ...gaps] }];
 }
 
+const hasSavedData = ({ state, places }: FileSet) => state === "saved" && places.length > 0;
+
+/** Whether a container from before an app's record has left data, as before an undelete. */
+export async function hasEarlierData(
+  options: FilesRouteOptions,
+  apps: readonly CurrentApp[],
+  { maxAgeMs, waitMs }: SummaryRequest,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const scopes = apps.map(({ scope }) => ({ ...scope, sinceMs: 0 }));
+  const request = { apps: scopes, withFiles: false, maxAgeMs, waitMs, timeoutMs: 2 * waitMs };
+  const { sets } = await askNodes(options, request, signal);
+  const isEarlier = ({ namespace, app, startedMs }: FileSet) =>
+    apps.some(({ scope }) => scope.namespace === namespace && scope.app === app && startedMs < scope.sinceMs);
+  return sets.filter(hasSavedData).some(isEarlier);
+}
+
 interface SummaryRequest extends Pick<ListRequest, "maxAgeMs" | "waitMs"> {
   /** Whether a deploy, a stop or a restart asks. */
   readonly forChange?: boolean | undefined;

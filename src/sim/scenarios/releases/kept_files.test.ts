@@ -283,13 +283,20 @@ scenario(
   9_000_000,
 );
 
-scenario("undelete app names the command for the files outside its volumes", async (shop, cluster) => {
-  await setUp(shop, flows, " --volume other:/other");
+const consoleSummary = "get --raw /wherry/v1/files/summary?namespace=shop&app=shop&includesEarlier=true";
+
+scenario("after undelete app, a command, an alert and the console lead to the saved data", async (shop, cluster) => {
+  const { findings } = await setUp(shop, flows, " --volume other:/other");
   await shop.mustRun("remove shop --volumes --yes");
   await cluster.sleep(30_000);
   const [, command = ""] =
     /\/data.* To get a copy, run: wherry (.*)/.exec(await shop.mustRun("undelete app shop")) ?? [];
   expect(await shop.mustRun(command)).toContain("1 file");
+  await cluster.sleep(400_000);
+  expect(await findings()).toContain("outside its volumes. An administrator can get the data from before its removal");
+  expect(await shop.mustRun(consoleSummary)).toContain("hasEarlierData");
+  const job = await Job.invite(shop, "github --app shop --role deploy");
+  expect(await job.mustRun(consoleSummary)).not.toContain("hasEarlierData");
 });
 
 for (const [choice, volume, flags, expected] of [

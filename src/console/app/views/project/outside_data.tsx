@@ -13,9 +13,13 @@ const maxButtons = 5;
 export function OutsideDataNotices({ project: { id, may } }: Pick<ProjectTabProps, "project">) {
   const urlOf = (action: string, query: Record<string, string> = {}) =>
     `/wherry/v1/files/${action}?${new URLSearchParams({ namespace: id?.namespace ?? "", app: id?.name ?? "", ...query })}`;
-  const summaryUrl = id?.type === "compose" ? urlOf("summary", { maxAgeMs: "20000", waitMs: "2000" }) : undefined;
+  const summaryQuery = { maxAgeMs: "20000", waitMs: "2000", includesEarlier: "true" };
+  const summaryUrl = id?.type === "compose" ? urlOf("summary", summaryQuery) : undefined;
   const { value, refresh } = usePolled<FilesSummary>(summaryUrl, 60_000);
   const { run, isBusy, failure } = useAction();
+  const hasEarlierData = value?.hasEarlierData ?? false;
+  const savedUrlOf = (action: string, query: Record<string, string> = {}) =>
+    urlOf(action, { ...query, includesEarlier: String(hasEarlierData) });
   const dismiss = (path: string) => run(() => fetchJson(urlOf("dismiss", { path }), { method: "POST" }).then(refresh));
   return (
     <>
@@ -42,8 +46,8 @@ export function OutsideDataNotices({ project: { id, may } }: Pick<ProjectTabProp
       ))}
       {may.operate && (
         <SavedData
-          urlOf={urlOf}
-          hasData={value?.apps[0]?.data.some(({ expiresMs }) => expiresMs !== undefined) ?? false}
+          urlOf={savedUrlOf}
+          hasData={hasEarlierData || (value?.apps[0]?.data.some(({ expiresMs }) => expiresMs !== undefined) ?? false)}
           moves={value?.apps[0]?.moves ?? []}
           onRestored={refresh}
         />
