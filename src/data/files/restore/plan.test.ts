@@ -3,6 +3,7 @@ import type { FileSet, WrittenFile } from "../../../wherry_api/storage/app_files
 import type { PlanRequest } from "../../../wherry_api/storage/restore_files_api.ts";
 import { type FindDestination, notWritable } from "./mounts.ts";
 import { decide, describeStep, hasChangedSince, planSteps, type Step } from "./plan.ts";
+import { withoutMixedStores } from "./stores.ts";
 
 const file = (path: string, digest: string, more: Partial<WrittenFile> = {}): WrittenFile => ({
   path,
@@ -129,4 +130,44 @@ test("a mount that cannot be written is reported only for data", () => {
   expect(planSteps(sets, { moves: [], from: [] }, () => notWritable).omissions).toMatchObject([
     { path: "/etc/app.db" },
   ]);
+});
+
+/** Plans a restore into a volume that has `present`. */
+function planStores(sets: FileSet[], present: WrittenFile[], request: Partial<PlanRequest> = {}) {
+  const inspected = plan(sets, request).steps.map((step) => ({
+    ...step,
+    existing: present.filter(({ path }) => path === step.path),
+  }));
+  const { steps, omissions } = withoutMixedStores(inspected, request.from ?? []);
+  return { copies: steps.flatMap(({ path, copies }) => copies.map((copy) => `${copy.set.id} ${path}`)), omissions };
+}
+
+test.each([
+  ["MANIFEST-000002", "CURRENT"],
+  ["global/pg_control", "base/1/1259"],
+  ["seg0/c10.dat", "log/log1.dat"],
+])("a store with %s is not merged into another copy of it", (marker, shared) => {
+  const sets = [set("a", [file(`/data/db/${marker}`, "1"), file(`/data/db/${shared}`, "2"), file("/data/a", "3")])];
+  expect(planStores(sets, [file(`/data/db/${shared}`, "other")])).toEqual({
+    copies: ["a /data/a"],
+    omissions: [{ path: "/data/db", reason: expect.stringContaining("Move all files of /data/db") }],
+  });
+  const moves = [{ from: "/data/db", to: "/data/moved" }];
+  const { omissions } = planStores(sets, [file(`/data/moved/${shared}`, "other")], { moves });
+  expect(omissions).toMatchObject([{ path: "/data/moved" }]);
+  // An interrupted restore has left the same file.
+  for (const present of [[], [file(`/data/db/${shared}`, "2")]])
+    expect(planStores(sets, present).copies).toHaveLength(3);
+});
+
+test("a store comes from one container", () => {
+  const sets = [
+    set("b", [file("/data/db/CURRENT", "1"), file("/data/db/MANIFEST-000004", "2")]),
+    set("a", [file("/data/db/CURRENT", "3"), file("/data/db/MANIFEST-000002", "4")]),
+  ];
+  expect(planStores(sets, [])).toMatchObject({
+    copies: [],
+    omissions: [{ reason: expect.stringContaining("--from") }],
+  });
+  expect(planStores(sets, [], { from: ["a"] }).copies).toEqual(["a /data/db/CURRENT", "a /data/db/MANIFEST-000002"]);
 });

@@ -31,6 +31,7 @@ import {
   versionOf,
 } from "./plan.ts";
 import { withWritersStopped } from "./stop.ts";
+import { withoutMixedStores } from "./stores.ts";
 import { batchesOf, callTimeoutMs, type TransferContext, targetOf, transfer } from "./transfer.ts";
 
 export interface RestoreContext extends TransferContext, Pick<DeployContext, "clock"> {
@@ -63,7 +64,7 @@ export async function planRestore(context: RestoreContext, request: PlanRequest)
   while (saving().length > 0 && clock.monotonicMs() < deadlineMs && !signal.aborted)
     listing = await sleep(clock, 500, signal).then(context.listFiles);
   const { steps: planned, omissions } = planSteps(listing.sets, request, await findDestinations(context));
-  const steps: Step[] = [];
+  const inspected: Step[] = [];
   for (const batch of batchesOf(planned, ({ destination }) => destination)) {
     const { node, mount } = batch[0].destination;
     const sizesOf = ({ copies }: Step) => copies.flatMap(({ files }) => files.map(({ bytes }) => bytes));
@@ -73,11 +74,14 @@ export async function planRestore(context: RestoreContext, request: PlanRequest)
       .catch((error: unknown) => ({ found: batch.map(() => ({ files: [], problem: describeError(error) })) }));
     for (const [index, step] of batch.entries()) {
       const { files: existing = [], problem } = found[index] ?? {};
-      const reason = problem ?? (hasChangedSince({ ...step, existing }) ? changedSince : undefined);
-      if (reason === undefined) steps.push({ ...step, existing });
-      else omissions.push({ path: step.path, reason });
+      if (problem === undefined) inspected.push({ ...step, existing });
+      else omissions.push({ path: step.path, reason: problem });
     }
   }
+  const unmixed = withoutMixedStores(inspected, request.from);
+  const steps = unmixed.steps.filter((step) => !hasChangedSince(step));
+  for (const { path } of unmixed.steps.filter(hasChangedSince)) omissions.push({ path, reason: changedSince });
+  omissions.push(...unmixed.omissions);
   const saved = listing.sets.filter(({ state }) => state === "saved");
   const missing = [
     ...saved.flatMap(({ id, gaps, isPutBack }) =>
