@@ -169,6 +169,7 @@ export async function summarize(
   const details = { isFresh: maxAgeMs === 0, forChange };
   return {
     apps: (await Promise.all(apps.map((app) => describeApp(client, app, sets, details)))).flat(),
+    ...(sets.some(hasSavedData) && { hasSavedData: true }),
     unsupported: [...new Map(unsupported.map((one) => [one.node, one])).values()],
     silentNodes,
     retentionMs,

@@ -105,6 +105,8 @@ export const FilesSummary = z.object({
   /** The nodes whose storage driver lets Wherry keep nothing. */
   unsupported: z.array(z.object({ node: z.string(), message: z.string() })),
   silentNodes: z.array(SilentNode),
+  /** Whether a stopped container has data that is not restored, even if it is dismissed. */
+  hasSavedData: z.optional(z.boolean()),
   /** With the parameter `includesEarlier`, for an administrator: whether a removed app of that name left data. */
   hasEarlierData: z.optional(z.boolean()),
   /** The answering server's `--trash-retention`. */

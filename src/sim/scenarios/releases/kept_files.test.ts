@@ -285,6 +285,15 @@ scenario(
 
 const consoleSummary = "get --raw /wherry/v1/files/summary?namespace=shop&app=shop&includesEarlier=true";
 
+scenario("the console still offers dismissed data once it has a volume", async (shop, cluster) => {
+  await setUp(shop, flows);
+  expect(await shop.mustRun(consoleSummary)).not.toContain("hasSavedData");
+  await shop.mustRun("env shop LEVEL=2 --allow data:web:/data");
+  await shop.mustRun(`${deploy} --volume data:/data`);
+  await cluster.sleep(30_000);
+  expect(JSON.parse(await shop.mustRun(consoleSummary))).toMatchObject({ apps: [], hasSavedData: true });
+});
+
 scenario("after undelete app, a command, an alert and the console lead to the saved data", async (shop, cluster) => {
   const { findings } = await setUp(shop, flows, " --volume other:/other");
   await shop.mustRun("remove shop --volumes --yes");

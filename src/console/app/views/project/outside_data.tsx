@@ -47,7 +47,7 @@ export function OutsideDataNotices({ project: { id, may } }: Pick<ProjectTabProp
       {may.operate && (
         <SavedData
           urlOf={savedUrlOf}
-          hasData={hasEarlierData || (value?.apps[0]?.data.some(({ expiresMs }) => expiresMs !== undefined) ?? false)}
+          hasData={hasEarlierData || value?.hasSavedData === true}
           moves={value?.apps[0]?.moves ?? []}
           onRestored={refresh}
         />
