@@ -31,6 +31,9 @@ interface Successor {
   readonly mountPaths: readonly string[];
 }
 
+/** Docker mounts these files into every container. */
+const dockerMounts = ["/etc/hostname", "/etc/hosts", "/etc/resolv.conf"];
+
 /** How long the pod's previous container may take to stop. */
 export const stopTimeoutOf = ({ spec }: Observed<Pod>): number =>
   Number(spec.terminationGracePeriodSeconds ?? 30) * 1000 + 60_000;
@@ -61,7 +64,8 @@ async function createWithFiles(
   const earlier = earlierContainersOf(options, pod, own);
   if (earlier.length === 0) return create();
   const image = await runtime.imageStatus(config.imageId ?? config.image);
-  const mountPaths = [...config.mounts.map(({ containerPath }) => containerPath), ...(image?.volumes ?? [])];
+  const ownMounts = config.mounts.map(({ containerPath }) => containerPath);
+  const mountPaths = [...ownMounts, ...(image?.volumes ?? []), ...dockerMounts];
   let id = await create();
   for (const source of earlier.filter(({ imageId }) => imageId === image?.id)) {
     await awaitStop(options, source.id, stopTimeoutOf(pod));

@@ -63,7 +63,7 @@ scenario("what the start wrote comes back with the data, and raises no question"
   const { write, currentFiles, crash } = await setUp(shop, {}, " --volume other:/other");
   const fromStart = { "/app/.initialized": "", "/etc/shop/key": "secret" };
   await shop.mustRun("restart shop");
-  write({ ...fromStart, "/linked/other": "" });
+  write({ ...fromStart, "/linked/other": "", "/etc/resolv.conf": "" });
   await cluster.sleep(20_000);
   write({ "/data/a": "a" });
   for (let count = 0; count < 2; count++) {
