@@ -24,6 +24,7 @@ import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } fr
 import { drillEgressOption } from "../../backup/drill_egress.ts";
 import { type EncryptionFlags, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";
 import { clientOf } from "../../backup/schedule.ts";
+import { checkScheduleDirectory } from "../../backup/schedule_directory.ts";
 import { keptBackupsText, printLogProblems, printResult, printSettings } from "../../backup/schedule_report.ts";
 import { commandLimitOption, dumpLimitOption, memoryLimitOption } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
@@ -116,6 +117,8 @@ export function define(cli: Cli) {
         throw new UsageError("--to is required: specify a directory or s3://BUCKET/PREFIX for the backups");
       const to = flags.to === undefined ? undefined : resolveLocation(cli, flags.to);
       const s3 = to !== undefined && isBucket(to) ? await readAndTestBucketAccess(cli, to, previous) : undefined;
+      if (to !== undefined && !isBucket(to) && !isSameDestination(previous?.to ?? "", to))
+        await checkScheduleDirectory(cli, to);
       const change: ScheduleChange = {
         schedule,
         to,
@@ -170,8 +173,7 @@ function checkValues(
 
 /**
  * Reads the S3 settings from the environment, and lists the bucket so that a mistake is reported before the first
- * backup. A directory destination cannot be tested like this, because it is on the servers and the CLI may run
- * elsewhere.
+ * backup.
  */
 async function readAndTestBucketAccess(cli: Cli, to: string, previous: BackupSchedule | undefined) {
   const environmentAccess = await s3AccessOf(cli);
