@@ -10,7 +10,13 @@ import { nodeKind } from "../../../kinds/core/node.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { isInFuture } from "../../backup/future.ts";
-import { isExtraBackup, manifestFileName, parseBackupName } from "../../backup/names.ts";
+import {
+  isBeforeDeployIn,
+  isExtraBackup,
+  isIncompleteBackup,
+  manifestFileName,
+  parseBackupName,
+} from "../../backup/names.ts";
 import { isManagedBySchedule, type PruneOptions, type PruneResult, prune } from "../../backup/prune.ts";
 import type { BackupState, KeptBackup, Reach } from "../../backup/schedule.ts";
 import type { VolumeCluster } from "../cluster.ts";
@@ -156,7 +162,10 @@ export async function maintainDestination(
       const expired = new Set(contents.hasAllManifests ? expiredSegments(remaining) : []);
       if (isBuiltIn && contents.hasAllManifests)
         for (const segment of segmentsWithoutBase(remaining, [...remainingFiles])) expired.add(segment);
-      reach = reachOfManifests([...contents.manifests.values()].filter(({ backup }) => remainingFiles.has(backup)));
+      const others = await readOtherManifests(destination, [...remainingFiles], password, retention);
+      reach = reachOfManifests(
+        [...contents.manifests.values(), ...others].filter(({ backup }) => remainingFiles.has(backup)),
+      );
       logs = databaseLogs({ ...wal, segments: wal.segments.filter((segment) => !expired.has(segment)) }, remains);
       await archive?.remove(expired, signal).catch(recordProblem);
       const isListed = isAmong(wal.segments);
@@ -273,6 +282,32 @@ async function readContents(
     .flatMap(({ image }) => image ?? []);
   const hasAllManifests = manifests.size === names.length;
   return { files, manifests, imagesInUse, hasAllManifests, databases: markedDatabases(input) };
+}
+
+/** Reads the manifests of the backups that a restore also chooses from: manual ones, and those before deploys. */
+async function readOtherManifests(
+  destination: Destination,
+  files: readonly string[],
+  password: string | undefined,
+  retention: PruneOptions,
+): Promise<DataManifest[]> {
+  if (password === undefined) return [];
+  const { cluster } = retention.owner;
+  const manifests: DataManifest[] = [];
+  for (const name of files) {
+    const parsed = parseBackupName(name);
+    if (parsed === undefined || isManagedBySchedule(name, retention) || !files.includes(manifestFileName(name)))
+      continue;
+    if (((parsed.owner ?? parsed.fork)?.cluster ?? cluster) !== cluster) continue;
+    if (parsed.fork !== undefined && isIncompleteBackup(name, files)) continue;
+    const manifest = await readManifest(destination, name, password).catch(() => undefined);
+    if (manifest === undefined) continue;
+    const items = manifest.items.filter(
+      ({ namespace = "" }) => parsed.fork === undefined || isBeforeDeployIn(name, namespace),
+    );
+    manifests.push({ ...manifest, items });
+  }
+  return manifests;
 }
 
 /** Returns the snapshots of images whose own backup is gone, but which a remaining one names, also a manual one. */
