@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Item } from "../../../cluster/inventory/item.ts";
-import { withinRoom } from "./selection.ts";
+import type { NodeRpcClient } from "../../../cluster/rpc/operation.ts";
+import { selectBuiltInItems, withinRoom } from "./selection.ts";
 
 const item = (id: string, group = id): Item => {
   const kind = id.startsWith("image") ? "image" : "claim";
@@ -25,4 +26,15 @@ test("a bind mount on another file system is left out on purpose, and does not f
   const room = { quotaBytes: 100, writableBytes: 100, sizes, elsewhere: ["log"] };
   const actions = withinRoom(items, room, () => false).map(({ coverage }) => coverage.action);
   expect(actions).toEqual(["save", "save", "save", "excluded", "save"]);
+});
+
+test("a dump is left out even if it cannot run, and data that cannot be saved still fails", async () => {
+  const room = { quotaBytes: 100, writableBytes: 100, sizes, elsewhere: [] };
+  // Safe cast: the selection makes only the preflight call.
+  const nodeRpc = { call: async () => ({ room }) } as unknown as NodeRpcClient;
+  const options = { nodeRpc, signal: new AbortController().signal, node: "n1", target: { to: "/b" }, statuses: {} };
+  const coverage = { action: "invalid", reason: "its pod is not running" } as const;
+  const dump = { ...item("dump"), kind: "dump" } as const;
+  const selected = await selectBuiltInItems(options, [dump, { ...dump, coverage }, { ...item("db"), coverage }]);
+  expect(selected.map((one) => one.coverage.action)).toEqual(["excluded", "excluded", "invalid"]);
 });

@@ -26,7 +26,9 @@ const excluded = (item: Item, reason: string): Item => ({ ...item, coverage: { a
 export async function selectBuiltInItems(options: SelectionOptions, all: readonly Item[]): Promise<Item[]> {
   const { nodeRpc, signal, node, target, statuses } = options;
   const items = all.map((item) => {
-    const reason = isSaved(item) ? whyNeverSaved(item, node) : undefined;
+    // A dump is invalid while its pod does not run, which must not fail a backup that runs no dumps.
+    const isInvalidDump = item.kind === "dump" && item.coverage.action === "invalid";
+    const reason = isSaved(item) || isInvalidDump ? whyNeverSaved(item, node) : undefined;
     return reason === undefined ? item : excluded(item, reason);
   });
   const measured = items.filter(isSaved).map(({ id, path, volume, image, excludes }) => ({
