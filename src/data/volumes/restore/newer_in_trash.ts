@@ -23,7 +23,7 @@ export async function newerDataInTrash(cluster: VolumeCluster, { namespace, grou
     if (deletion === undefined) return [];
     const until = deletion.keptBecause === undefined ? ` until ${rfc3339(deletion.expiresAtMs)}` : "";
     return [
-      `the trash has newer data of the volume ${claimName}, from ${rfc3339(deletion.deletedAtMs)}, and keeps it${until}. To use it, run this after the restore: wherry undelete pvc ${claimName} -n ${namespace} --replace`,
+      `the trash has newer data of the volume ${claimName}, from ${rfc3339(deletion.deletedAtMs)}, and keeps it${until}. To use it, run this after the restore: wherry undelete pvc ${claimName} -n ${namespace} --id ${deletion.id} --replace`,
     ];
   });
 }

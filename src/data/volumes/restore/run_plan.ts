@@ -15,6 +15,7 @@ import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import type { Backup } from "../../backup/archive.ts";
 import { parentOf } from "../paths.ts";
 import { waitForReplacedVolumesOnStandbys } from "../replication/wait_for_round.ts";
+import { trashIdOf } from "../trash/trash.ts";
 import { timeOfData } from "../wal/replay/choose.ts";
 import type { RestoreContext } from "./context.ts";
 import { memberDisplayName } from "./members.ts";
@@ -295,12 +296,10 @@ function describeResult({ namespace, request }: DataPlan, member: PreparedMember
   if (trashPath !== undefined) {
     const subject = claimName === undefined ? `path ${shellQuote(saved?.path ?? "")}` : `pvc ${claimName}`;
     lines.push(`The replaced data is in the trash of node ${write?.nodeName} until you purge it: ${trashPath}`);
-    if (request.path === undefined)
-      lines.push(`To get it back, run: wherry undelete ${subject} -n ${namespace} --replace`);
+    const flags = `-n ${namespace} --id ${trashIdOf(trashPath)}`;
+    if (request.path === undefined) lines.push(`To get it back, run: wherry undelete ${subject} ${flags} --replace`);
     else if (claimName !== undefined)
-      lines.push(
-        `To get it back, run: wherry undelete file ${shellQuote(`${claimName}/${request.path}`)} -n ${namespace}`,
-      );
+      lines.push(`To get it back, run: wherry undelete file ${shellQuote(`${claimName}/${request.path}`)} ${flags}`);
   }
   if (keptSnapshot !== undefined)
     lines.push(

@@ -148,3 +148,6 @@ export interface Trash {
    */
   registerStorage(name: string, storage: TrashStorage): void;
 }
+
+/** Returns the ID of the entry whose data is at `path`. Its name is the ID, an underscore and the original name. */
+export const trashIdOf = (path: string): string => path.slice(path.lastIndexOf("/") + 1).replace(/_.*/s, "");

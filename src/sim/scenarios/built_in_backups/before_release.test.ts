@@ -9,6 +9,7 @@ const migration = (version: number) =>
 const depends_on = { migrate: { condition: "service_completed_successfully" } };
 const newImage = { image: imageName("plain:2") };
 const releaseBackups = async (shop: Shop) => (await archives(shop)).filter((name) => name.includes("for-release"));
+const undeleteIn = (output: string) => /wherry (undelete .*)/.exec(output)?.[1] ?? output;
 
 async function expectUndone(shop: Shop): Promise<void> {
   await (await web(shop)).write("/data/rows", "migrated");
@@ -73,4 +74,39 @@ builtInScenario("a deploy whose data does not fit says so, goes on, and leaves n
   expect(await deployWeb(shop, newImage)).toMatch(/cannot be undone with its data.*do not fit/);
   expect(await releaseBackups(shop)).toEqual([]);
   expect((await shop.run("rollback shop --with-data --yes")).stderr).toContain("has no backup of its data");
+});
+
+builtInScenario("each printed undelete command gets its own data back, also after several restores", async (shop) => {
+  const write = async (rows: string) => (await web(shop)).write("/data/rows", rows);
+  const rowsAfter = async (command: string) => {
+    await shop.mustRun(command);
+    await shop.cluster.sleep(10_000);
+    return (await web(shop)).read("/data/rows");
+  };
+  await deployWeb(shop);
+  await write("orders");
+  await shop.cluster.sleep(130_000);
+  for (const flags of ["--in-place", "--in-place --volume data --path rows"]) {
+    const commands = new Map<string, string>();
+    for (const rows of ["first", "second"]) {
+      await write(rows);
+      commands.set(rows, undeleteIn(await shop.mustRun(`restore -n shop ${flags}`)));
+      await shop.cluster.sleep(10_000);
+    }
+    for (const [rows, command] of commands) expect(await rowsAfter(command)).toBe(rows);
+  }
+});
+
+builtInScenario("the undelete command for a removed app's newer data works after earlier restores", async (shop) => {
+  await deployWeb(shop);
+  await (await web(shop)).write("/data/rows", "orders");
+  await shop.cluster.sleep(130_000);
+  await shop.mustRun("restore -n shop --in-place");
+  await shop.cluster.sleep(10_000);
+  await (await web(shop)).write("/data/rows", "last");
+  await shop.mustRun("remove shop --volumes --yes");
+  await shop.cluster.sleep(30_000);
+  await shop.mustRun(undeleteIn(await shop.mustRun("restore -n shop")));
+  await shop.cluster.sleep(10_000);
+  expect(await (await web(shop)).read("/data/rows")).toBe("last");
 });
