@@ -9,13 +9,16 @@ import { rollbackCommand } from "../../../apps/model/releases/release.ts";
 import { writablePathsOf } from "../../../apps/plan/facts/app_data.ts";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { Item } from "../../../cluster/inventory/item.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { humanDuration } from "../../../lib/duration.ts";
+import { quoted } from "../../../wherry_api/deploy/shell_argument.ts";
 import { backupApiPath, readArchive } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { parseBackupName, releaseNamespaceOf } from "../../backup/names.ts";
 import { belongsTo, runs } from "../app_items.ts";
 import { preflightOperation } from "../backup/operations.ts";
 import { findBuiltInSchedule, findSchedule } from "../backup/schedule_objects.ts";
+import { listDestinationRecords } from "../repository/destination_record.ts";
 import { findPassword } from "../repository/password.ts";
 import { isConsistent } from "../repository/tags.ts";
 import type { RestoreContext } from "../restore/context.ts";
@@ -43,6 +46,13 @@ export async function planReleaseData(
   if (time === undefined) throw refusal(`the release was edited: it does not name a backup`);
   const reader = await openWithLiveObjects(context, api, backup);
   if (reader === undefined) throw refusal(`the cluster has no backup destination. Set the one that has ${backup}`);
+  const missingRefusal = async (cause: string) => {
+    const earlier = await findEarlierDestination(context, reader.source.path, backup);
+    if (earlier === undefined) return refusal(`${reader.source.path} is gone, or ${cause}`);
+    return refusal(
+      `the backup is in ${earlier}, which the cluster no longer backs up to. Schedule backups there again, and repeat this command. To restore only the data, run: wherry restore ${quoted(`${earlier}/${backup}`)} -n ${namespace} --in-place`,
+    );
+  };
   const { items, contents } = reader.readNamespace(namespace);
   const paths = rollback.content.services.flatMap(({ mounts }) => writablePathsOf(mounts));
   const { number } = rollback.release;
@@ -66,13 +76,13 @@ export async function planReleaseData(
     const isLeftOut = releaseNamespaceOf(backup) !== undefined && data?.backup !== backup;
     if (data?.backup === backup && isConsistent(data.snapshot)) replaced.push(item);
     else if (item.coverage.action !== "save" || isLeftOut || !(data || existed)) kept.push(item);
-    else throw refusal(`${reader.source.path} is gone, or has no good copy of the ${item.title}`);
+    else throw await missingRefusal(`has no good copy of the ${item.title}`);
   }
   if (replaced.length === 0 && code.length > 0)
     throw refusal(
       `${name} has no data in the backup apart from ${codePaths.join(", ")}, which has its code. To replace that too, with the newer code, run: wherry restore ${reader.source.path} -n ${namespace} --in-place`,
     );
-  if (replaced.length === 0) throw refusal(`${reader.source.path} is gone, or has no data of ${name}`);
+  if (replaced.length === 0) throw await missingRefusal(`has no data of ${name}`);
   const restorable = new Set(own.flatMap(({ claim }) => claim?.metadata.name ?? []));
   const allowMixed = [...kept, ...code].some(({ coverage }) => coverage.action === "save");
   const request = { namespace, inPlace: true, allowMixed, keptPaths: codePaths };
@@ -117,4 +127,21 @@ async function findScheduleWith({ client, nodeRpc }: RestoreContext, backup: str
     .call(builtIn.builtIn.node, preflightOperation, request, { timeoutMs: 30_000 })
     .catch(() => undefined);
   return found?.hasFile ? builtIn : own;
+}
+
+/** Returns the directory of an earlier schedule that has the backup, which was expected at `path`. */
+async function findEarlierDestination({ client, nodeRpc }: RestoreContext, path: string, backup: string) {
+  const directories = (await listDestinationRecords(client))
+    .filter(({ to, retention }) => retention !== undefined && to.startsWith("/") && `${to}/${backup}` !== path)
+    .map(({ to }) => to);
+  if (directories.length === 0) return undefined;
+  const { items: nodes } = await client.listAll(nodeKind);
+  const exists = async (file: string) => {
+    const replies = nodes.map(({ metadata: { name } }) =>
+      nodeRpc.call(name, preflightOperation, { images: [], file }, { timeoutMs: 10_000 }).catch(() => undefined),
+    );
+    return (await Promise.all(replies)).some((reply) => reply?.hasFile);
+  };
+  for (const to of directories) if (await exists(`${to}/${backup}`)) return to;
+  return undefined;
 }

@@ -1,8 +1,10 @@
 /** Tests that the built-in backups stay usable after the owner's schedule has replaced them. */
 import { expect } from "bun:test";
+import { parseBackupName } from "../../../data/backup/names.ts";
 import { rfc3339 } from "../../../env/clock.ts";
+import { imageName } from "../../workloads/deploys/project.ts";
 import type { Shop } from "../shop.test_support.ts";
-import { archives, builtInScenario, deployWeb, directory, web } from "./shop.test_support.ts";
+import { archives, builtInScenario, deployWeb, directory, pauseBeforeManifest, web } from "./shop.test_support.ts";
 
 async function deployWithBuiltInBackup(shop: Shop): Promise<string> {
   await deployWeb(shop);
@@ -69,4 +71,65 @@ builtInScenario("a laptop lists and restores the built-in backups beside a sched
   expect(await shop.mustRun(`restore -n shop --in-place --at ${before}`)).toContain(`Using ${builtIn}`);
   await cluster.sleep(10_000);
   expect(await (await web(shop)).read("/data/rows")).toBe("orders");
+});
+
+builtInScenario("a directory that the server lacks replaces no backups that work", async (shop, cluster) => {
+  const expectRefused = async (flags: string) =>
+    expect(await shop.run(`backup schedule ${flags} --to /srv/missing`)).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/nothing was changed.*\/srv\/missing does not exist.*create the directory/),
+    });
+  await expectRefused("@yearly");
+  await deployWeb(shop);
+  await expectRefused("@yearly");
+  cluster.isClient = true;
+  await expectRefused("@yearly");
+  await cluster.sleep(30_000);
+  expect(await deployWeb(shop, { image: imageName("plain:2") })).toContain("wherry rollback shop --with-data");
+
+  await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+  await expectRefused("@daily");
+  expect(await shop.mustRun("backup schedule")).toContain("/mnt/backups");
+});
+
+builtInScenario("a restore uses a built-in backup while the schedule's first one runs", async (shop, cluster) => {
+  const builtIn = await deployWithBuiltInBackup(shop);
+  const finish = await pauseBeforeManifest(shop, () => shop.mustRun("backup schedule @yearly --to /mnt/backups"));
+  for (const isClient of [false, true]) {
+    cluster.isClient = isClient;
+    expect(await shop.mustRun("restore -n shop --in-place --dry-run")).toContain(`Using ${builtIn}`);
+  }
+  finish();
+  await cluster.sleep(30_000);
+  const [scheduled] = await archives(shop, "/mnt/backups");
+  expect(await shop.mustRun("restore -n shop --in-place --dry-run")).toContain(`Using ${scheduled}`);
+});
+
+builtInScenario("a backup before a deploy still counts after the next full backup", async (shop, cluster) => {
+  await deployWeb(shop);
+  await deployWeb(shop, { image: imageName("plain:2") });
+  const [beforeDeploy = ""] = await archives(shop);
+  const at = rfc3339(cluster.nowMs());
+  await cluster.sleep(130_000);
+  expect(await archives(shop)).toHaveLength(2);
+  expect(await shop.mustRun("status shop")).toContain(`can go back to ${parseBackupName(beforeDeploy)?.created}`);
+  await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+  await cluster.sleep(30_000);
+  expect(await shop.mustRun(`restore -n shop --in-place --at ${at} --dry-run`)).toContain(`Using ${beforeDeploy}`);
+});
+
+builtInScenario("a rollback names the earlier destination of its backup", async (shop, cluster) => {
+  await deployWithBuiltInBackup(shop);
+  await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+  await cluster.sleep(30_000);
+  await deployWeb(shop, { image: imageName("plain:2") });
+  await (await web(shop)).write("/data/rows", "migrated");
+  await shop.mustRun("backup schedule --off");
+  await cluster.sleep(30_000);
+  const { code, stderr } = await shop.run("rollback shop --with-data --yes");
+  expect(code).toBe(1);
+  expect(stderr).not.toContain("is gone");
+  await shop.mustRun(/wherry (restore \/mnt\/backups\/.*--in-place)/.exec(stderr)?.[1] ?? stderr);
+  await cluster.sleep(10_000);
+  expect(await (await web(shop)).read("/data/rows")).toBe("later orders");
 });

@@ -1,5 +1,6 @@
 /** Runs a Compose project "shop" on a simulated server that has the built-in backups. */
 import { test } from "bun:test";
+import { manifestFileName } from "../../../data/backup/names.ts";
 import { loadLazyModules } from "../../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { simulate } from "../../simulation.ts";
@@ -39,3 +40,21 @@ export async function web({ cluster }: Shop) {
 
 export const archives = async ({ cluster }: Shop, path = directory): Promise<string[]> =>
   (await cluster.node.hostDisk.list(path)).filter((name) => name.endsWith(".age"));
+
+/** Calls `start`, and holds the next backup to /mnt/backups when it has saved its data. The result lets it finish. */
+export async function pauseBeforeManifest({ cluster }: Shop, start: () => Promise<unknown>): Promise<() => void> {
+  const { disk } = cluster.node.backups;
+  const rename = disk.rename.bind(disk);
+  const reached = Promise.withResolvers<void>();
+  const released = Promise.withResolvers<void>();
+  disk.rename = async (from, to) => {
+    if (to.endsWith(manifestFileName(""))) {
+      reached.resolve();
+      await released.promise;
+    }
+    return rename(from, to);
+  };
+  await start();
+  await reached.promise;
+  return released.resolve;
+}
