@@ -20,7 +20,7 @@ import { printable } from "../output/table.ts";
 import { listedIn, listOnServer } from "./default_source.ts";
 import { readText } from "./keys.ts";
 import type { RestoreFlags } from "./restore_flags.ts";
-import { clientOf } from "./schedule.ts";
+import { clientOf, findBackupState, findBuiltInState } from "./schedule.ts";
 import { followJob } from "./server_job.ts";
 
 /** Each backup that is searched for a removed app must be decrypted. */
@@ -92,10 +92,13 @@ async function chooseBackup(cli: Cli, { to, builtIn }: BackupSchedule, flags: Re
     withoutApp ??= candidate;
   }
   if (withoutApp !== undefined) return use(withoutApp);
+  const state = await (builtIn === undefined ? findBackupState(api) : findBuiltInState(api));
+  const advice =
+    state?.running === undefined
+      ? ": see wherry backup list"
+      : ". A backup is still running: try again when it has finished";
   const period = flags.at === undefined ? "" : ` from ${rfc3339(flags.at)} or earlier`;
-  throw new BackupError(
-    listing.destinationProblem ?? `${to} has no backup of ${subject}${period}: see wherry backup list`,
-  );
+  throw new BackupError(listing.destinationProblem ?? `${to} has no backup of ${subject}${period}${advice}`);
 }
 
 function previewLines({ origin, warnings, created, claims }: RestorePreview): string[] {

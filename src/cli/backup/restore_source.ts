@@ -6,7 +6,7 @@ import { BackupError } from "../../data/backup/backup_error.ts";
 import type { Destination } from "../../data/backup/destination.ts";
 import { type Decryption, decryptBackup, WrongKeyError } from "../../data/backup/encryption.ts";
 import { withoutFutureBackups } from "../../data/backup/future.ts";
-import { isExtraBackup, manifestFileName, parseBackupName } from "../../data/backup/names.ts";
+import { isBeforeDeployIn, isExtraBackup, manifestFileName, parseBackupName } from "../../data/backup/names.ts";
 import type { BackupSchedule } from "../../data/backup/schedule.ts";
 import { type ArchiveReader, chooseBackup } from "../../data/volumes/restore/choose.ts";
 import type { RestoreSource } from "../../data/volumes/restore/context.ts";
@@ -77,7 +77,7 @@ export async function openSource(
   const archives = await Archives.open(cli, files === undefined ? directoryOf(location) : location, flags);
   if (files === undefined) return { ...(await archives.readRestoreSource(baseName(location))), until: "backup" };
   const dated = flags.at === undefined ? await withoutMisdated(cli, files) : files;
-  const finished = clusterUid === undefined ? dated : await withoutRunningBackup(cli, location, dated);
+  const finished = clusterUid === undefined ? dated : await withoutRunningBackup(cli, location, dated, flags.dataOf);
   // An extra backup has no dumps, and can have the mistake of the deploy that it follows.
   const skips = (file: string) =>
     isExtraBackup(file) && (flags.dump !== undefined || (flags.inPlace && flags.at === undefined));
@@ -140,11 +140,20 @@ async function withoutMisdated(cli: Cli, files: readonly string[]): Promise<stri
   return dated;
 }
 
-async function withoutRunningBackup(cli: Cli, location: string, files: readonly string[]): Promise<string[]> {
+async function withoutRunningBackup(
+  cli: Cli,
+  location: string,
+  files: readonly string[],
+  namespace?: string,
+): Promise<string[]> {
   const running = await runningBackupsAmong(cli, files);
   const others = files.filter((name) => !running.includes(name));
   if (running.length === 0) return others;
-  if (!others.some(parseBackupName))
+  // A backup for a fork or a deploy has the data of only one app.
+  const isCandidate = (name: string) =>
+    parseBackupName(name) !== undefined &&
+    (parseBackupName(name)?.fork === undefined || (namespace !== undefined && isBeforeDeployIn(name, namespace)));
+  if (!others.some(isCandidate))
     throw new BackupError(
       `the only backup in ${location} is still running. Try again when it has finished: wherry backup list marks it until then`,
     );

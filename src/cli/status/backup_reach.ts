@@ -13,8 +13,9 @@ export function builtInLines(state: BackupState): string[] {
       `none: the built-in backups do not run, because ${obstacle}`,
       `To set a destination, run: ${scheduleCommand}`,
     ].map(printable);
+  const first = state.running === undefined ? "the first is due" : "the first is running";
   return [
-    `built-in, every night to ${to}, ${last === undefined ? "the first is due" : `last taken ${last}`}`,
+    `built-in, every night to ${to}, ${last === undefined ? first : `last taken ${last}`}`,
     ...(problem === undefined ? [] : [`The last attempt failed: ${problem}`]),
     ...(volumeProblem === undefined ? [] : [`The last one is incomplete: ${volumeProblem}`]),
     ...(checkProblem === undefined ? [] : [`They cannot be read back: ${checkProblem}`]),

@@ -1,9 +1,10 @@
 /** Tests which backup a restore chooses, on the server and from a laptop. */
 import { expect } from "bun:test";
+import { releaseNamespaceOf } from "../../../data/backup/names.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { imageName } from "../../workloads/deploys/project.ts";
 import { type Shop, service } from "../shop.test_support.ts";
-import { archives, builtInScenario, deployWeb, web } from "./shop.test_support.ts";
+import { archives, builtInScenario, deployWeb, pauseBeforeManifest, web } from "./shop.test_support.ts";
 
 const write = async (shop: Shop, rows: string) => (await web(shop)).write("/data/rows", rows);
 
@@ -105,4 +106,17 @@ builtInScenario("a restore in place fails if the app's data was left out, but no
     code: 1,
     stderr: expect.stringMatching(/nothing was restored.*has none, because it was left out/),
   });
+});
+
+builtInScenario("a restore says that the first backup is running, beside another app's", async (shop, cluster) => {
+  await deployWeb(shop);
+  const finish = await pauseBeforeManifest(shop, () => shop.mustRun("backup schedule @yearly --to /mnt/backups"));
+  const otherApp = "wherry-20200101T000000Z-0123abcd-for-release-of-blog.tar.gz.age";
+  expect(releaseNamespaceOf(otherApp)).toBe("blog");
+  await cluster.node.hostDisk.writeFileAtomic(`/mnt/backups/${otherApp}`, Buffer.from("an archive"));
+  for (const isClient of [false, true]) {
+    cluster.isClient = isClient;
+    expect((await shop.run("restore -n shop --in-place")).stderr).toMatch(/^error: .*is still running/m);
+  }
+  finish();
 });
