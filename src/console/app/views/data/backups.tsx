@@ -116,7 +116,7 @@ export function Backups({ nowMs }: ViewProps) {
   );
 }
 
-function typeOf({ releaseOf, fork, isScheduled, isExtra, isBuiltIn }: ListedBackup): string {
+export function typeOf({ releaseOf, fork, isScheduled, isExtra, isBuiltIn }: ListedBackup): string {
   if (releaseOf !== undefined) return text.beforeDeploy(releaseOf);
   if (fork !== undefined) return text.forFork(fork);
   if (isExtra) return text.extra;

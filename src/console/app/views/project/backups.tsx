@@ -6,7 +6,7 @@ import { linkTo, type Polled } from "../../hooks.ts";
 import type { Project } from "../../model/projects.ts";
 import { lacksBackup } from "../../model/volumes.ts";
 import { Notice, useAction } from "../../ui/index.ts";
-import { localTime } from "../data/backups.tsx";
+import { localTime, typeOf } from "../data/backups.tsx";
 import { sendDataRequest } from "../data/requests.ts";
 import { strings } from "./strings.ts";
 
@@ -76,12 +76,13 @@ export function BackupsCard({ project: { namespace, name }, overview: { value, f
       ))}
       {value?.problems.length === 0 && fullBackups.length === 0 && <p>{texts.none}</p>}
       <ul class="entries">
-        {backups.map(({ name: backup, created, hasVolumeData }) => (
-          <li key={backup}>
+        {backups.map((backup) => (
+          <li key={backup.name}>
             <span>
-              {localTime(created)} {!hasVolumeData && <small>{texts.withoutData}</small>}
+              {localTime(backup.created)} <small>{typeOf(backup)}</small>{" "}
+              {!backup.hasVolumeData && <small>{texts.withoutData}</small>}
             </span>
-            <a class="button" href={linkTo("data", "backups", backup, namespace, name)}>
+            <a class="button" href={linkTo("data", "backups", backup.name, namespace, name)}>
               {texts.restore}
             </a>
           </li>
