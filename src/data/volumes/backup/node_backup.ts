@@ -4,12 +4,14 @@
  */
 
 import type { OperationContext } from "../../../cluster/rpc/operation.ts";
+import { sleep } from "../../../env/clock.ts";
 import type { Disk } from "../../../env/disk.ts";
 import { describeError } from "../../../env/log.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
 import type { ImageOrigins } from "../../../node/images/origins.ts";
 import type { ExactImage } from "../../../wherry_api/deploy/exact_images.ts";
 import { BackupError } from "../../backup/backup_error.ts";
+import { parseBackupName } from "../../backup/names.ts";
 import type { Repository } from "../repository/repository.ts";
 import { type Restic, ResticError, type ResticRepository } from "../repository/restic.ts";
 import { Mutex, ResticSlot } from "../repository/restic_queue.ts";
@@ -39,6 +41,9 @@ export interface NodeBackupEffects extends GroupEffects {
   readonly isMemoryShort?: () => boolean;
   readonly withAdvice?: (error: unknown, repository: Repository, signal: AbortSignal) => Promise<unknown>;
 }
+
+/** How long an image waits for the backups of deploys and forks. */
+const imageWaitMs = 3 * 60_000;
 
 export class NodeBackup {
   readonly #effects: NodeBackupEffects;
@@ -211,8 +216,20 @@ export class NodeBackup {
       }),
     );
     // Images come last, so that a slow export delays no data.
-    for (const image of images)
+    for (const image of images) {
+      await this.#waitForAppBackups(request, context.signal);
       onFinished([await this.#resticLock.run(context.signal, () => saveImage(effects, context, image))]);
+    }
+  }
+
+  /** A backup for a deploy or a fork runs restic several times, and must not queue behind another image each time. */
+  async #waitForAppBackups(request: SaveRequest, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#effects;
+    const isForApp = ({ backup }: SaveRequest) => parseBackupName(backup)?.fork !== undefined;
+    if (isForApp(request)) return;
+    const deadlineMs = clock.monotonicMs() + imageWaitMs;
+    while ([...this.#runningRequests].some(isForApp) && clock.monotonicMs() < deadlineMs)
+      await sleep(clock, 1000, signal);
   }
 
   #withRepository<T>(

@@ -138,6 +138,7 @@ class TestCluster {
         tagImage: failIfCalled,
         saveImage: async (name) => {
           steps.push(`export ${name}`);
+          await this.onExport();
           if (name.startsWith("broken")) throw new Error("Docker did not respond");
           return new Blob([name]).stream();
         },
@@ -188,6 +189,7 @@ class TestCluster {
   unchangedDirectories: string[] = [];
   onResticStart = async () => {};
   onListing = async () => {};
+  onExport = async () => {};
   totalBytes = 10;
   readonly images = new Map<string, ObservedImage>();
 
@@ -289,7 +291,11 @@ class TestCluster {
     this.containers.push({ id, pod: owner, name: "db", state: "running", ...containerFields });
   }
 
-  async backUp(settings: BackupSettings = { bindMounts: true }, nodeWaitMs = 0) {
+  async backUp(
+    settings: BackupSettings = { bindMounts: true },
+    nodeWaitMs = 0,
+    forApp?: { name: string; only: Set<string> },
+  ) {
     const { client, clock, random, disk } = this;
     clock.advance(1000);
     const { save } = await prepareVolumeBackup({
@@ -299,12 +305,13 @@ class TestCluster {
       signal,
       nodeWaitMs,
       settings,
+      only: forApp?.only,
       nodeRpc: this.nodes.adminRpc,
       target: { to: "/backups" },
       destination: directoryDestination(disk, "/backups"),
       encryption: { recipients: ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"] },
     });
-    const backup = backupName(clock.now());
+    const backup = forApp?.name ?? backupName(clock.now());
     await disk.writeFileAtomic(`/backups/${backup}`, new Uint8Array());
     return { backup, ...(await save(backup)) };
   }
@@ -724,6 +731,29 @@ scenario("an image is exported once, and stays while a backup shares it", async 
   };
   expect(await snapshotsAfterExpiring(first.backup)).toEqual(["0", "1"]);
   expect(await snapshotsAfterExpiring(first.backup, second.backup)).toEqual(["1"]);
+});
+
+scenario("a deploy's backup waits only for the image that is being exported", async (cluster) => {
+  const { client, steps } = cluster;
+  await client.create(nodeKind, { metadata: { name: "n1" } });
+  for (const [namespace, image] of Object.entries({ shop: "db:1", tenant: "web:1" })) {
+    await cluster.addPod([], {}, { namespace, image });
+    cluster.pull(image, namespace);
+  }
+  const exported = Promise.withResolvers<void>();
+  cluster.onExport = () => exported.promise;
+  const full = cluster.backUp();
+  await cluster.advanceUntil(() => steps.length > 0);
+  const backup = backupName(cluster.clock.now(), { cluster: "0123abcd", fork: "release-of-shop" });
+  await cluster.addVolume("data");
+  const forDeploy = cluster.backUp({}, 0, { name: backup, only: new Set(["claim/shop/data"]) });
+  const runningBackups = async () =>
+    (await cluster.nodes.adminRpc.call("n1", preflightOperation, { images: [] })).runningBackups ?? [];
+  await cluster.advanceUntil(async () => (await runningBackups()).includes(backup));
+  exported.resolve();
+  await cluster.advanceUntil(() => steps.includes("export web:1"));
+  await Promise.all([full, forDeploy]);
+  expect(steps).toEqual(["export db:1", expect.stringContaining("/data/data"), "export web:1"]);
 });
 
 scenario("an image that is left out or cannot be exported does not fail the backup", async (cluster) => {
