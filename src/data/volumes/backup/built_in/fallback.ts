@@ -30,7 +30,7 @@ export async function findBuiltInFallback(
   if (ownState?.last !== undefined || ownBackups.some((name) => !isRunningBackup(name, ownState))) return undefined;
   if ((await lastGoodBackups(client, builtIn.to)).length > 0) return builtIn;
   if (ownBackups.length === 0) return undefined;
-  // The running backup has replaced the statuses, so only the destinations' records tell of an earlier schedule.
+  // The running backup has replaced the statuses, so only the destinations' records show an earlier schedule.
   const isNewer = ({ isBuiltIn, archive }: DestinationRecord) =>
     !isBuiltIn &&
     !isRunningBackup(archive ?? "", ownState) &&
