@@ -248,7 +248,7 @@ function noteLostFiles({ note, project }: ConversionContext, service: ServiceInf
   const lost =
     kept.length === 0
       ? "the app has no volume, so SQLite files and uploads"
-      : `only the ${volumes} kept. Any files that the app writes to other directories`;
+      : `only the ${volumes} kept. SQLite files, uploads and other files in any other directory`;
   if (recipe !== undefined)
     return note`KeptVolumes: ${lost} are lost at each deploy. To keep a directory, add --volume PATH`;
   if (kept.length > 0) return;

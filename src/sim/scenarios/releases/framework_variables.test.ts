@@ -65,7 +65,8 @@ scenario("a Git source gets a key too", async (shop, cluster) => {
 
 scenario("a dry run always says which volumes are kept, and a deploy when that is new", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, laravel);
-  const note = "only the volume at /data is kept. Any files that the app writes to other directories are lost";
+  const note =
+    "only the volume at /data is kept. SQLite files, uploads and other files in any other directory are lost";
   for (const flags of ["--dry-run --volume data:/data", "--volume data:/data", "--dry-run"])
     expect((await shop.run(`deploy ${flags}`)).stderr).toContain(note);
   expect((await shop.run("deploy -e A=1")).stderr).not.toContain(note);
