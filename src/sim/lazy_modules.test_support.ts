@@ -19,7 +19,7 @@ async function importLazyModules(): Promise<void> {
   await import("yaml");
   const patterns = [
     "{api,cli,server}/**/*.ts",
-    "apps/{builds,compose,deploy,sources}/**/*.ts",
+    "apps/**/*.ts",
     "data/**/*.ts",
     "console/*.ts",
   ];

@@ -177,7 +177,7 @@ describe("a node that lacks an image", () => {
   test("can download it from the image endpoint, but the administrator cannot, even through the node proxy", async () => {
     const path = "wherry/v1/image?name=only:1";
     expect((await laptop.try(`kubectl get --raw '/${path}'`)).stderr).toContain(
-      "only the cluster's servers can download images",
+      "only the cluster's nodes can download images",
     );
     expect((await laptop.try(`kubectl get --raw '/api/v1/nodes/wherry-i2/proxy/${path}'`)).stderr).toContain(
       "NotFound",
