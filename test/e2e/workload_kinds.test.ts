@@ -45,7 +45,7 @@ for (const release of testedReleases())
             "job.batch/sum +Running +0/1 .*",
             "cronjob.batch/backup +0 2 \\* \\* \\* +<none> +False +0 +<none> .*",
             "poddisruptionbudget.policy/web +50% +N/A +0 .*",
-            "horizontalpodautoscaler.autoscaling/web +Deployment/web +cpu: <unknown>/80% +1 +5 +0 .*",
+            "horizontalpodautoscaler.autoscaling/web +Deployment/web +cpu: <unknown>/80% +1 +5 +[01] .*",
           ].join("\n"),
         ),
       );

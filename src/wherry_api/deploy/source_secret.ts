@@ -1,5 +1,5 @@
 /**
- * Identifies the Secrets that store Git sources (repositories that the cluster deploys from). src/apps/deploy
+ * Identifies the Secrets that store Git sources (repositories that the cluster deploys from). src/apps/check
  * reads these Secrets to find out which source owns an object.
  */
 
