@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { keptPortProblem } from "../ingress/http_state.ts";
-import { portAdvice } from "../ingress/node_condition.ts";
+import { portAdvice, unavailablePortsAnnotation } from "../ingress/node_condition.ts";
 import { stored } from "../ingress/objects.test_support.ts";
 import type { Node } from "../kinds/core/node.ts";
 import { hostReportAnnotations } from "../wherry_api/node/host_report.ts";
@@ -30,11 +30,15 @@ test("repeats endpoints in proportion to their backend's weight", () => {
 test("marks the ports of Wherry servers and host processes as unavailable", () => {
   // The node's condition reports conflicts on ports 22, 80 and 8080. Port 8080 is free again, according to the host
   // ports in the node's annotations.
-  const message = [22, 80, 8080].map((port) => `port ${port} is in use by x (process 1)`).join("; ") + portAdvice;
+  const ports = [22, 80, 8080].map((port) => [port, `port ${port} is in use by x (process 1)`]);
+  const message = ports.map(([, problem]) => problem).join("; ") + portAdvice;
   const node = stored<Node>({
     metadata: {
       name: "a",
-      annotations: hostReportAnnotations({ ports: ["22/TCP", "80/TCP", "9000/TCP"], networks: [] }),
+      annotations: {
+        ...hostReportAnnotations({ ports: ["22/TCP", "80/TCP", "9000/TCP"], networks: [] }),
+        [unavailablePortsAnnotation]: JSON.stringify({ message, ports }),
+      },
     },
     status: { conditions: [{ type: "IngressReady", status: "True", reason: "PortTaken", message }] },
   });

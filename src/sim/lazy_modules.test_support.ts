@@ -17,12 +17,7 @@ async function importLazyModules(): Promise<void> {
   const sourceDir = join(import.meta.dirname, "..");
   const runsInSimulation = (path: string) => !/\/(real|process)\/|\.test(_support)?\.ts$/.test(path);
   await import("yaml");
-  const patterns = [
-    "{api,cli,server}/**/*.ts",
-    "apps/**/*.ts",
-    "data/**/*.ts",
-    "console/*.ts",
-  ];
+  const patterns = ["{api,cli,server}/**/*.ts", "apps/**/*.ts", "data/**/*.ts", "console/*.ts"];
   for (const file of patterns.flatMap((pattern) => [...new Bun.Glob(pattern).scanSync({ cwd: sourceDir })]))
     for (const [, target = ""] of readFileSync(join(sourceDir, file), "utf8").matchAll(/\bimport\("(\.[^"]+\.ts)"\)/g))
       if (runsInSimulation(file) && runsInSimulation(target)) await import(join(sourceDir, dirname(file), target));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { ingressReadyCondition } from "../../ingress/node_condition.ts";
+import { ingressReadyCondition, unavailablePortsAnnotation } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
@@ -254,10 +254,13 @@ test("a conflict message names what really occupies the port, not a Gateway list
     reason: "PortTaken",
     message: "port 22 is in use by sshd",
   };
+  const { message } = portTakenCondition;
+  const unavailable = { [unavailablePortsAnnotation]: JSON.stringify({ message, ports: [[22, message]] }) };
   cluster.viewOverrides = {
     httpPorts: [22, 6443, 7000],
     nodes: nodes.map((node) => ({
       ...node,
+      metadata: { ...node.metadata, annotations: { ...node.metadata.annotations, ...unavailable } },
       status: { ...node.status, conditions: [...(node.status.conditions ?? []), portTakenCondition] },
     })),
   };
