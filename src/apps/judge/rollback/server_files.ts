@@ -33,7 +33,8 @@ function hasOtherReadOnlyFiles(
   live: AnyObject | undefined,
   { backing }: Mount,
 ): boolean {
-  const [before, now] = [stored, live].map((one) => templateOf(one)?.metadata?.annotations?.[filesAnnotation]);
+  const before = templateOf(stored)?.metadata?.annotations?.[filesAnnotation];
+  const now = templateOf(live)?.metadata?.annotations?.[filesAnnotation];
   const isFile = podVolumesOf(templateOf(stored)?.spec).some(
     (one) => one.hostPath?.type === "File" && one.hostPath?.path === fieldOf(backing, "path"),
   );

@@ -47,7 +47,9 @@ function copiesIn(set: FileSet): Copy[] {
 
 /** An HSQLDB database is named by its script, and its other files move with that. */
 function withParts(move: Move): Move[] {
-  const [from, to] = [move.from, move.to].map((path) => /^(.+)\.script$/s.exec(path)?.[1]);
+  const withoutSuffix = (path: string) => /^(.+)\.script$/s.exec(path)?.[1];
+  const from = withoutSuffix(move.from);
+  const to = withoutSuffix(move.to);
   if (from === undefined || to === undefined) return [move];
   return hsqldbSuffixes.map((suffix) => ({ from: from + suffix, to: to + suffix }));
 }
