@@ -11,6 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Answer, decode, encode, type RecordType } from "dns-packet";
 import * as fc from "fast-check";
+import { freePort } from "../env/real/real.test_support.ts";
 import { VirtualClock } from "../sim/clock.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { parseOverrideDirectives, parseServerBlocks, type StaticRecords } from "./corefile.ts";
@@ -214,9 +215,8 @@ describe.skipIf(!existsSync(coredns))("CoreDNS (needs coredns at the path in COR
     upstreamSocket.on("message", (query, from) =>
       upstreamSocket.send(fakeUpstreamReply(query), from.port, from.address),
     );
-    const probe = await bindSocket();
-    port = probe.address().port;
-    await once(probe.close(), "close");
+    // CoreDNS also listens on TCP, where another test's connection may hold a port that the kernel picks for UDP.
+    port = await freePort();
     directory = mkdtempSync(join(tmpdir(), "coredns-"));
     writeFileSync(join(directory, "Corefile"), corefile(port, `127.0.0.1:${upstreamSocket.address().port}`));
     child = spawn(coredns, [], { cwd: directory, stdio: ["ignore", "pipe", "inherit"] });
