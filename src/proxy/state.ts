@@ -95,10 +95,7 @@ export interface Listener {
   readonly frontend:
     | { readonly type: "clusterIP"; readonly address: string; readonly port: number }
     | { readonly type: "nodePort"; readonly port: number };
-  /**
-   * Determines the source IP that endpoints see. Absent in states from versions before 0.1.1. The default is "cluster"
-   * for a "clusterIP" frontend and "outside" for a "nodePort" frontend.
-   */
+  /** Determines the source IP that endpoints see. The default is "cluster". */
   readonly exposure?: Exposure;
   /** The endpoints that get new connections. Connections to a removed endpoint drain. */
   readonly endpoints: readonly EndpointAddress[];

@@ -16,6 +16,7 @@ test("reads back the last state and its changes, ignoring partial lines and stal
     key: `s${port}`,
     protocol: "TCP",
     frontend: { type: "nodePort", port },
+    exposure: "outside",
     endpoints: [],
   });
   const state = (generation: number, ...ports: number[]) => proxyState({ generation, listeners: ports.map(listener) });

@@ -115,6 +115,7 @@ describeEachForwardingPath(
       key: `default/node-${port}:/${protocol}/node`,
       protocol,
       frontend: { type: "nodePort", port },
+      exposure: "outside",
       endpoints,
     });
     // Builds a proxy state. Setting `relay` on a listener forces its traffic through the userspace proxy.

@@ -132,8 +132,14 @@ try {
   const peer = { nodeName: "peer", podCidr: "10.42.1.0/24", via: "192.0.2.3", mode: "auto" } as const;
   await podNetwork.setRoutes([peer], { nodeIp: "192.0.2.2", podCidr });
 
-  const serviceElements = (frontend: Listener["frontend"], address: string, port = 8080) =>
-    elementsOf({ key: "", protocol: "TCP", frontend, endpoints: [{ address, port }] }, true, () => undefined);
+  const serviceElements = (frontend: Listener["frontend"], address: string, port = 8080) => {
+    const exposure = frontend.type === "nodePort" ? "outside" : "cluster";
+    return elementsOf(
+      { key: "", protocol: "TCP", frontend, exposure, endpoints: [{ address, port }] },
+      true,
+      () => undefined,
+    );
+  };
   const elements: Element[] = [
     ...serviceElements({ type: "clusterIP", address: "10.43.0.9", port: 80 }, "10.42.0.2"),
     ...serviceElements({ type: "clusterIP", address: "10.43.0.8", port: 80 }, "10.42.1.5"),

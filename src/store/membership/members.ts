@@ -190,5 +190,8 @@ export function readMember(reader: ByteReader): Member {
   if (role === undefined) throw new RangeError(`member ${id} has a role that this release does not support`);
   const name = readText(reader);
   const publicKey = readText(reader);
-  return { id, role, name, publicKey, peerAddresses: readTexts(reader), clientUrls: readTexts(reader) };
+  const peerAddresses = readTexts(reader);
+  const clientUrls = readTexts(reader);
+  // A version before 0.2.1 stored client URLs for a witness, which serves no clients.
+  return { id, role, name, publicKey, peerAddresses, clientUrls: role === "witness" ? [] : clientUrls };
 }

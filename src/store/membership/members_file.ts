@@ -35,10 +35,7 @@ export function parseHexId(text: string): bigint {
 }
 
 export function memberToJson({ id, peerAddresses, clientUrls, ...rest }: Member): MemberJson {
-  // A version before 0.2.1 stored client URLs for witnesses (voters without data). Drop them, because a witness serves
-  // no clients.
-  const urls = rest.role === "witness" ? [] : [...clientUrls];
-  return { id: formatHexId(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: urls };
+  return { id: formatHexId(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: [...clientUrls] };
 }
 
 export function memberFromJson(member: MemberJson): Member {

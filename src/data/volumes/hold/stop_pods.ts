@@ -22,6 +22,7 @@ import type { VolumeCluster } from "../cluster.ts";
 import { manifestForRecreating, needsRecreating } from "./volume_pods.ts";
 
 type Api = Pick<VolumeCluster, "client" | "clock">;
+type HeldPod = NonNullable<VolumeHold["pods"]>[number];
 
 /** A held volume or path, and its pods. */
 export interface HeldStorage {
@@ -101,26 +102,23 @@ export async function deletePodsOf(
 
 /** Re-creates the pods that are saved in a hold. Safe to repeat. */
 export async function recreateSavedPods(api: Api, subject: string, hold: VolumeHold | undefined): Promise<void> {
-  for (const { uid, manifest } of hold?.pods ?? []) {
-    // The hold of a version before 0.6.0 has the whole manifest.
-    if (manifest.spec !== undefined) {
-      await recreatePod(api, subject, { uid, manifest });
-      continue;
-    }
-    const secret = await api.client.get(secretKind, manifestSecretOf(uid)).catch(ignoreNotFound);
+  for (const pod of hold?.pods ?? []) {
+    const manifest = await savedManifestOf(api.client, pod);
     // The Secret is deleted only after its pod exists again.
-    if (secret === undefined) continue;
-    const saved = JSON.parse(Buffer.from(secret.data?.manifest ?? "", "base64").toString());
-    await recreatePod(api, subject, { uid, manifest: saved });
-    await api.client.delete(secretKind, secret.metadata).catch(ignoreNotFound);
+    if (manifest === undefined) continue;
+    await recreatePod(api, subject, { uid: pod.uid, manifest });
+    await api.client.delete(secretKind, manifestSecretOf(pod.uid)).catch(ignoreNotFound);
   }
 }
 
-async function recreatePod(
-  { client, clock }: Api,
-  subject: string,
-  { uid, manifest }: NonNullable<VolumeHold["pods"]>[number],
-): Promise<void> {
+async function savedManifestOf(client: Client, { uid, manifest }: HeldPod): Promise<HeldPod["manifest"] | undefined> {
+  // The hold of a version before 0.6.0 has the whole manifest.
+  if (manifest.spec !== undefined) return manifest;
+  const secret = await client.get(secretKind, manifestSecretOf(uid)).catch(ignoreNotFound);
+  return secret && JSON.parse(Buffer.from(secret.data?.manifest ?? "", "base64").toString());
+}
+
+async function recreatePod({ client, clock }: Api, subject: string, { uid, manifest }: HeldPod): Promise<void> {
   // Safe cast: the API server validates the manifest.
   const pod = manifest as Pod;
   const name = { namespace: pod.metadata?.namespace, name: pod.metadata?.name ?? "" };

@@ -29,7 +29,9 @@ export function checkListener(value: unknown, at: string): Listener {
   const frontendPort = checkPortNumber(frontend.port, `${at}.frontend.port`);
   if (frontend.type !== "clusterIP" && frontend.type !== "nodePort")
     throw new ProtocolError(`${at}.frontend.type is ${JSON.stringify(frontend.type)}, expected clusterIP or nodePort`);
-  const { affinitySeconds, exposure, inside, isSilent, sources, relay } = listener;
+  const { affinitySeconds, inside, isSilent, sources, relay } = listener;
+  // A state from before 0.1.1 has no exposure for a node port.
+  const exposure = listener.exposure ?? (frontend.type === "nodePort" ? "outside" : undefined);
   return {
     key: checkString(listener.key, `${at}.key`),
     protocol: checkProtocol(listener.protocol, at),

@@ -5,7 +5,7 @@
  */
 import type { HttpState } from "../../../ingress/http_state.ts";
 import { formatIpv4, ipv4ToNumber } from "../../../lib/ipv4.ts";
-import type { EndpointAddress, Exposure, Listener } from "../../state.ts";
+import type { EndpointAddress, Listener } from "../../state.ts";
 
 /** A relay is a listening socket of the userspace proxy, to which nftables redirects traffic. */
 export interface Relay {
@@ -65,14 +65,6 @@ export const externalIndexOffset = 65_536;
 const isLoopback = (address: string) => address.startsWith("127.");
 
 /**
- * Returns the listener's `Exposure`: the mode that decides which clients keep their source IP and which are
- * masqueraded.
- */
-function exposureOf({ exposure, frontend }: Listener): Exposure {
-  return exposure ?? (frontend.type === "nodePort" ? "outside" : "cluster");
-}
-
-/**
  * Whether the listener needs the userspace proxy. It does if its Service uses a feature of that proxy, or if its
  * frontend or an endpoint has a loopback address, which the kernel does not forward.
  *
@@ -118,7 +110,7 @@ export function elementsOf(
   const protocol = listener.protocol.toLowerCase();
   const isNodePort = frontend.type === "nodePort";
   const key = isNodePort ? `${protocol} . ${frontend.port}` : `${frontend.address} . ${protocol} . ${frontend.port}`;
-  const exposure = exposureOf(listener);
+  const { exposure = "cluster" } = listener;
   const elements: Element[] = [];
   const add = (setName: SetName, value = "", elementKey = key) => elements.push({ setName, key: elementKey, value });
   const servicesMapName = isNodePort ? "node_services" : "services";

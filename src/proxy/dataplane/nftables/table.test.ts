@@ -23,7 +23,7 @@ const listenerAt = (address: string, endpoints = [pod(5)], overrides: Partial<Li
   ...overrides,
 });
 const nodePortListener = (endpoints = [pod(5)], overrides: Partial<Listener> = {}) =>
-  listenerAt("", endpoints, { frontend: { type: "nodePort", port: 30080 }, ...overrides });
+  listenerAt("", endpoints, { frontend: { type: "nodePort", port: 30080 }, exposure: "outside", ...overrides });
 const baseSpec = {
   kernelForwards: true,
   serviceCidr: "10.43.0.0/16",
