@@ -85,3 +85,18 @@ test("a Compose file in Latin-1 is refused for a value, but not for a comment", 
   const damaged = readUserText(diskWith("a:\n  b: Grüße\n"), "compose.yaml");
   await expect(damaged).rejects.toThrow("compose.yaml, line 2: the text is not UTF-8");
 });
+
+test.each([
+  ["x-a:\n  b: 1\n  c: 2\n  b: 3\n", 'line 7, column 3: "b" is repeated'],
+  ['x-a: [{ b: 1, "b": 2 }]\n', 'line 4, column 15: "b" is repeated'],
+  ["services: {}\n", 'line 4, column 1: "services" is repeated'],
+])("a key that a map has twice is refused in %j", async (text, problem) => {
+  await expect(read(web + text)).rejects.toThrow(`Map keys must be unique at ${problem}`);
+  expect(await parseYamlDocuments(web + text)).toEqual([{ problem: `Map keys must be unique at ${problem}` }]);
+});
+
+test("a map may have two merge keys, and the keys of another map", async () => {
+  const text = `${web}x-a: &a { b: 1 }\nx-b: &b { b: 2, c: 3 }\nx-c: { <<: *a, <<: *b }\n`;
+  expect(Object.keys((await read(text)).services)).toEqual(["web"]);
+  expect(await parseYamlDocuments(text)).toMatchObject([{ value: { "x-c": { b: 1, c: 3 } } }]);
+});

@@ -1,6 +1,6 @@
-import { isUtf8 } from "node:buffer";
 import { type Disk, DiskError } from "../env/disk.ts";
 import { decodeFile } from "../lib/user_files/decode.ts";
+import { encodingProblem } from "../lib/user_files/encoding_problem.ts";
 import { maxTextBytes, tooLargeText } from "../lib/user_files/limit.ts";
 
 /** Reads a file that the user named. On failure, throws an error with the path and a readable reason. */
@@ -21,16 +21,13 @@ export async function readUserFile(disk: Pick<Disk, "readFile">, path: string): 
 /** Decodes a configuration file. Throws if it is too large to parse in a moment. */
 export function decodeUserFile(path: string, bytes: Uint8Array): string {
   requireConfigurationSize(path, bytes);
-  const text = decodeFile(bytes);
-  if (/\.ya?ml$/.test(path) && !isUtf8(bytes)) requireExactValues(path, text);
-  return text;
+  // A comment in another encoding does no harm, but a value would reach the app damaged.
+  const problem = /\.ya?ml$/.test(path) ? encodingProblem(path, bytes, withoutYamlComment) : undefined;
+  if (problem !== undefined) throw new Error(problem);
+  return decodeFile(bytes);
 }
 
-/** A comment in another encoding does no harm, but a value would reach the app damaged. */
-function requireExactValues(path: string, text: string): void {
-  const line = text.split(/\r\n?|\n/).findIndex((one) => one.replace(/(^|\s)#.*/, "").includes("\uFFFD")) + 1;
-  if (line > 0) throw new Error(`${path}, line ${line}: the text is not UTF-8. Save the file as UTF-8`);
-}
+const withoutYamlComment = (line: string): string => line.replace(/(^|\s)#.*/, "");
 
 export function requireConfigurationSize(path: string, bytes: Uint8Array): void {
   if (bytes.length > maxTextBytes)

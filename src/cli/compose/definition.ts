@@ -142,7 +142,7 @@ export async function readForLookup(cli: Cli, { sources, options, name }: Projec
     if (!(error instanceof ComposeError) || options.dockerfileApp) throw error;
     const { parseDocument } = await import("yaml");
     const namesOnly = sources.map(({ path, text }) => {
-      const document = parseDocument(text, { logLevel: "silent" });
+      const document = parseDocument(text, { logLevel: "silent", uniqueKeys: false });
       if (document.errors.length > 0) throw error;
       return { path, text: JSON.stringify({ name: document.get("name"), services: {} }) };
     });

@@ -1,4 +1,3 @@
-import { isUtf8 } from "node:buffer";
 import { looksLikeComposeFile } from "../../apps/model/api/text.ts";
 import { k3sKindAdvice } from "../../apps/model/objects/k3s_kinds.ts";
 import type { Manifest } from "../../apps/model/objects/manifest.ts";
@@ -7,6 +6,7 @@ import { DiskError } from "../../env/disk.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 import { decodeFile } from "../../lib/user_files/decode.ts";
+import { encodingProblem } from "../../lib/user_files/encoding_problem.ts";
 import { parseYamlDocuments, separateJsonObjects } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
 import type { ComposeOptions } from "../compose/given_files.ts";
@@ -219,7 +219,7 @@ async function* readSource(cli: Cli, source: string, recursive: boolean): AsyncG
       limits: { maxBytes: 256 << 20, totalMs: 600_000, attempts: 2 },
     });
     if (!response.ok) throw new Error(`unable to read URL "${source}", server reported ${response.status}`);
-    yield [source, await response.text()];
+    yield [source, decodeManifest(source, await response.bytes())];
     return;
   }
   yield* readFiles(cli, absolutePath(cli.env.workingDirectory, source), source, recursive, true);
@@ -252,9 +252,9 @@ async function* readFiles(
 }
 
 function decodeManifest(path: string, bytes: Uint8Array): string {
-  const text = decodeFile(bytes);
-  if (text.includes("\uFFFD") && !isUtf8(bytes)) throw new Error(`error parsing ${path}: it is not UTF-8 text`);
-  return text;
+  const problem = encodingProblem(path, bytes);
+  if (problem !== undefined) throw new Error(`error parsing ${problem}`);
+  return decodeFile(bytes);
 }
 
 /** Parses YAML or JSON documents and expands Lists. After a syntax error, returns the documents that precede it. */

@@ -1,6 +1,7 @@
 import { parseJson, stringifyJson } from "../json/text.ts";
 import { tryParseJson } from "../json/try_parse.ts";
 import { isNestedTooDeeply, tooDeepText } from "./depth.ts";
+import { duplicateKeyProblem } from "./duplicate_keys.ts";
 import { yamlErrorMessage } from "./error_message.ts";
 import { kubernetesTags } from "./numbers.ts";
 import { normalizeLineEndings } from "./text.ts";
@@ -14,7 +15,13 @@ export async function parseYamlDocuments(text: string): Promise<YamlDocument[]> 
   const lines = new LineCounter();
   const documents: YamlDocument[] = [];
   // Use YAML 1.1 scalars (yes, on, 0755) and merge keys, as kubectl does.
-  const options = { version: "1.1", merge: true, customTags: kubernetesTags, lineCounter: lines } as const;
+  const options = {
+    version: "1.1",
+    merge: true,
+    customTags: kubernetesTags,
+    lineCounter: lines,
+    uniqueKeys: false,
+  } as const;
   for (const document of parseAllDocuments(normalizeLineEndings(text), options)) {
     let noBreakSpaceMessage: string | undefined;
     visit(document, {
@@ -23,7 +30,8 @@ export async function parseYamlDocuments(text: string): Promise<YamlDocument[]> 
       },
     });
     const [problem] = document.errors;
-    const cause = fenceProblem(text) ?? noBreakSpaceMessage ?? (problem && yamlErrorMessage(problem.message));
+    const syntaxProblem = problem ? yamlErrorMessage(problem.message) : await duplicateKeyProblem(document, lines);
+    const cause = fenceProblem(text) ?? noBreakSpaceMessage ?? syntaxProblem;
     if (cause !== undefined) return [...documents, { problem: cause }];
     const parsed: unknown = document.toJS({ maxAliasCount: 100 });
     documents.push({ value: parseJson(stringifyJson(parsed) ?? "null") });

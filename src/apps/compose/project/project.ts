@@ -1,6 +1,7 @@
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { fromWindowsPath, hasDrive, windowsRootOf } from "../../../lib/windows/path.ts";
 import { isNestedTooDeeply, tooDeepText } from "../../../lib/yaml/depth.ts";
+import { duplicateKeyProblem } from "../../../lib/yaml/duplicate_keys.ts";
 import { type Note, noteOf, uniqueNotes } from "../../../wherry_api/deploy/note.ts";
 import { ComposeError, MissingFileError } from "../syntax/compose_error.ts";
 import { parseEnvFile } from "../syntax/env_file.ts";
@@ -498,15 +499,19 @@ async function unsetDomainOf({ path, text }: Source, host: string | undefined, g
 }
 
 async function parse(path: string, text: string): Promise<{ value: unknown; directives: Directive[] }> {
-  const { parseDocument, visit, isScalar, isPair } = await import("yaml");
+  const { LineCounter, parseDocument, visit, isScalar, isPair } = await import("yaml");
   const normalized = text.replaceAll(/\r\n?/g, "\n");
   if (await isNestedTooDeeply(normalized)) throw new ComposeError(`${path} cannot be read: ${tooDeepText}`);
-  const document = parseDocument(normalized, { merge: true, logLevel: "silent" });
+  const lineCounter = new LineCounter();
+  const document = parseDocument(normalized, { merge: true, logLevel: "silent", lineCounter, uniqueKeys: false });
   const strings: [number, number][] = [];
   visit(document, {
     Scalar: (_, { type, range }) => void (type !== "PLAIN" && range && strings.push([range[0], range[1]])),
   });
-  const problem = describePasteMistake(normalized, strings) ?? document.errors[0]?.message.split("\n")[0];
+  const problem =
+    describePasteMistake(normalized, strings) ??
+    document.errors[0]?.message.split("\n")[0] ??
+    (await duplicateKeyProblem(document, lineCounter));
   if (problem !== undefined) throw new ComposeError(`${path} is not valid YAML: ${problem}`);
   const directives: Directive[] = [];
   visit(document, {

@@ -181,7 +181,7 @@ test.each<[string | undefined, Files]>([
 });
 
 test.each<[string, Files]>([
-  ["pom.xml has no complete <project> element", { "pom.xml": "<project><!-- </project>" }],
+  ["pom.xml is not valid XML", { "pom.xml": "<project><!-- </project>" }],
   ["needs a server such as Tomcat", pom("<packaging>war</packaging>")],
   ["the image has no Maven", pom("", { Procfile: "web: ./mvnw spring-boot:run" })],
 ])("fails with: %s", (message, files) => expect(() => generate(files)).toThrow(message));

@@ -23,14 +23,13 @@ function plainText(element: XmlElement): string {
 }
 
 function parseProject(path: string, text: string): XmlElement {
-  const problem = `${path} has no complete <project> element`;
   let root: XmlElement;
   try {
     root = parseXmlRoot(text);
   } catch (error) {
-    throw new DeployError(`${problem}. Correct the file: ${describeError(error).split("\n")[0]}`);
+    throw new DeployError(`${path} is not valid XML. Correct the file: ${describeError(error).split("\n")[0]}`);
   }
-  if (root.name !== "project") throw new DeployError(`${problem}. Correct the file`);
+  if (root.name !== "project") throw new DeployError(`${path} has no <project> element. Correct the file`);
   return root;
 }
 

@@ -49,7 +49,7 @@ const publishedPortsOf = (service: unknown): string[] =>
 
 function parse(text: string): unknown {
   try {
-    return parseDocument(text, { merge: true, logLevel: "silent" }).toJS({ maxAliasCount: 10_000 });
+    return parseDocument(text, { merge: true, logLevel: "silent", uniqueKeys: false }).toJS({ maxAliasCount: 10_000 });
   } catch {
     // The conversion reports invalid YAML.
     return undefined;

@@ -113,7 +113,10 @@ export function variablesIn(texts: readonly string[], envFile: string, host?: st
 
 function servicesIn(text: string): unknown {
   try {
-    return fieldOf(parse(normalizeLineEndings(text), { merge: true, logLevel: "error" }), "services");
+    return fieldOf(
+      parse(normalizeLineEndings(text), { merge: true, logLevel: "error", uniqueKeys: false }),
+      "services",
+    );
   } catch {
     return undefined;
   }

@@ -1,14 +1,14 @@
-import { isUtf8 } from "node:buffer";
 import { decodeFile } from "../../../lib/user_files/decode.ts";
+import { encodingProblem } from "../../../lib/user_files/encoding_problem.ts";
 import { DeployError } from "./context.ts";
 
 /** Decodes YAML or JSON. Throws DeployError if the text would not be exact, because a value could change unnoticed. */
 export function decodeExactly(path: string, bytes: Uint8Array): string {
   const text = decodeFile(bytes);
   if (text.includes("\0")) throw new DeployError(`${path} is UTF-16 or binary: save it as UTF-8`);
-  if (!text.includes("\uFFFD") || isUtf8(bytes)) return text;
-  const line = text.split(/\r\n?|\n/).findIndex((one) => one.includes("\uFFFD")) + 1;
-  throw new DeployError(`${path}, line ${line}: the text is not UTF-8. Save the file as UTF-8`);
+  const problem = encodingProblem(path, bytes);
+  if (problem !== undefined) throw new DeployError(problem);
+  return text;
 }
 
 /** Decodes a project's file as its own tools do. PowerShell's `pip freeze >` writes UTF-16, for example. */
