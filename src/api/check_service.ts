@@ -1,4 +1,5 @@
 import type { DomainCheck, PortCheck } from "../wherry_api/networking/checks.ts";
+import type { PathAnswersQuery, PathAnswersReport } from "../wherry_api/networking/path_answers.ts";
 
 export interface CheckQuery {
   /** If absent, all namespaces are checked. */
@@ -20,4 +21,5 @@ export interface CheckService {
   /** Another namespace's Service or pod that holds a port is named only if `seesAllNamespaces` is true. */
   domains(query: CheckQuery & { readonly seesAllNamespaces: boolean }): Promise<DomainCheck[]>;
   ports(query: CheckQuery): Promise<PortCheck[]>;
+  pathAnswers(query: PathAnswersQuery): Promise<PathAnswersReport>;
 }

@@ -1,5 +1,6 @@
 import type { ClusterRecords } from "../dns/cluster_records.ts";
 import type { HttpState } from "../ingress/http_state.ts";
+import type { PathAnswers, PathAnswersQuery } from "../wherry_api/networking/path_answers.ts";
 import type { Flush } from "./flushes.ts";
 import type { HttpMetrics } from "./http_metrics.ts";
 import type { Probe, ProbeResult } from "./probe.ts";
@@ -165,6 +166,8 @@ export interface ProxyLink {
   httpMetrics?(): Promise<Readonly<Record<string, HttpMetrics>>>;
   /** Returns the requests since the last call. */
   takeRequests?(): Promise<readonly RequestCounts[]>;
+  /** Throws if the proxy cannot be asked. */
+  pathAnswers?(query: PathAnswersQuery): Promise<readonly PathAnswers[]>;
   /** Throws if the proxy cannot be asked. */
   probe?(probe: Probe): Promise<ProbeResult>;
   /** Answers the flushes of this proxy and of retired ones, until `signal` is aborted. */

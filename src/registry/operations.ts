@@ -82,6 +82,7 @@ export const operations: readonly NodeOperation[] = [
     incidents: "Returns a server's own history of findings, releases and stops of servers",
     "check-domains": "Sends a GET to the pods behind each domain",
     "check-ports": "Reports whether the node's pods listen on their ports",
+    "path-answers": "Returns how a namespace's pods have answered visitors, by method and path pattern",
     "recent-connections": "Lists what a namespace's pods have connected to in the last two minutes",
     "refused-connections": "Lists the connections that apps' limits have refused in the last hour",
     "kill-commands": "Kills the commands that a revoked account has started in the node's containers",

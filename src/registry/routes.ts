@@ -81,6 +81,7 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/outlook", "nodes", "As for `forecast`", "The deprecated name of `forecast`"],
     ["GET /wherry/v1/closed-routes", "nodes", "Read access to every object that the routes depend on", "Lists the Ingresses that return 503"],
     ["GET /wherry/v1/domain-checks", "signed-in", "`list` on `ingresses`, and on each kind of route shown", "Sends a GET to the pods behind each domain, and returns the status codes"],
+    ["GET /wherry/v1/path-answers", "signed-in", "`get` on `pods/log`", "Returns how pods have answered visitors, by method and path pattern"],
     ["GET /wherry/v1/port-checks", "signed-in", "`list` on `pods`", "Returns whether pods listen on their ports"],
 
     ["GET /wherry/v1/survival", "users", "`list` on `nodes`, `pods`, `persistentvolumes` and `ingresses`", "Returns whether each app survives the loss of a server"],

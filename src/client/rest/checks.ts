@@ -10,6 +10,7 @@ import {
   type PortCheck,
   portChecksPath,
 } from "../../wherry_api/networking/checks.ts";
+import { PathAnswersReport, type PathName, pathAnswersPath } from "../../wherry_api/networking/path_answers.ts";
 import { query, type RestClient } from "./api_connection.ts";
 
 export interface CheckOptions {
@@ -44,6 +45,18 @@ export function readPortChecks(
   options: CheckOptions = {},
 ): Promise<PortCheck[]> {
   return readChecks(api, portChecksPath, PortCheckSchema, namespace, options);
+}
+
+/** Reads one path, or those that have mostly failed since a time. The report is incomplete if the server has none. */
+export async function readPathAnswers(
+  api: RestClient,
+  namespace: string,
+  selection: PathName | { readonly failingSinceMs: number },
+): Promise<PathAnswersReport> {
+  const response = await api
+    .json({ method: "GET", path: pathAnswersPath, query: query({ namespace, ...selection }) })
+    .catch((error: unknown) => (error instanceof StatusError ? undefined : Promise.reject(error)));
+  return PathAnswersReport.safeParse(response).data ?? { items: [], isComplete: false };
 }
 
 /** Returns none if the user may not list the pods. */

@@ -3,6 +3,7 @@ import { type Clock, sleep, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { relayIpv6Address } from "../../lib/node_ipv6.ts";
+import type { PathAnswers, PathAnswersQuery } from "../../wherry_api/networking/path_answers.ts";
 import { endpointKey } from "../balancer.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
 import type { Probe, ProbeResult } from "../probe.ts";
@@ -38,6 +39,7 @@ export interface HttpServer {
   probe(probe: Probe): Promise<ProbeResult>;
   /** Returns the requests since the last call. */
   takeRequests(): readonly RequestCounts[];
+  pathAnswers(query: PathAnswersQuery): readonly PathAnswers[];
   /** Writes the buffered lines of the request log. Never throws. */
   flushLog(): Promise<void>;
   /** Starts handing the ports over to the next proxy process. Requests in flight finish normally. */
@@ -196,6 +198,10 @@ export class Dataplane {
 
   takeRequests(): readonly RequestCounts[] {
     return this.#http?.takeRequests() ?? [];
+  }
+
+  pathAnswers(query: PathAnswersQuery): readonly PathAnswers[] {
+    return this.#http?.pathAnswers(query) ?? [];
   }
 
   async flushLog(): Promise<void> {

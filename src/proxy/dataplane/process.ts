@@ -185,6 +185,8 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         return { figures: dataplane.httpMetrics };
       case "take-requests":
         return { requests: dataplane.takeRequests() };
+      case "answers":
+        return { answers: dataplane.pathAnswers(request.query) };
       case "probe":
         return { probed: await dataplane.probe(request.probe) };
       case "apply":

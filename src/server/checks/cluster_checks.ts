@@ -19,6 +19,7 @@ import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
 import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { checkDomainsOperation, checkPortsOperation } from "./operations.ts";
+import { collectPathAnswers } from "./path_answers.ts";
 import { QuietServices } from "./quiet_services.ts";
 
 export interface ClusterCheckOptions {
@@ -64,6 +65,8 @@ export function clusterChecks({ client, nodeRpc, nodeName, clock }: ClusterCheck
       if (checks === undefined) return [];
       return pod || given.skipsApps ? checks : visitorErrors.addTo(checks, readyNodes, given.namespace);
     },
+
+    pathAnswers: async (query) => collectPathAnswers(nodeRpc, await readyNodeNames(client), query),
 
     async ports({ namespace, isFresh, namesLostPods, pod: only }) {
       const selection = { ...cachedRead, ...(namespace === undefined ? {} : { namespace }) };

@@ -1,6 +1,7 @@
 /** The node operations behind the checks of domains and ports. */
 import { z } from "zod";
 import { DomainCheckSchema, PortCheckSchema } from "../../wherry_api/networking/check_schemas.ts";
+import { PathAnswers, PathAnswersQuery } from "../../wherry_api/networking/path_answers.ts";
 
 /** The result has no `items` if the node serves no Ingresses, or has not configured its proxy yet. */
 export const checkDomainsOperation = {
@@ -24,6 +25,14 @@ export const checkDomainsOperation = {
       .optional(),
   }),
   result: z.object({ items: z.array(DomainCheckSchema).optional() }),
+} as const;
+
+export const pathAnswersOperation = {
+  name: "path-answers",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: PathAnswersQuery,
+  result: z.object({ items: z.array(PathAnswers).readonly() }),
 } as const;
 
 export const checkPortsOperation = {

@@ -28,7 +28,7 @@ import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.
 import { type PathCheck, pathProblems } from "../../wherry_api/node/pod_network.ts";
 import { killCommandsOperation } from "../access/operations.ts";
 import { startBuilds } from "../builds/start_builds.ts";
-import { checkDomainsOperation, checkPortsOperation } from "../checks/operations.ts";
+import { checkDomainsOperation, checkPortsOperation, pathAnswersOperation } from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
 import { closeConnectionsOperation, holdOperation } from "../holds/operation.ts";
 import { serveAppImages } from "../images/operations.ts";
@@ -80,6 +80,9 @@ export async function startNode(
   let httpRoutes: HttpState | undefined;
   const proxyConnection = config.disable.includes("proxy") ? undefined : await env.connectProxy();
   const series = startSeries({ handlers, pods, proxy: proxyConnection }, config, env, lifecycle);
+  handlers.handle(pathAnswersOperation, async (query) => ({
+    items: (await proxyConnection?.pathAnswers?.(query)) ?? [],
+  }));
   if (proxyConnection !== undefined) {
     const proxyLink = withHttpObserver(proxyConnection, (state) => {
       httpRoutes = state;

@@ -1,9 +1,11 @@
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Random } from "../../env/random.ts";
+import { AnswerCounter } from "../../proxy/answers/answer_counter.ts";
 import { type Flush, Flushes } from "../../proxy/flushes.ts";
 import type { Probe, ProbeResult, RouteProbe } from "../../proxy/probe.ts";
 import type { RequestCounts } from "../../proxy/request_counts.ts";
 import type { EndpointAddress, Listener, ProxyLink, ProxyState } from "../../proxy/state.ts";
+import type { PathAnswers, PathAnswersQuery } from "../../wherry_api/networking/path_answers.ts";
 
 /** The HTTP status that a pod returns. 0 is a port that does not speak HTTP, and undefined a closed port. */
 type PodStatusAt = (address: string, port: number) => number | undefined;
@@ -15,6 +17,7 @@ const resultOf = (status: number | undefined): ProbeResult =>
 export class SimulatedProxy implements ProxyLink {
   readonly #clock: Clock;
   readonly #random: Random;
+  readonly #answers = new AnswerCounter((path) => path);
   #roundRobinIndex = 0;
   #flush: Flush | undefined;
   readonly #flushesByApp = new Map<string, Flushes>();
@@ -50,6 +53,7 @@ export class SimulatedProxy implements ProxyLink {
     if (this.isUnreachable) throw new Error("Cannot reach the simulated proxy: connection refused");
     this.state = state;
     this.applyCount++;
+    this.#answers.configure(this.#routes().flatMap(({ backends }) => backends.map(({ key }) => key)));
   }
 
   async status() {
@@ -80,6 +84,25 @@ export class SimulatedProxy implements ProxyLink {
 
   async takeRequests(): Promise<readonly RequestCounts[]> {
     return this.requests.splice(0);
+  }
+
+  async pathAnswers(query: PathAnswersQuery): Promise<readonly PathAnswers[]> {
+    if (this.isUnreachable) throw new Error("Cannot reach the simulated proxy: connection refused");
+    return structuredClone(this.#answers.read(query));
+  }
+
+  /** Sends a visitor's request, such as "GET /", to a pod of `host`. `answer` gives the status of the pod at an IP. */
+  visit(host: string, request: string, answer: (address: string) => number): void {
+    const [method = "", target = ""] = request.split(" ");
+    const backend = this.#routes(host).find(({ backends }) => backends.length > 0)?.backends[0];
+    const endpoint = backend?.endpoints[this.#roundRobinIndex++ % backend.endpoints.length];
+    if (backend && endpoint)
+      this.#answers.add(backend.key, method, target, answer(endpoint.address), this.#clock.now());
+  }
+
+  #routes(host?: string) {
+    const hosts = (this.state?.http?.listeners ?? []).flatMap((listener) => listener.hosts);
+    return hosts.filter(({ name }) => name === (host ?? name)).flatMap(({ routes }) => routes);
   }
 
   serveFlushes(flush: Flush): void {

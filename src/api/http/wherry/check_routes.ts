@@ -1,4 +1,6 @@
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { routeApiVersion } from "../../../wherry_api/networking/checks.ts";
+import { PathAnswersQuery } from "../../../wherry_api/networking/path_answers.ts";
 import { authorize } from "../../authorization.ts";
 import type { CheckQuery } from "../../check_service.ts";
 import type { Identity } from "../../core.ts";
@@ -41,6 +43,26 @@ export async function serveDomainChecks(
       mayList(routeApiVersion(kind).replace(/\/.*/, ""), `${kind.toLowerCase()}s`, namespace),
   );
   return jsonResponse(200, { items });
+}
+
+/** Requires the permission to read the logs of pods, as the request log does, because it names paths. */
+export async function servePathAnswers(
+  { appChecks: checks, authorizer }: HttpOptions,
+  identity: Identity,
+  url: URL,
+): Promise<Response> {
+  if (checks === undefined) return pathNotFound();
+  const { namespace } = queryOf(url);
+  authorize(authorizer, { ...listing(identity, "", "pods", namespace), verb: "get", subresource: "log" });
+  const { failingSinceMs, service, pattern } = Object.fromEntries(url.searchParams);
+  const query = PathAnswersQuery.safeParse({
+    namespace,
+    failingSinceMs: failingSinceMs === undefined ? undefined : Number(failingSinceMs),
+    paths: pattern === undefined ? undefined : [{ service, pattern }],
+  }).data;
+  if (query === undefined)
+    throw new StatusError(400, "BadRequest", "give namespace, and either failingSinceMs or service and pattern");
+  return jsonResponse(200, await checks.pathAnswers(query));
 }
 
 /** Requires the permission to list pods. */

@@ -11,10 +11,11 @@ import {
 } from "../../../wherry_api/metrics/forecast.ts";
 import { domainChecksPath, portChecksPath } from "../../../wherry_api/networking/checks.ts";
 import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
+import { pathAnswersPath } from "../../../wherry_api/networking/path_answers.ts";
 import { imageRoutePath } from "../../image_service.ts";
 import type { HttpContext } from "../options.ts";
 import type { AuthenticatedHandler, HonoEnv, Route } from "../route.ts";
-import { serveDomainChecks, servePortChecks } from "./check_routes.ts";
+import { serveDomainChecks, servePathAnswers, servePortChecks } from "./check_routes.ts";
 import {
   caCertResponse,
   serveAgents,
@@ -108,6 +109,10 @@ export function addWherryRoutes(
   app.get(
     portChecksPath,
     authenticated(({ env }, identity) => servePortChecks(options, identity, env.url)),
+  );
+  app.get(
+    pathAnswersPath,
+    authenticated(({ env }, identity) => servePathAnswers(options, identity, env.url)),
   );
 
   for (const route of options.routes ?? [])

@@ -38,6 +38,7 @@ import {
   trialOfRelease,
 } from "../trial/rules.ts";
 import { noFallback, rollBackTrial } from "./automatic_rollback.ts";
+import { awaitOutsideCause, refuseSecondRollback } from "./visitor_rollback.ts";
 
 export interface TrialOptions extends Pick<ReleaseOrigin, "via" | "user"> {
   /** Values to mask in log lines, besides those of the pod's Secrets. */
@@ -274,14 +275,17 @@ class TrialRun {
       .flatMap(({ object, action }) => (action === "create" ? object : []));
     const scope = (target: Target) => added.includes(kindAndName(refOf(target)));
     const { via, user, owner = { type: "user" } } = this.#options;
-    const outcome = await rollBackTrial(this.#context, {
-      id,
-      trial,
-      owner,
-      origin: { via, user },
-      options: { prunes: true, scope },
-      belongsToTrial: ({ number }) => number === trial.release,
-    });
+    const refusal = await refuseSecondRollback(this.#context, id);
+    const outcome =
+      refusal ??
+      (await rollBackTrial(this.#context, {
+        id,
+        trial,
+        owner,
+        origin: { via, user },
+        options: { prunes: true, scope },
+        belongsToTrial: ({ number }) => number === trial.release,
+      }));
     if (trial.release !== undefined && releases[0]?.number === trial.release) {
       const notRolledBack =
         "obstacle" in outcome && outcome !== noFallback ? outcome.obstacle.slice(0, maxFailureLength) : undefined;
@@ -301,7 +305,9 @@ class TrialRun {
     const { conclusion, finish } = restored;
     if (conclusion.outcome === "deployed" || conclusion.rolledBackTo !== undefined) {
       const rolledBackTo = conclusion.outcome === "failed" ? conclusion.rolledBackTo : release;
-      return { conclusion: { ...failure, rolledBackTo }, finish };
+      const cause = await withRetries(this.#context, () => awaitOutsideCause(this.#context, id));
+      const message = cause === undefined ? failure.message : `${failure.message}. ${cause}`;
+      return { conclusion: { ...failure, message, rolledBackTo }, finish };
     }
     const message = `${failure.message}. Release ${release} was applied again, and failed too: ${conclusion.message}`;
     return { conclusion: { ...failure, message, cause: undefined } };

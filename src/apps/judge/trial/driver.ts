@@ -30,6 +30,7 @@ import {
 } from "../../model/releases/release.ts";
 import { explainOverlap } from "./overlap.ts";
 import { failureText, includesRef, type Judgement, judgeTrial, type RolloutIssue, trialOfRelease } from "./rules.ts";
+import { judgeVisitors, type VisitorVerdict } from "./visitors/step.ts";
 
 type Context = Pick<DeployContext, "api" | "clock" | "signal">;
 
@@ -98,7 +99,28 @@ async function observeAndJudge({ api, clock }: Context, step: TrialStep) {
   const sinceTrial = appliedReleases(releases ?? []).filter(({ number }) => number <= (release?.number ?? 0));
   const overlap = { id, trial, releases: sinceTrial, workloads, site };
   const explained = await explainOverlap({ api, clock }, judgement, overlap);
-  return { judgement: explained, site, workloads, release, nowMs, nodeLostMs };
+  const observed = { judgement: explained, site, workloads, release, nowMs, nodeLostMs };
+  if (id === undefined || trial === undefined || release === undefined || !isOnTrial(release)) return observed;
+  const visitors = await judgeVisitors({
+    api,
+    id,
+    trial,
+    releases: [release, ...sinceTrial.slice(1)],
+    workloads,
+    site,
+    crashes,
+    nowMs,
+    isServing: explained.own.length === 0,
+  });
+  return { ...observed, judgement: withVisitors(explained, visitors) };
+}
+
+/** Any other issue comes first, because it may explain the errors. */
+function withVisitors(judgement: Judgement, { failure, isUndecided, warning }: VisitorVerdict): Judgement {
+  if (judgement.own.length > 0) return judgement;
+  if (failure) return { ...judgement, state: "failed", own: [{ ...failure, isFailing: true, code: "RequestsFail" }] };
+  const warnings = warning === undefined ? judgement.warnings : [...judgement.warnings, warning];
+  return { ...judgement, warnings, state: isUndecided ? "serving" : judgement.state };
 }
 
 export async function advanceTrial({ api, clock, signal }: Context, step: TrialStep): Promise<StepResult> {

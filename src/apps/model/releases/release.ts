@@ -7,6 +7,7 @@ import * as z from "zod/mini";
 import { type AppRef, appCommand } from "../../../health/diagnosis/command_text.ts";
 import { ExactImage, exactNameOf } from "../../../wherry_api/deploy/exact_images.ts";
 import { legacyTextForOwner } from "../../../wherry_api/deploy/legacy_text.ts";
+import { VisitorRecord } from "./visitors.ts";
 
 const boundedString = (maxLength: number) => z.string().check(z.maxLength(maxLength));
 
@@ -122,6 +123,8 @@ export const Release = z.object({
   baseline: z.optional(Baseline),
   /** How the previous version failed its visitors while this one ran beside it. See ../../judge/trial/overlap.ts. */
   harmToOldVersion: z.optional(boundedString(maxFailureLength)),
+  /** How its trial has judged the requests of visitors. */
+  visitors: z.optional(VisitorRecord),
   /** When a lost node last held up the trial, as RFC 3339. The trial's time limits start again from then. */
   nodeLostAt: z.optional(boundedString(40)),
   /**

@@ -5,10 +5,12 @@
 
 import { rfc3339 } from "../../../env/clock.ts";
 import { appCommand, wherryCommand } from "../../../health/diagnosis/command_text.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { lastLogLines } from "../../apply/workloads/last_log_lines.ts";
 import { preview } from "../../check/preview.ts";
 import { rollBackTrial } from "../../judge/rollback/automatic_rollback.ts";
+import { readOutsideCause, refuseSecondRollback } from "../../judge/rollback/visitor_rollback.ts";
 import { applyBundle } from "../../judge/trial/apply_bundle.ts";
 import { advanceTrial, unattendedTimeoutMs } from "../../judge/trial/driver.ts";
 import { firstStartAdvice } from "../../judge/trial/first_start.ts";
@@ -63,6 +65,7 @@ export async function checkWorkloads(
     .slice(0, 100)
     .map((one) => ({ ...one, message: one.message + graceText(one) + (one === issue ? advice : "") }));
   state.update({ rollouts: issues.length === 0 ? undefined : issues });
+  await addOutsideCause(state, attempt);
   if (trial === undefined) return workloads;
   state.update({ warnings: judgement.warnings.length === 0 ? undefined : judgement.warnings.slice(0, 10) });
   const report = (event: DeployEvent) => void ("text" in event && appendToSourceLog(state, `${event.text}\n`));
@@ -80,6 +83,17 @@ export async function checkWorkloads(
     await rollBack(state, source, attempt, trial, failure);
   else if (judgement.state === "passed") state.update({ trial: undefined });
   return workloads;
+}
+
+/** Whether a path still fails after its rollback is known only some time later. */
+async function addOutsideCause(state: SyncState, attempt: AttemptContext): Promise<void> {
+  const { applied, deployment: id } = state.status;
+  if (id === undefined || applied?.error?.reason !== "RolledBack") return;
+  const { text } = await readOutsideCause(attempt, id);
+  if (text === undefined || applied.error.message.includes(text)) return;
+  const error = { ...applied.error, message: `${applied.error.message}\n${text}` };
+  if (equalJson(state.failure, applied.error)) state.failure = error;
+  state.update({ applied: { ...applied, error } });
 }
 
 async function findJobIssues(state: SyncState, { api, clock }: AttemptContext, workloads: readonly LiveWorkload[]) {
@@ -113,14 +127,17 @@ async function rollBack(
   const { applied, objects, deployment: id } = state.status;
   if (applied === undefined || id === undefined) return;
   const secrets = await readValuesToMask(state, source, attempt);
-  const outcome = await rollBackTrial(attempt, {
-    id,
-    trial,
-    owner: { type: "source", name },
-    options: state.previewOptions(source),
-    origin: { via: "git", user: definition.user.name, source: name },
-    belongsToTrial: (release) => release.source === name,
-  });
+  const refusal = await refuseSecondRollback(attempt, id);
+  const outcome =
+    refusal ??
+    (await rollBackTrial(attempt, {
+      id,
+      trial,
+      owner: { type: "source", name },
+      options: state.previewOptions(source),
+      origin: { via: "git", user: definition.user.name, source: name },
+      belongsToTrial: (release) => release.source === name,
+    }));
   attempt.signal.throwIfAborted();
   if ("obstacle" in outcome) {
     const whyNotRolledBack = SecretMasker.forMessages(secrets.variables).mask(outcome.obstacle).slice(0, 1000);

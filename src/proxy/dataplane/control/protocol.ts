@@ -3,11 +3,13 @@
  * the proxy process's memory by 8 MB, or one third. The control plane and the tests also use this file.
  */
 
+import type { PathAnswers, PathAnswersQuery } from "../../../wherry_api/networking/path_answers.ts";
 import type { HttpMetrics } from "../../http_metrics.ts";
 import type { Probe, ProbeResult } from "../../probe.ts";
 import type { RequestCounts } from "../../request_counts.ts";
 import type { HealthCheck, HostListeningPort, ProxyState } from "../../state.ts";
 import type { DataplaneStatus, HttpStatus } from "../dataplane.ts";
+import { checkAnswersQuery, checkPathAnswers } from "./answers_validation.ts";
 import { checkDnsService, checkDnsState } from "./dns_validation.ts";
 import { validateHttpState } from "./http_validation.ts";
 import { checkIpv6Port, checkListener, checkProtocol } from "./listener_validation.ts";
@@ -38,8 +40,9 @@ import {
  * - Version 10 added holds, and probes that follow redirects or check a single pod.
  * - Version 11 added the request log, and the counts for the apps' series.
  * - Version 12 added the output gate.
+ * - Version 13 added the answers by path.
  */
-export const protocolVersion = 12;
+export const protocolVersion = 13;
 export const maxLineBytes = 48 * 1024 * 1024;
 
 /** The first message from the proxy. */
@@ -60,6 +63,7 @@ export type Request =
   | { readonly id: number; readonly type: "status" }
   | { readonly id: number; readonly type: "figures" }
   | { readonly id: number; readonly type: "take-requests" }
+  | { readonly id: number; readonly type: "answers"; readonly query: PathAnswersQuery }
   | { readonly id: number; readonly type: "probe"; readonly probe: Probe }
   | { readonly id: number; readonly type: "shutdown"; readonly drainMs: number; readonly removeRules: boolean }
   | { readonly id: number; readonly type: "retire" };
@@ -73,6 +77,7 @@ export type Reply =
       /** The HTTP metrics, by route key. */
       readonly figures?: Readonly<Record<string, HttpMetrics>>;
       readonly requests?: readonly RequestCounts[];
+      readonly answers?: readonly PathAnswers[];
       readonly probed?: ProbeResult;
     }
   | { readonly id: number; readonly ok: false; readonly error: string };
@@ -96,6 +101,8 @@ export function parseRequest(line: string): Request {
       return { id, type: "change", change: checkChange(request.change) };
     case "probe":
       return { id, type: "probe", probe: checkProbe(request.probe) };
+    case "answers":
+      return { id, type: "answers", query: checkAnswersQuery(request.query) };
     case "status":
     case "figures":
     case "take-requests":
@@ -110,7 +117,7 @@ export function parseRequest(line: string): Request {
       };
     default:
       throw new ProtocolError(
-        `Unknown request type ${JSON.stringify(request.type)}: expected apply, change, status, figures, take-requests, probe, shutdown or retire`,
+        `Unknown request type ${JSON.stringify(request.type)}: expected apply, change, status, figures, take-requests, answers, probe, shutdown or retire`,
       );
   }
 }
@@ -126,6 +133,7 @@ export function parseReply(line: string): Reply {
     ...(reply.status === undefined ? {} : { status: checkStatus(reply.status) }),
     ...(reply.figures === undefined ? {} : { figures: checkMetrics(reply.figures) }),
     ...(reply.requests === undefined ? {} : { requests: checkListOf(reply.requests, "requests", checkRequestCounts) }),
+    ...(reply.answers === undefined ? {} : { answers: checkListOf(reply.answers, "answers", checkPathAnswers) }),
     ...(reply.probed === undefined ? {} : { probed: checkProbeResult(reply.probed) }),
   };
 }

@@ -3,6 +3,7 @@ import { closeSync, existsSync, openSync, readFileSync, renameSync, statSync } f
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { nextBackoffMs } from "../../../lib/backoff.ts";
+import type { PathAnswers, PathAnswersQuery } from "../../../wherry_api/networking/path_answers.ts";
 import type { Flush } from "../../flushes.ts";
 import type { HttpMetrics } from "../../http_metrics.ts";
 import type { Probe, ProbeResult } from "../../probe.ts";
@@ -123,6 +124,12 @@ class ReconnectingProxyConnection implements ProxyConnection {
 
   async takeRequests(): Promise<readonly RequestCounts[]> {
     return (await this.#connection?.request({ type: "take-requests" }))?.requests ?? [];
+  }
+
+  async pathAnswers(query: PathAnswersQuery): Promise<readonly PathAnswers[]> {
+    const response = await this.#connection?.request({ type: "answers", query });
+    if (response?.answers === undefined) throw new Error("Cannot get the proxy's answers by path: it is not connected");
+    return response.answers;
   }
 
   async probe(probe: Probe): Promise<ProbeResult> {

@@ -3,6 +3,7 @@ import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts
 import type { Compress } from "../../../ingress/http_traefik.ts";
 import { challengePath } from "../../../ingress/managed_tls.ts";
 import { maxDrainMs, maxHoldMs } from "../../../wherry_api/networking/holds.ts";
+import type { AnswerCounter } from "../../answers/answer_counter.ts";
 import type { AccessLog } from "./access_log.ts";
 import type { DeadlineItem, Deadlines } from "./deadlines.ts";
 import { type DecisionDependencies, type RoutingDecision, routeRequest } from "./decision.ts";
@@ -45,6 +46,7 @@ export interface ExchangeDependencies extends DecisionDependencies {
   readonly accessLog: AccessLog;
   readonly requestCounter: RequestCounter;
   readonly requestLog: RequestLog;
+  readonly answerCounter: AnswerCounter;
   readonly holds: HoldQueues;
   readonly gates: OutputGates;
 }
@@ -524,6 +526,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
 
   responseStarted(status: number, headers: Headers, length: number, headerCasing?: HeaderCasing): void {
     if (this.#route?.retryPolicy?.codes.includes(status) && this.#retryByPolicy()) return;
+    const { answerCounter, nowMs } = this.#dependencies;
+    answerCounter.add(this.#backend?.config.key ?? "", this.#request.method, this.#request.target, status, nowMs());
     this.#replayBody = undefined;
     this.#responseDeadlineMs = unlimited;
     if (this.#gate === undefined) this.#startResponse(status, headers, length, headerCasing);

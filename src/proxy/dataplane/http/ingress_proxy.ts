@@ -2,6 +2,8 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import type { HttpBackend, HttpListener, HttpState } from "../../../ingress/http_state.ts";
+import type { PathAnswers, PathAnswersQuery } from "../../../wherry_api/networking/path_answers.ts";
+import { AnswerCounter } from "../../answers/answer_counter.ts";
 import type { Flush } from "../../flushes.ts";
 import type { Probe, ProbeResult } from "../../probe.ts";
 import type { RequestCounts } from "../../request_counts.ts";
@@ -16,6 +18,7 @@ import { Exchange, type ExchangeDependencies } from "./exchange.ts";
 import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { HoldQueues } from "./hold_queues.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
+import { maskedPath } from "./masked_path.ts";
 import { RouteMetrics } from "./metrics.ts";
 import { OutputGates } from "./output_gate.ts";
 import { probePod, probePort } from "./probe.ts";
@@ -104,6 +107,7 @@ export class IngressProxy implements HttpServer {
       gates: new OutputGates(sharedState, options.flush),
       accessLog: new AccessLog(options.accessLogPath, clock),
       requestCounter: new RequestCounter(),
+      answerCounter: new AnswerCounter(maskedPath),
       requestLog: new RequestLog(options.requestLogPath, clock),
     };
     const backendResolver = new BackendResolver({
@@ -154,6 +158,10 @@ export class IngressProxy implements HttpServer {
 
   takeRequests(): readonly RequestCounts[] {
     return this.#listenerOptions.dependencies.requestCounter.take();
+  }
+
+  pathAnswers(query: PathAnswersQuery): readonly PathAnswers[] {
+    return this.#listenerOptions.dependencies.answerCounter.read(query);
   }
 
   flushLog(): Promise<void> {
@@ -218,6 +226,7 @@ export class IngressProxy implements HttpServer {
     for (const [key] of obsoleteListeners) this.#listeners.delete(key);
     for (const [key, listener] of desiredListeners) this.#listeners.set(key, listener);
     this.#updateMetrics(state);
+    this.#listenerOptions.dependencies.answerCounter.configure(backends.map(({ key }) => key));
     this.#listenerOptions.dependencies.gates.configure(state.syncedServices ?? []);
     this.#listenerOptions.dependencies.holds.configure(state.heldServices ?? []);
     // Open new listeners before closing old ones, so that no client is refused while a port's socket is replaced. A

@@ -1,0 +1,189 @@
+/** Tests that a release is judged by its visitors' requests: see "Visitors" in apps/judge/trial/DESIGN.md. */
+import { expect } from "bun:test";
+import type { SimulatedNode } from "../../node.ts";
+import { SeededRandom } from "../../random.ts";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+import { entryPoints, gitSource } from "./entry_points.test_support.ts";
+
+const host = "shop.example.com";
+const labels = {
+  "traefik.http.routers.web.rule": `Host(\`${host}\`)`,
+  "traefik.http.services.web.loadbalancer.server.port": "3000",
+};
+const failedOrders = /\d+ of \d+ requests for POST \/orders got status 500/;
+const outsideCause = "probably not the cause";
+
+/** Port 3001 has the status with which this version answers an order. */
+const web = (version: number, orderStatus = 200) =>
+  service("web", {
+    command: `sim listen 0.0.0.0:3000 200 listen 0.0.0.0:3001 ${orderStatus}`,
+    environment: { PROJECT: "shop", SERVICE: "web", LEVEL: `${version}` },
+    labels,
+  });
+
+/** Each second, an order, a page and a scanner's request. 2% of all requests fail. */
+class Visitors {
+  /** If set, every version answers orders with this status. */
+  orderStatus: ((address: string) => number | undefined) | undefined;
+  areOrdering = true;
+  readonly #shop: Shop;
+
+  constructor(shop: Shop, nodes: readonly SimulatedNode[] = [shop.cluster.node]) {
+    this.#shop = shop;
+    const { clock } = shop.cluster;
+    const random = new SeededRandom(7);
+    const noisy = (status: number) => (random.fraction() < 0.02 ? 500 : status);
+    const tick = (count: number) => {
+      const proxy = nodes[count % nodes.length]?.proxy;
+      if (this.areOrdering) proxy?.visit(host, "POST /orders", (address) => noisy(this.#orderStatusAt(address)));
+      proxy?.visit(host, `GET /products/${count}`, () => noisy(200));
+      proxy?.visit(host, `POST /${count.toString(36).replace(/\d/g, "x")}`, () => 500);
+      clock.schedule(1000, () => tick(count + 1));
+    };
+    tick(0);
+  }
+
+  #orderStatusAt(address: string): number {
+    return this.orderStatus?.(address) ?? this.#shop.cluster.node.proxy.statusAt(address, 3001) ?? 502;
+  }
+}
+
+async function deploy(shop: Shop, ...services: object[]) {
+  await shop.cluster.writeProjectFiles(projectDir, composeFile(...services));
+  const { code, stdout, stderr } = await shop.run("deploy --wait");
+  return { code, output: (stdout + stderr).replace(/\s+/g, " ") };
+}
+
+async function open(shop: Shop, ...others: object[]): Promise<Visitors> {
+  const visitors = new Visitors(shop);
+  expect((await deploy(shop, web(1), ...others)).code).toBe(0);
+  return visitors;
+}
+
+const passed = { code: 0, output: expect.any(String) };
+const failed = (text: string) => ({ code: 1, output: expect.stringContaining(text) });
+const newest = async (shop: Shop) => (await shop.releaseOutcomes())[0];
+
+for (const entry of entryPoints)
+  scenario(`${entry.name} passes a good release, and fails one that breaks only orders`, async (shop, cluster) => {
+    new Visitors(shop);
+    for (const version of [web(1), web(2), web(3, 500)]) {
+      await entry.deploy(shop, composeFile(version));
+      await cluster.sleep(100_000);
+    }
+    const rollback = entry.rollsBack ? ["4 deployed"] : [];
+    expect(await shop.releaseOutcomes()).toEqual([...rollback, "3 failed", "2 deployed", "1 deployed"]);
+    expect(await shop.levelEnvByService()).toEqual({ web: entry.rollsBack ? "2" : "3" });
+    const release = await shop.mustRun("releases shop 3 -o json");
+    expect(release).toMatch(failedOrders);
+    expect(release).not.toContain(outsideCause);
+  });
+
+scenario("a version is rolled back once, then stays as failed, until its path has answered again", async (shop) => {
+  const visitors = await open(shop);
+  const first = await deploy(shop, web(2, 500));
+  expect(first).toEqual(failed("Rolled back to the images and settings of release 1"));
+  expect(first.output).toMatch(failedOrders);
+  expect(await deploy(shop, web(3, 500))).toEqual(failed("Rolled back"));
+  expect(await deploy(shop, web(2, 500))).toEqual(failed("already rolled back the same images, files and variables"));
+  visitors.areOrdering = false;
+  expect(await deploy(shop, web(2, 500))).toEqual(failed("not rolled back"));
+  await shop.mustRun("restart shop/web");
+  await shop.cluster.sleep(200_000);
+  expect([await newest(shop), await shop.levelEnvByService()]).toEqual([expect.stringMatching(/failed/), { web: "2" }]);
+  visitors.orderStatus = () => 200;
+  visitors.areOrdering = true;
+  await shop.cluster.sleep(40_000);
+  expect(await newest(shop)).toMatch(/deployed/);
+});
+
+/** Orders fail in every version from when a second pod first gets one. */
+function breakAtSwitch(visitors: Visitors): void {
+  const addresses = new Set<string>();
+  visitors.orderStatus = (address) => (addresses.add(address).size > 1 ? 500 : 200);
+}
+
+scenario("errors that outlast the rollback are not blamed on the release, which then passes", async (shop) => {
+  breakAtSwitch(await open(shop));
+  expect(await deploy(shop, web(2))).toEqual(failed(outsideCause));
+  expect((await shop.run("status")).stdout.replace(/\s+/g, " ")).toContain(outsideCause);
+  expect(await deploy(shop, web(2))).toEqual(passed);
+});
+
+scenario("a Git source says so too, and keeps the commit when it is applied again", async (shop, cluster) => {
+  const visitors = new Visitors(shop);
+  await gitSource.deploy(shop, composeFile(web(1)));
+  await cluster.sleep(80_000);
+  breakAtSwitch(visitors);
+  await gitSource.deploy(shop, composeFile(web(2)));
+  await cluster.sleep(200_000);
+  expect((await shop.gitSource("shop")).status.error?.message).toContain(outsideCause);
+  visitors.orderStatus = undefined;
+  await cluster.sleep(30_000);
+  breakAtSwitch(visitors);
+  await shop.run("source sync shop");
+  await cluster.sleep(100_000);
+  expect([await newest(shop), await shop.levelEnvByService()]).toEqual(["4 failed", { web: "2" }]);
+});
+
+scenario("other statuses, and a path that was failing already, do not fail a release", async (shop, cluster) => {
+  const visitors = await open(shop);
+  expect(await deploy(shop, web(2, 503))).toEqual(passed);
+  expect(await deploy(shop, web(3))).toEqual(passed);
+  visitors.orderStatus = () => 500;
+  await cluster.sleep(10_000);
+  expect(await deploy(shop, web(4))).toEqual(passed);
+});
+
+scenario("nothing counts while another service starts or is stopped", async (shop, cluster) => {
+  const search = (delayMs: number) =>
+    service("search", { command: `sim sleep ${delayMs} listen 0.0.0.0:9200 200`, expose: [9200] });
+  const visitors = await open(shop, search(1));
+  const isUp = () =>
+    [...cluster.node.docker.containers.values()].some(
+      ({ state, config, process }) =>
+        state === "running" && config.env.some(({ value }) => value === "search") && process?.statusAt(9200, "network"),
+    );
+  visitors.orderStatus = () => (isUp() ? undefined : 500);
+  expect(await deploy(shop, web(2), search(50_000))).toEqual(passed);
+  await cluster.sleep(30_000);
+  expect(await deploy(shop, web(3, 500), search(40_000))).toEqual(failed("Rolled back"));
+  await cluster.sleep(120_000);
+  await cluster.writeProjectFiles(projectDir, composeFile(web(4), search(50_000)));
+  await shop.mustRun("deploy");
+  await shop.mustRun("stop shop/search");
+  await cluster.sleep(100_000);
+  expect(await newest(shop)).toBe("5 deployed");
+});
+
+scenario("a release that changes only a worker is not blamed for the web server's errors", async (shop, cluster) => {
+  const worker = (delayMs: number) => service("worker", { command: `sim sleep ${delayMs} listen 127.0.0.1:1 200` });
+  const visitors = await open(shop, worker(1));
+  const brokenAtMs = cluster.clock.now() + 10_000;
+  visitors.orderStatus = () => (cluster.clock.now() > brokenAtMs ? 500 : 200);
+  expect(await deploy(shop, web(1), worker(2))).toEqual(passed);
+  visitors.orderStatus = undefined;
+  await cluster.sleep(20_000);
+  expect(await deploy(shop, web(2, 500), worker(3))).toEqual(failed("Rolled back"));
+});
+
+scenario("the counts of all nodes add up, and decide nothing while those of one are missing", async (shop, cluster) => {
+  await deploy(shop, web(1));
+  const agent = await cluster.addAgent();
+  await shop.mustRun("cordon a1");
+  new Visitors(shop, [cluster.node, agent, agent, agent]);
+  await cluster.sleep(30_000);
+  expect(await deploy(shop, web(2, 500))).toEqual(failed("Rolled back"));
+  agent.proxy.isUnreachable = true;
+  const unjudged = await deploy(shop, web(3, 500));
+  expect(unjudged).toEqual({ code: 0, output: expect.stringContaining("a server gave no counts") });
+});
+
+scenario("the verdict survives a restart of the server", async (shop, cluster) => {
+  await open(shop);
+  await cluster.writeProjectFiles(projectDir, composeFile(web(2, 500)));
+  await shop.mustRun("deploy");
+  await cluster.restartServer();
+  await cluster.sleep(120_000);
+  expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
+});
