@@ -7,6 +7,7 @@ import { abortAfter, type Clock, sleep } from "../env/clock.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { listeningSockets } from "../lib/socket_table.ts";
+import { CheckHistory } from "../wherry_api/networking/check_history.ts";
 import type { PortCheck } from "../wherry_api/networking/checks.ts";
 import type { Dialer } from "./host.ts";
 import type { KernelFiles } from "./metrics/kernel_files.ts";
@@ -32,6 +33,7 @@ export interface PortRequest {
 export class PortChecker {
   readonly #options: PortCheckOptions;
   readonly #cache = new Map<string, { readonly expiresMs: number; readonly checks: PortCheck[] }>();
+  readonly #history = new CheckHistory();
 
   constructor(options: PortCheckOptions) {
     this.#options = options;
@@ -48,7 +50,10 @@ export class PortChecker {
     if (cached !== undefined) return cached.checks;
     // Let other work run between the tables of many pods.
     await sleep(clock, 0);
-    const checks = await checkPorts(pod, sandboxPid, request, this.#options);
+    const checks = (await checkPorts(pod, sandboxPid, request, this.#options)).map((check) => {
+      const lapse = this.#history.record(`${pod.metadata.uid} ${check.port}`, check.result === "open", clock.now());
+      return lapse === undefined ? check : { ...check, lapse };
+    });
     const isOpen = checks.every(({ result }) => result === "open");
     const kind = !isOpen ? "closed" : this.#options.isMemoryShort?.() ? "openIfShort" : "open";
     this.#cache.set(key, { expiresMs: nowMs + maxAgeMs[kind], checks });

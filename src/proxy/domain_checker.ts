@@ -3,6 +3,8 @@
 import { type Clock, withinTime } from "../env/clock.ts";
 import { type CheckTarget, notChecked, notServed, type ServedRoute } from "../ingress/checks/target.ts";
 import { displayedServiceName } from "../wherry_api/deploy/image_ports.ts";
+import { CheckHistory } from "../wherry_api/networking/check_history.ts";
+import type { Lapse } from "../wherry_api/networking/check_schemas.ts";
 import { type DomainCheck, domainText, nonHttpPorts } from "../wherry_api/networking/checks.ts";
 import { agreedResult } from "./agreed_result.ts";
 import { describeForwardedPort } from "./port_holder.ts";
@@ -87,14 +89,17 @@ class Pace {
   }
 }
 
+type CheckedProbe = ProbeResult & { readonly lapse?: Lapse | undefined };
+
 interface CachedProbe {
-  readonly result: Promise<ProbeResult>;
+  readonly result: Promise<CheckedProbe>;
   finished?: { readonly atMs: number; readonly isFailure: boolean; readonly result: ProbeResult };
 }
 
 export class DomainChecker {
   readonly #options: DomainCheckerOptions;
   readonly #cache = new Map<string, CachedProbe>();
+  readonly #history = new CheckHistory();
 
   constructor(options: DomainCheckerOptions) {
     this.#options = options;
@@ -206,16 +211,17 @@ export class DomainChecker {
       const reason = `${name} does not reach the app: ${service} has no ready container`;
       return { result: "unreachable", cause: "noPods", reason } as const;
     }
-    const { outcome, status, traffic, redirects, lastBackendKey, redirectsTo, isOfCandidate } = await this.#probe(
-      {
-        ...routeProbe(domain, served, this.#options.nodeIp),
-        siblings: siblings.map((one) => ({ host: one.host, backendKey: one.backend.key })),
-        ...(candidate && { candidate }),
-      },
-      query.candidate?.pod ?? JSON.stringify(backend.endpoints),
-      query,
-      visits && { visits, pace },
-    );
+    const { outcome, status, traffic, redirects, lastBackendKey, redirectsTo, isOfCandidate, lapse } =
+      await this.#probe(
+        {
+          ...routeProbe(domain, served, this.#options.nodeIp),
+          siblings: siblings.map((one) => ({ host: one.host, backendKey: one.backend.key })),
+          ...(candidate && { candidate }),
+        },
+        query.candidate?.pod ?? JSON.stringify(backend.endpoints),
+        query,
+        visits && { visits, pace },
+      );
     if (outcome === "unknown" && candidate)
       return { result: "unreachable", cause: "timeout", reason: `the proxy cannot check ${name} now` } as const;
     if (outcome === "unknown" || outcome === "foreign" || (candidate && !isOfCandidate))
@@ -231,7 +237,7 @@ export class DomainChecker {
     if (outcome === "response") {
       const result = (status ?? 0) >= 500 ? "serverError" : "answered";
       const reason = `${name} answers with status ${status}${redirects ? " after a redirect" : ""}`;
-      return { result, status, port, traffic, redirects, redirectsTo, reason } as const;
+      return { result, status, port, traffic, redirects, redirectsTo, reason, ...(lapse && { lapse }) } as const;
     }
     const addresses = outcome === "notHttp" ? [] : endpoints.map(({ address }) => address);
     const networkProblem = await this.#options.findPodNetworkProblem?.(addresses);
@@ -248,7 +254,13 @@ export class DomainChecker {
     const other = displayedServiceName(lastBackendKey?.split(":")[0] ?? "");
     const subject = isOwn ? `port ${port} of ${service}` : `it redirects to the service ${other}, which`;
     const reason = `${name} does not reach the app: ${subject} ${why}`;
-    return { result: "unreachable", cause: outcome, port: isOwn ? port : undefined, reason } as const;
+    return {
+      result: "unreachable",
+      cause: outcome,
+      port: isOwn ? port : undefined,
+      reason,
+      ...(lapse && { lapse }),
+    } as const;
   }
 
   /** Sends the probe, unless the same one is in flight or recent. `version` separates the results of different pods. */
@@ -257,7 +269,7 @@ export class DomainChecker {
     version: string,
     { isFresh }: DomainQuery,
     short?: { readonly visits: Visits[string]; readonly pace: Pace },
-  ): Promise<ProbeResult> {
+  ): Promise<CheckedProbe> {
     const { visits, pace } = short ?? {};
     const { clock, link } = this.#options;
     const key = JSON.stringify([probe, version]);
@@ -278,15 +290,20 @@ export class DomainChecker {
       const isFirst = clock.monotonicMs() - startMs < probeTimeoutMs + 1000;
       return result.outcome === "timeout" && visits === "none" && !isFailure && isFirst ? send() : result;
     };
-    const entry: CachedProbe = { result: probe.type === "port" ? send() : (pace?.run(ask) ?? ask()) };
+    const withLapse = (result: ProbeResult): CheckedProbe =>
+      result.outcome === "unknown"
+        ? result
+        : { ...result, lapse: this.#history.record(key, !isFailed(result), clock.now()) };
+    const entry: CachedProbe = { result: probe.type === "port" ? send() : (pace?.run(ask) ?? ask()).then(withLapse) };
     this.#cache.set(key, entry);
     void entry.result.then((result) => {
-      const isFailure = result.outcome !== "response" || (result.status ?? 0) >= 500;
-      entry.finished = { atMs: clock.monotonicMs(), isFailure, result };
+      entry.finished = { atMs: clock.monotonicMs(), isFailure: isFailed(result), result };
     });
     return entry.result;
   }
 }
+
+const isFailed = ({ outcome, status = 0 }: ProbeResult) => outcome !== "response" || status >= 500;
 
 function asBackendOfProject(candidate: Candidate, endpoint: Endpoint, inNamespace: readonly CheckTarget[]): Candidate {
   const targets = inNamespace.filter(({ project }) => project === candidate.project);

@@ -2,7 +2,9 @@
 
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { imagePortsOf } from "../../wherry_api/deploy/image_ports.ts";
+import type { Lapse } from "../../wherry_api/networking/check_schemas.ts";
 import { type PortCheck, portProblemText } from "../../wherry_api/networking/checks.ts";
 import { wherryCommand } from "./command_text.ts";
 import type { Remedy } from "./diagnosis.ts";
@@ -27,6 +29,18 @@ export const hasStartedWithin = (pods: readonly Observed<Pod>[], graceMs: number
   pods.some((pod) =>
     containerStatusesOf(pod).some(({ state }) => isWithinGracePeriod(state?.running?.startedAt, nowMs, graceMs)),
   );
+
+/**
+ * Returns when a check first failed, if it had passed since the pods' containers last started. Such a service is no
+ * longer starting, however young it is.
+ */
+export function outageStartMs(pods: readonly Observed<Pod>[], lapses: readonly (Lapse | undefined)[]) {
+  const starts = pods.flatMap(containerStatusesOf).map(({ state }) => timeMs(state?.running?.startedAt) ?? 0);
+  // A container's start is rounded down to the second, so an earlier answer may be from its previous run.
+  const startedMs = Math.max(0, ...starts) + 1000;
+  const times = lapses.flatMap((lapse) => (lapse && lapse.passedAtMs >= startedMs ? lapse.failedAtMs : []));
+  return times.length === 0 ? undefined : Math.min(...times);
+}
 
 /** Returns the check of a port that is closed in all of the pods. */
 export function closedInAll(

@@ -101,6 +101,8 @@ export interface Cause {
   /** Supporting detail, usually quoted from an event, a status or a log. */
   readonly evidence?: string | undefined;
   readonly remedy: Remedy;
+  /** The time of the first failed check, if the service had answered before. */
+  readonly sinceMs?: number;
 }
 
 export interface Remedy {

@@ -74,6 +74,9 @@ export class SimProcess {
         case "listen":
           this.#sockets?.set(script[++at] ?? "", Number(script[++at]));
           break;
+        case "close":
+          this.#sockets?.delete(script[++at] ?? "");
+          break;
         case "copy":
           await this.#copyStdinToStdout();
           this.#finish(0);

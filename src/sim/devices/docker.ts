@@ -8,7 +8,7 @@
  * that does not start with "sim" runs indefinitely, so any image works. "/no/such/program" fails to start.
  *
  * A process responds with 200 on every port, unless its script has `listen ADDRESS:PORT STATUS`. It then accepts
- * connections only where it has listened so far. The address is 0.0.0.0 or 127.0.0.1.
+ * connections only where it has listened so far. The address is 0.0.0.0 or 127.0.0.1. `close ADDRESS:PORT` ends that.
  */
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Random } from "../../env/random.ts";

@@ -1,6 +1,10 @@
 /** The schemas of checks.ts. They have their own file, because the proxy and the console must not load zod. */
 import { z } from "zod";
 
+/** Set in a failed check that has passed before. The times are those of the last pass and of the first failure. */
+const Lapse = z.object({ passedAtMs: z.number(), failedAtMs: z.number() });
+export type Lapse = z.infer<typeof Lapse>;
+
 export const DomainCheckSchema = z.object({
   /** An Ingress or a route of the Gateway API. For a `pod` in a namespace without routes, its Service. */
   route: z.object({ kind: z.string(), namespace: z.string(), name: z.string(), createdAt: z.string() }),
@@ -54,6 +58,7 @@ export const DomainCheckSchema = z.object({
     .optional(),
   /** The result as a sentence that names the domain, without a final period. It never quotes the app's response. */
   reason: z.string(),
+  lapse: Lapse.optional(),
   /** The pod's port that the request went to. */
   port: z.number().optional(),
   /** A problem that affects only some visitors, such as another program on port 80 of an HTTPS domain. */
@@ -80,6 +85,7 @@ export const PortCheckSchema = z.object({
   port: z.number(),
   /** "loopback" means that only processes in the pod can connect. "nodeLost" has the port 0. */
   result: z.enum(["open", "loopback", "closed", "nodeLost"]),
+  lapse: Lapse.optional(),
   /** What the pod listens on instead. Empty if the port is open. */
   listening: z.array(z.object({ address: z.string(), port: z.number() })),
 });

@@ -4,7 +4,14 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
 import { type DomainCheck, domainText, isFailedCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
 import { checkNodesCommand } from "../../../wherry_api/node/pod_network.ts";
-import { closedInAll, hasStartedWithin, listenRemedy, portGraceMs, startGraceMs } from "../closed_ports.ts";
+import {
+  closedInAll,
+  hasStartedWithin,
+  listenRemedy,
+  outageStartMs,
+  portGraceMs,
+  startGraceMs,
+} from "../closed_ports.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause, CauseId, Remedy } from "../diagnosis.ts";
 import { isReady, isSucceededOrDeleting, isWithinGracePeriod } from "../pod_view.ts";
@@ -111,15 +118,20 @@ function failure(check: DomainCheck, input: ReachabilityInput): { cause: Cause; 
     return isNew ? { cause, isStarting: true } : undefined;
   }
   const closed = check.cause === "connectionFailed" ? closedInAll(pods, check.port, input.portChecks) : undefined;
+  const sinceMs = outageStartMs(pods, [check.lapse, closed?.lapse]);
+  const since = sinceMs !== undefined && { sinceMs };
   if (closed !== undefined) {
     const summary = `${domainText(check)} does not reach the app: ${portProblemText(closed, "it")}`;
     return {
-      cause: { ...cause, summary, ...(closed.result === "loopback" && { remedy: listenRemedy(closed) }) },
-      isStarting: hasStartedWithin(pods, portGraceMs(closed), nowMs),
+      cause: { ...cause, ...since, summary, ...(closed.result === "loopback" && { remedy: listenRemedy(closed) }) },
+      isStarting: !since && hasStartedWithin(pods, portGraceMs(closed), nowMs),
     };
   }
   const isWrong = check.cause === "notHttp" || (check.status !== undefined && ![502, 503, 504].includes(check.status));
-  return { cause, isStarting: hasStartedWithin(pods, startGraceMs[isWrong ? "wrong" : "silent"], nowMs) };
+  return {
+    cause: { ...cause, ...since },
+    isStarting: !since && hasStartedWithin(pods, startGraceMs[isWrong ? "wrong" : "silent"], nowMs),
+  };
 }
 
 function warnings(check: DomainCheck, input: ReachabilityInput): ReachabilityProblem[] {

@@ -3,7 +3,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { imagePortsOf } from "../../../wherry_api/deploy/image_ports.ts";
 import { type PortCheck, portProblemText } from "../../../wherry_api/networking/checks.ts";
 import { portsAvailableCondition } from "../../../wherry_api/networking/held_ports.ts";
-import { closedInAll, hasStartedWithin, listenRemedy, portGraceMs } from "../closed_ports.ts";
+import { closedInAll, hasStartedWithin, listenRemedy, outageStartMs, portGraceMs } from "../closed_ports.ts";
 import { wherryCommand } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import { isReady, isSucceededOrDeleting, isWithinGracePeriod } from "../pod_view.ts";
@@ -36,17 +36,16 @@ export function serviceProblems(input: ReachabilityInput): ReachabilityProblem[]
     ...(selectorCause === undefined
       ? []
       : [{ cause: selectorCause, impact: impactOf(ingressesRoutingTo([service], ingresses).length > 0) } as const]),
-    ...portProblems.map(
+    ...portProblems.map(({ cause, port, closed }): ReachabilityProblem => {
+      const sinceMs = outageStartMs(input.pods, [closed?.lapse]);
       // A container without a readiness probe is reported as ready before its process listens.
-      ({ cause, port, closed }): ReachabilityProblem => ({
-        cause,
+      const isStarting = closed && sinceMs === undefined && hasStartedWithin(input.pods, portGraceMs(closed), nowMs);
+      return {
+        cause: sinceMs === undefined ? cause : { ...cause, sinceMs },
         closedPort: closed?.port,
-        impact:
-          closed && hasStartedWithin(input.pods, portGraceMs(closed), nowMs)
-            ? "starting"
-            : impactOf(isRouted(service, port, ingresses)),
-      }),
-    ),
+        impact: isStarting ? "starting" : impactOf(isRouted(service, port, ingresses)),
+      };
+    }),
     ...missingAddressProblems(input, service),
     ...portConflictProblems(input, service),
   ]);

@@ -52,7 +52,9 @@ function healthAlert(finding: Finding, app: ClusterApp, nowMs: number): Finding[
   const since = isDown &&
     !hasAllPods &&
     failingPods.length > 0 && { sinceMs: Math.max(...failingPods.map((pod) => failingSinceMs(pod, nowMs))) };
-  return [{ ...finding, id, severity, ...(isOutage && { isOutage }), ...since }];
+  const checkFailedMs = isUnreachable ? app.status.cause?.sinceMs : undefined;
+  const checkedSince = checkFailedMs !== undefined && { sinceMs: checkFailedMs };
+  return [{ ...finding, id, severity, ...(isOutage && { isOutage }), ...checkedSince, ...since }];
 }
 
 /** A crash loop is one outage, so it includes the last short run. */
