@@ -165,6 +165,22 @@ describe("input from a backend", () => {
     expect(client.received).not.toContain("secret");
   });
 
+  test.each([
+    "HTTP/1.1 200 OK\nX-A: 1\n\n",
+    "HTTP/1.1 200 OK\r\nX-A: 1\n\n",
+    "HTTP/1.1 200 OK\r\nX-A: 1\r\n\n",
+    "HTTP/1.1 200 OK\nX-A: 1\n\r\n",
+  ])("a response with the head %j is forwarded with CRLF, and its body unchanged", async (head) => {
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend] }] });
+    const client = dial(fixture).send("GET / HTTP/1.0\r\nHost: a\r\n\r\n");
+    const body = "X-B: 2\r\n\r\none\n\ntwo";
+    (await waitForBackendToReceive(backend)).send(head + body).socket.end();
+    await client.waitForClose();
+    expect(client.received).toStartWith("HTTP/1.1 200 OK\r\nX-A: 1\r\n");
+    expect(client.received).toEndWith(`\r\n\r\n${body}`);
+  });
+
   // Makes an HTTP/2 backend respond with `frames`. Returns the text that the HTTP/1.1 client receives.
   async function relayBackendFrames(...frames: Buffer[]): Promise<string> {
     const backend = await startRawBackend(fixture);

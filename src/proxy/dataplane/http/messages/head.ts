@@ -99,7 +99,7 @@ interface HeaderParseState {
 }
 
 /** Reads header lines from `from` to the empty line at the end of `text`. */
-function readHeaders(text: string, from: number, parseState: HeaderParseState): string[] {
+function readHeaders(text: string, from: number, parseState: HeaderParseState, acceptsBareLf = false): string[] {
   const headers: string[] = [];
   const end = text.length - 2;
   let at = from;
@@ -111,10 +111,11 @@ function readHeaders(text: string, from: number, parseState: HeaderParseState): 
     const name = lowerName(originalName);
     const valueFrom = ++at;
     while (valueChars[text.charCodeAt(at)] === 1) at++;
-    if (text.charCodeAt(at) !== 13 || text.charCodeAt(at + 1) !== 10)
+    const isBareLf = acceptsBareLf && text.charCodeAt(at) === 10;
+    if (!isBareLf && (text.charCodeAt(at) !== 13 || text.charCodeAt(at + 1) !== 10))
       throw badMessage(`the header ${name} contains a control character`);
     const value = trimmedValue(text, valueFrom, at);
-    at += 2;
+    at += isBareLf ? 1 : 2;
     parseState.spellings.set(name, originalName);
     if (!consumeSpecialHeader(name, value, parseState)) headers.push(name, value);
     if (headers.length > maxFieldCount * 2) throw badMessage(`more than ${maxFieldCount} headers`, 431);
@@ -238,7 +239,7 @@ export function parseRequestHead(text: string): RequestHead {
   };
 }
 
-const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [^\r\n\0]*)?\r\n/;
+const statusLine = /^HTTP\/1\.([01]) ([1-9]\d\d)(?: [^\r\n\0]*)?\r?\n/;
 
 /** Parses a response head. `method` is the method of the request. Throws BadMessage if the head is invalid. */
 export function parseResponseHead(text: string, method: string): ResponseHead {
@@ -246,7 +247,7 @@ export function parseResponseHead(text: string, method: string): ResponseHead {
   if (line === undefined) throw badMessage("invalid status line");
   const status = Number(code);
   const parseState = newHeaderParseState();
-  const allHeaders = readHeaders(text, line.length, parseState);
+  const allHeaders = readHeaders(text, line.length, parseState, true);
   const { headers, isKeepAlive, upgrade } = applyConnectionHeader(parseState, allHeaders, minor !== "0");
   const { spellings } = parseState;
   if (method === "HEAD" || status === 304) {

@@ -6,6 +6,9 @@ import { BadMessage } from "./head.ts";
 export const maxHeadBytes = 64 << 10;
 
 const headTerminator = Buffer.from("\r\n\r\n", "latin1");
+/** What can follow the text of a head's last line, if lines may end with a bare LF. */
+const lenientTerminator = Buffer.from("\n\r\n", "latin1");
+const bareTerminator = "\n\n";
 const empty = Buffer.alloc(0);
 const cr = 13;
 const lf = 10;
@@ -15,6 +18,14 @@ export class HeadReader {
   #buffer: Buffer = empty;
   #partialHeadBytes = 0;
   #text: string | undefined;
+  readonly #acceptsBareLf: boolean;
+  readonly #terminator: Buffer;
+
+  /** Only a response may have bare LFs, as in nginx. In a request they could smuggle another one past a proxy. */
+  constructor({ acceptsBareLf = false } = {}) {
+    this.#acceptsBareLf = acceptsBareLf;
+    this.#terminator = acceptsBareLf ? lenientTerminator : headTerminator;
+  }
 
   /** Whether part of a head has arrived. */
   get hasPartialHead(): boolean {
@@ -31,10 +42,12 @@ export class HeadReader {
    */
   read(chunk: Uint8Array, from: number): number {
     const terminatorIndex =
-      this.#partialHeadBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, headTerminator, from);
-    const to = terminatorIndex + headTerminator.length;
+      this.#partialHeadBytes > 0 ? -1 : Buffer.prototype.indexOf.call(chunk, this.#terminator, from);
+    const to = terminatorIndex + this.#terminator.length;
     if (terminatorIndex < 0 || to - from > maxHeadBytes) return this.#readPartialHead(chunk, from);
-    this.#text = Buffer.prototype.latin1Slice.call(chunk, from, to);
+    const text: string = Buffer.prototype.latin1Slice.call(chunk, from, to);
+    if (this.#acceptsBareLf && text.includes(bareTerminator)) return this.#readPartialHead(chunk, from);
+    this.#text = text;
     return to;
   }
 
@@ -48,20 +61,31 @@ export class HeadReader {
   #readPartialHead(chunk: Uint8Array, from: number): number {
     const previousLength = this.#partialHeadBytes;
     const partialHead = this.#append(chunk.subarray(from, from + maxHeadBytes - previousLength));
-    const terminatorIndex = partialHead.indexOf(headTerminator, Math.max(0, previousLength - 3));
-    if (terminatorIndex >= 0) {
+    const length = this.#headLength(partialHead, Math.max(0, previousLength - 3));
+    if (length !== undefined) {
       this.#buffer = empty;
       this.#partialHeadBytes = 0;
-      this.#text = partialHead.toString("latin1", 0, terminatorIndex + headTerminator.length);
-      return from + terminatorIndex + headTerminator.length - previousLength;
+      this.#text = partialHead.toString("latin1", 0, length);
+      return from + length - previousLength;
     }
     // Reject non-HTTP input and bare LF line endings now. Such input never contains the end of a head, so the sender
     // would otherwise have to wait for the timeout.
     if (tokenChars[partialHead[0] ?? 0] !== 1) throw new BadMessage(400, "the message is not HTTP");
     for (let at = partialHead.indexOf(lf, previousLength); at >= 0; at = partialHead.indexOf(lf, at + 1))
-      if (partialHead[at - 1] !== cr) throw new BadMessage(400, "a line ends with LF instead of CRLF");
+      if (!this.#acceptsBareLf && partialHead[at - 1] !== cr)
+        throw new BadMessage(400, "a line ends with LF instead of CRLF");
     if (partialHead.length >= maxHeadBytes) throw new BadMessage(431, `more than ${maxHeadBytes} bytes of headers`);
     return chunk.length;
+  }
+
+  /** Returns undefined if the head is incomplete. Its end is not before `from`. */
+  #headLength(bytes: Buffer, from: number): number | undefined {
+    const terminators = this.#acceptsBareLf ? [lenientTerminator, bareTerminator] : [headTerminator];
+    const ends = terminators.flatMap((terminator) => {
+      const index = bytes.indexOf(terminator, from);
+      return index < 0 ? [] : index + terminator.length;
+    });
+    return ends.length === 0 ? undefined : Math.min(...ends);
   }
 
   /**

@@ -47,7 +47,7 @@ export class Http1BackendConnection implements StreamEvents, UpstreamRequest, Bo
   /** The monotonic time at which the connection became idle. Set by the pool. */
   idleSinceMs = 0;
   readonly #pool: Http1ConnectionPool;
-  readonly #headReader = new HeadReader();
+  readonly #headReader = new HeadReader({ acceptsBareLf: true });
   readonly #bodyReader = new BodyReader();
   /** The event handler of the request in flight. */
   #events: UpstreamEvents | undefined;
