@@ -53,6 +53,8 @@ export interface ExchangeDependencies extends DecisionDependencies {
 
 export interface RouteSource {
   tableFor(client: Client, request: ClientRequest): RouteTable<LiveRoute>;
+  /** Whether the request needs a connection of its own, with its host as the server name. */
+  isMisdirected(client: Client, request: ClientRequest): boolean;
 }
 
 /** Idempotent methods, which are safe to retry (RFC 9110, 9.2.2). */
@@ -158,6 +160,10 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   }
 
   begin(): void {
+    if (this.#routes.isMisdirected(this.#client, this.#request)) {
+      this.#respondLocally(errorPage(421));
+      return;
+    }
     const table = this.#routes.tableFor(this.#client, this.#request);
     const decision = routeRequest(this.#client, this.#request, table, this.#dependencies, this.#wasHeld);
     if (!(decision instanceof Promise)) {

@@ -220,6 +220,12 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     return new Exchange(client, request, this, this.#options.dependencies);
   }
 
+  /** A browser reuses an HTTP/2 connection for every host of its certificate, even one that a TLSRoute serves. */
+  isMisdirected(client: Client, { host }: ClientRequest): boolean {
+    if (this.tlsRoutes.size === 0 || client.version !== "2") return false;
+    return (findByServerName(this.tlsRoutes, host)?.mode ?? "https") !== "https";
+  }
+
   tableFor(client: Client, request: ClientRequest): RouteTable<LiveRoute> {
     const { isSecure } = client.publicListener;
     return isSecure === this.publicListener.isSecure ? this.table : this.#tableForScheme(isSecure, request);

@@ -6,6 +6,7 @@ import { parseTlsSecret } from "../../../ingress/certificates.ts";
 import type { HttpBackend, HttpFilter, TlsRoute } from "../../../ingress/http_state.ts";
 import { certificateSecret } from "../../../ingress/objects.test_support.ts";
 import { address, type Endpoint, HttpFixture } from "./ingress_proxy.test_support.ts";
+import { dial, headersFrame, http2ClientPreface, pseudoHeaders, waitForHttp2Outcome } from "./peers.test_support.ts";
 import { parseClientHello } from "./tls/client_hello.ts";
 import { bunSocketProvider } from "./transport/wire_bun.ts";
 import { nodeSocketProvider } from "./transport/wire_node.ts";
@@ -82,6 +83,20 @@ describe.each([
     expect(await get("web.example.com")).toBe("*.example.com http/1.1 HTTP/1.1 200");
     expect(await get("other.test")).toBe("wherry.invalid http/1.1 HTTP/1.1 200");
     expect(await roundTrip("empty.example.com", "hello")).toBe("closed");
+  });
+
+  test("an HTTP/2 connection that is reused for the host of a TLSRoute gets 421", async () => {
+    fixture = new HttpFixture(socketProvider);
+    const tlsRoutes = [route("*.example.com", "passthrough", backendAt([])), route("web.example.com", "https")];
+    await fixture.apply({ "": [{ to: [fixture.startBackend(() => new Response())] }] }, [proxyPair], { tlsRoutes });
+    const client = dial(fixture, true, { servername: "web.example.com", ALPNProtocols: ["h2"] })
+      .send(http2ClientPreface)
+      .send(headersFrame(1, pseudoHeaders("GET", "/", "web.example.com"), true))
+      .send(headersFrame(3, pseudoHeaders("GET", "/", "db.example.com"), true));
+    expect([await waitForHttp2Outcome(client, 1), await waitForHttp2Outcome(client, 3)]).toEqual([
+      "200 end",
+      "421 end",
+    ]);
   });
 
   test("a TLSRoute skips dead endpoints, and rejects unknown server names and denied source IPs", async () => {
