@@ -45,7 +45,8 @@ export async function serveSpdyPortForward(
       }
       const errorStream = errorStreamsByRequestId.get(requestId);
       errorStreamsByRequestId.delete(requestId);
-      void forward(stream, errorStream, Number(stream.headers.get("port")), dial);
+      // It fails only if the client has disconnected, and then nobody can be told.
+      forward(stream, errorStream, Number(stream.headers.get("port")), dial).catch(() => undefined);
     },
   });
   try {
@@ -96,6 +97,7 @@ async function forward(
     for await (const bytes of stream.input) await dataStream.write(bytes);
     stream.close();
   } catch (error) {
+    void podStreamPromise.then((stream) => stream.close()).catch(() => undefined);
     await errorStream?.write(encoder.encode(`error forwarding port ${port} to pod: ${describeError(error)}`));
   }
   await dataStream.end();

@@ -287,6 +287,23 @@ test("a client disconnect or a stream reset closes the connection to the pod", a
   await until(() => podStreams[1]?.closed === true, "the second pod connection is closed too");
 });
 
+test("a client that is gone in the middle of a download ends only its own connection", async () => {
+  const compress = compressor(6);
+  const client = fakeClient("SPDY/3.1+portforward.k8s.io");
+  const pod = upperCaseEcho();
+  // Only the replies that open the two streams arrive. An unhandled rejection would fail the test.
+  const send = (frame: Uint8Array) =>
+    client.received.length < 2 ? client.connection.send(frame) : Promise.reject(new Error("the socket is closed"));
+  const serving = serveSpdyPortForward({ ...client.connection, send }, async () => pod);
+  const headers = { port: "80", requestid: "0" };
+  client.send(synStream(1, await compress(headerBlock({ streamtype: "error", ...headers })), 1));
+  client.send(synStream(3, await compress(headerBlock({ streamtype: "data", ...headers }))));
+  client.send(dataFrame(3, "hello"));
+  await until(() => pod.closed, "the connection to the pod is closed");
+  client.hangUp();
+  await serving;
+});
+
 test("pings are echoed, and a frame that is not SPDY/3.1 ends the session", async () => {
   const sent: Uint8Array[] = [];
   const session = new SpdySession({ send: async (bytes) => void sent.push(bytes), onStream() {} });

@@ -8,7 +8,7 @@ export const realTcpServer: TcpServer = {
       const server = createServer({ allowHalfOpen: true }, (socket) => {
         // Ignore the error event, because the code that reads the connection handles the failure.
         socket.on("error", () => undefined);
-        accept(rawConnection(socket));
+        accept(rawConnection(socket, undefined, { allowsHalfClose: true }));
       });
       server.once("error", (cause) => {
         const code = "code" in cause ? String(cause.code) : cause.message;
