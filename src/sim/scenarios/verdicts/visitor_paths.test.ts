@@ -60,6 +60,12 @@ async function open(shop: Shop, ...others: object[]): Promise<Visitors> {
   return visitors;
 }
 
+/** The status of the first container that listens on the port. */
+const statusAtPort = ({ docker }: SimulatedNode, port: number) =>
+  [...docker.containers.values()].flatMap(
+    ({ state, process }) => (state === "running" && process?.sockets && process.statusAt(port, "network")) || [],
+  )[0];
+
 const passed = { code: 0, output: expect.any(String) };
 const failed = (text: string) => ({ code: 1, output: expect.stringContaining(text) });
 const newest = async (shop: Shop) => (await shop.releaseOutcomes())[0];
@@ -97,6 +103,22 @@ scenario("a version is rolled back once, then stays as failed, until its path ha
   expect(await newest(shop)).toMatch(/deployed/);
 });
 
+scenario("a step that runs again does not let a failed version pass", async (shop) => {
+  const step = service("step", { restart: "no", command: "sim exit 0" });
+  await open(shop, step);
+  for (const text of ["Rolled back", "not rolled back", "not rolled back"])
+    expect(await deploy(shop, web(2, 500), step)).toEqual(failed(text));
+});
+
+scenario("a backend is blamed for the errors that an unchanged web server passes on", async (shop, cluster) => {
+  const api = (status: number) =>
+    service("api", { command: `sim listen 0.0.0.0:9000 200 listen 0.0.0.0:9001 ${status}`, expose: [9000] });
+  const visitors = await open(shop, api(200));
+  visitors.orderStatus = () => statusAtPort(cluster.node, 9001);
+  expect(await deploy(shop, web(1), api(500))).toEqual(failed("has failed: service api: "));
+  expect(await newest(shop)).toBe("3 deployed");
+});
+
 /** Orders fail in every version from when a second pod first gets one. */
 function breakAtSwitch(visitors: Visitors): void {
   const addresses = new Set<string>();
@@ -110,7 +132,7 @@ scenario("errors that outlast the rollback are not blamed on the release, which 
   expect(await deploy(shop, web(2))).toEqual(passed);
 });
 
-scenario("a Git source says so too, and keeps the commit when it is applied again", async (shop, cluster) => {
+scenario("a Git source says so too, and keeps the same version in a later commit", async (shop, cluster) => {
   const visitors = new Visitors(shop);
   await gitSource.deploy(shop, composeFile(web(1)));
   await cluster.sleep(80_000);
@@ -121,7 +143,7 @@ scenario("a Git source says so too, and keeps the commit when it is applied agai
   visitors.orderStatus = undefined;
   await cluster.sleep(30_000);
   breakAtSwitch(visitors);
-  await shop.run("source sync shop");
+  await gitSource.deploy(shop, { ...composeFile(web(2)), "README.md": "Only this file is new" });
   await cluster.sleep(100_000);
   expect([await newest(shop), await shop.levelEnvByService()]).toEqual(["4 failed", { web: "2" }]);
 });
@@ -139,12 +161,7 @@ scenario("nothing counts while another service starts or is stopped", async (sho
   const search = (delayMs: number) =>
     service("search", { command: `sim sleep ${delayMs} listen 0.0.0.0:9200 200`, expose: [9200] });
   const visitors = await open(shop, search(1));
-  const isUp = () =>
-    [...cluster.node.docker.containers.values()].some(
-      ({ state, config, process }) =>
-        state === "running" && config.env.some(({ value }) => value === "search") && process?.statusAt(9200, "network"),
-    );
-  visitors.orderStatus = () => (isUp() ? undefined : 500);
+  visitors.orderStatus = () => (statusAtPort(cluster.node, 9200) ? undefined : 500);
   expect(await deploy(shop, web(2), search(50_000))).toEqual(passed);
   await cluster.sleep(30_000);
   expect(await deploy(shop, web(3, 500), search(40_000))).toEqual(failed("Rolled back"));
@@ -165,6 +182,8 @@ scenario("a release that changes only a worker is not blamed for the web server'
   visitors.orderStatus = undefined;
   await cluster.sleep(20_000);
   expect(await deploy(shop, web(2, 500), worker(3))).toEqual(failed("Rolled back"));
+  expect(await deploy(shop, web(2, 500), worker(3))).toEqual(failed("not rolled back"));
+  expect(await deploy(shop, web(2, 500), worker(4))).toEqual(passed);
 });
 
 scenario("the counts of all nodes add up, and decide nothing while those of one are missing", async (shop, cluster) => {

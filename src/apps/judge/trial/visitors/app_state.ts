@@ -34,8 +34,9 @@ function changedWorkloads({ trial, workloads }: AppState): LiveWorkload[] {
 
 /** Whether the app's other services can call it, as nginx calls PHP-FPM. */
 function isBackend(app: AppState, { ref }: LiveWorkload): boolean {
-  const hasPort = portChecksOf(app, ref).length > 0 || hasListened(baselineOfTrial(app.trial), ref);
-  return hasPort && !hasDomain(app, ref);
+  // A worker has the ports of its web server's image, and never listens.
+  const listens = portChecksOf(app, ref).some(({ result }) => result === "open");
+  return (listens || hasListened(baselineOfTrial(app.trial), ref)) && !hasDomain(app, ref);
 }
 
 /** The workloads behind the app's domains, by the name of their Service. */
@@ -52,6 +53,14 @@ export function judgedWorkloads(app: AppState): Map<string, ObjectRef> {
   return new Map(
     [...routedWorkloads(app)].filter(([, routed]) => hasNewBackend || changed.some(({ ref }) => isSame(routed, ref))),
   );
+}
+
+/** The workload to name for a Service's errors. If the deploy has not changed it, that is a backend that it has. */
+export function blamedWorkload(app: AppState, service: string): ObjectRef | undefined {
+  const routed = routedWorkloads(app).get(service);
+  const changed = changedWorkloads(app);
+  const blamed = changed.find(({ ref }) => isSame(routed, ref)) ?? changed.find((one) => isBackend(app, one));
+  return blamed?.ref ?? routed ?? app.trial.workloads[0];
 }
 
 /** False while a service starts or is stopped, because an app answers with errors without its database. */
@@ -84,16 +93,20 @@ export function countedFromMs({ workloads, nowMs }: AppState, settledAtMs: numbe
 const createdAtMs = (pod: NonNullable<LiveWorkload["currentPods"]>[number]) =>
   timeMs(pod.metadata.creationTimestamp) ?? 0;
 
-export function hasPodsSince(app: AppState, ms: number): boolean {
-  return changedWorkloads(app).some(({ currentPods = [] }) => currentPods.some((pod) => createdAtMs(pod) >= ms));
-}
+/** Whether the release has left all services as they were. A one-shot step may have run again. */
+export const changesNoService = ({ changes }: Release): boolean =>
+  !changes.some(({ object }) => /^(Deployment|StatefulSet|DaemonSet|Pod)\//.test(object));
 
 /**
  * Returns when visitors first met the release, or undefined if it has started no pod. That is when its first pod became
  * ready, unless a one-shot step or the restart of a backend could disturb the old version before.
  */
-export function switchTimeMs(app: AppState, release: Release): number | undefined {
-  const startedAtMs = timeMs(app.trial.startedAt) ?? 0;
+export function switchTimeMs(app: AppState, release: Release, previous: Release | undefined): number | undefined {
+  // A trial that continues has begun with the previous release, whose pods are not new if they have been judged.
+  const startedAtMs = Math.max(
+    timeMs(app.trial.startedAt) ?? 0,
+    previous?.visitors?.failedPath ? (previous.visitors.settledAtMs ?? 0) : 0,
+  );
   const changed = changedWorkloads(app);
   const newPodsOf = ({ currentPods = [] }: LiveWorkload) =>
     currentPods.filter((pod) => createdAtMs(pod) >= startedAtMs);
@@ -105,6 +118,6 @@ export function switchTimeMs(app: AppState, release: Release): number | undefine
     .flatMap(({ status }) => timeMs(status.conditions?.find(({ type }) => type === "Ready")?.lastTransitionTime) ?? []);
   const mayDisturb = changed.some((one) => isBackend(app, one) || readinessOf(one, app.nowMs).stage === "completed");
   if (!mayDisturb && readyTimes.length > 0) return Math.min(...readyTimes);
-  // The release's own time is by its client's clock, and a trial that continues has begun with its predecessor.
+  // The release's own time is by its client's clock.
   return Math.max(startedAtMs, Math.min(timeMs(release.at) ?? 0, ...pods.map(createdAtMs)));
 }

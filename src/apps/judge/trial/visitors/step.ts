@@ -10,8 +10,9 @@ import { maxFailureLength, type Release } from "../../../model/releases/release.
 import type { FailedPath, VisitorRecord } from "../../../model/releases/visitors.ts";
 import {
   type AppState,
+  blamedWorkload,
+  changesNoService,
   countedFromMs,
-  hasPodsSince,
   isSettled,
   judgedWorkloads,
   routedWorkloads,
@@ -46,7 +47,7 @@ export async function judgeVisitors(step: VisitorStep): Promise<VisitorVerdict> 
   const [release, previous] = step.releases;
   const routed = routedWorkloads(step);
   const earlier = release.visitors === undefined && release.restores === undefined && previous?.visitors?.failedPath;
-  const isInherited = earlier && step.isServing && !hasPodsSince(step, earlier.atMs);
+  const isInherited = earlier && changesNoService(release);
   const failedPath = isInherited ? { ...earlier, isInherited } : release.visitors?.failedPath;
   if (failedPath !== undefined) return awaitRecovery(step, failedPath);
   // A first release has nothing to be compared with.
@@ -61,14 +62,14 @@ export async function judgeVisitors(step: VisitorStep): Promise<VisitorVerdict> 
 
 /** A step that counts no crashes cannot see whether a database listens, and may run by a client's clock. */
 async function recordTimes(step: VisitorStep): Promise<VisitorRecord> {
-  const [release] = step.releases;
+  const [release, previous] = step.releases;
   const stored = release.visitors ?? {};
   if (!step.isServing || !isSettled(step)) {
     if (stored.settledAtMs !== undefined) await store(step, { settledAtMs: undefined });
     return {};
   }
   if (stored.settledAtMs !== undefined || step.crashes === undefined) return stored;
-  const times = { switchedAtMs: stored.switchedAtMs ?? switchTimeMs(step, release), settledAtMs: step.nowMs };
+  const times = { switchedAtMs: stored.switchedAtMs ?? switchTimeMs(step, release, previous), settledAtMs: step.nowMs };
   await store(step, times);
   return times;
 }
@@ -114,12 +115,13 @@ async function awaitRecovery(step: VisitorStep, failedPath: FailedPath): Promise
     await store(step, { failedPath: undefined, settledAtMs: step.nowMs });
     return {};
   }
-  if (step.releases[0].visitors === undefined) await store(step, { failedPath });
+  const [release, previous] = step.releases;
+  if (release.visitors === undefined) await store(step, { ...previous?.visitors, failedPath });
   return failing(step, failedPath);
 }
 
 function failing(step: VisitorStep, failedPath: FailedPath): VisitorVerdict {
-  const object = routedWorkloads(step).get(failedPath.service) ?? step.trial.workloads[0];
+  const object = blamedWorkload(step, failedPath.service);
   return { failure: object && { object, message: failureText(failedPath) } };
 }
 
