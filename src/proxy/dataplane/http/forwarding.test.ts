@@ -181,6 +181,14 @@ describe("input from a backend", () => {
     expect(client.received).toEndWith(`\r\n\r\n${body}`);
   });
 
+  test("a greeting that is not HTTP gets 502 at once, although its connection stays open", async () => {
+    const backend = await startRawBackend(fixture);
+    await fixture.apply({ a: [{ to: [backend] }] });
+    const client = dial(fixture).send("POST / HTTP/1.1\r\nHost: a\r\n\r\n");
+    (await waitForBackendToReceive(backend)).send("220 ready\n");
+    await client.waitForText("HTTP/1.1 502 ");
+  });
+
   // Makes an HTTP/2 backend respond with `frames`. Returns the text that the HTTP/1.1 client receives.
   async function relayBackendFrames(...frames: Buffer[]): Promise<string> {
     const backend = await startRawBackend(fixture);

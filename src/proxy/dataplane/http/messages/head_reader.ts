@@ -71,8 +71,9 @@ export class HeadReader {
     // Reject non-HTTP input and bare LF line endings now. Such input never contains the end of a head, so the sender
     // would otherwise have to wait for the timeout.
     if (tokenChars[partialHead[0] ?? 0] !== 1) throw new BadMessage(400, "the message is not HTTP");
+    const mayHaveBareLf = this.#acceptsBareLf && partialHead.toString("latin1", 0, 5) === "HTTP/";
     for (let at = partialHead.indexOf(lf, previousLength); at >= 0; at = partialHead.indexOf(lf, at + 1))
-      if (!this.#acceptsBareLf && partialHead[at - 1] !== cr)
+      if (!mayHaveBareLf && partialHead[at - 1] !== cr)
         throw new BadMessage(400, "a line ends with LF instead of CRLF");
     if (partialHead.length >= maxHeadBytes) throw new BadMessage(431, `more than ${maxHeadBytes} bytes of headers`);
     return chunk.length;
