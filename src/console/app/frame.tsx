@@ -1,7 +1,7 @@
 /** The console's layout: the navigation and the notices around the current page. */
 import { useEffect } from "preact/hooks";
 import { originOfFork } from "../../health/diagnosis/outside_forks.ts";
-import { originalOf } from "../../wherry_api/storage/namespace_copy.ts";
+import { isMarkedAsCopy } from "../../wherry_api/storage/namespace_copy.ts";
 import { fetchApi } from "./api.ts";
 import { Failure } from "./components.tsx";
 import { useNamespaces } from "./fork_badge.tsx";
@@ -10,7 +10,7 @@ import { membersPath } from "./model/first_requests.ts";
 import { isFailing, listedApps } from "./model/listed_apps.ts";
 import type { Members } from "./model/members.ts";
 import { sessionKeyStorageName } from "./model/session_key.ts";
-import { CopyBanner, ForkBanner, homeRoute, type Route, routes } from "./routes.tsx";
+import { ForkBanner, homeRoute, type Route, routes } from "./routes.tsx";
 import { useScope } from "./scope.ts";
 import { strings } from "./strings.ts";
 import { Icon, Notice, useAction } from "./ui/index.ts";
@@ -34,10 +34,10 @@ export function Frame({ user }: { readonly user: string }) {
   const namespaces = useNamespaces();
   const pageNamespace = linkedNamespace || (ownApps ? undefined : namespace);
   // A user who may not list namespaces may still read their own, which the banner does.
-  const mayBeFork = namespaces.failure?.status === 403 || originOfFork(namespaces.items, pageNamespace) !== undefined;
-  const original = mayBeFork
-    ? undefined
-    : originalOf(namespaces.items.find((one) => one.metadata.name === pageNamespace));
+  const mayBeCopy =
+    namespaces.failure?.status === 403 ||
+    originOfFork(namespaces.items, pageNamespace) !== undefined ||
+    isMarkedAsCopy(namespaces.items.find((one) => one.metadata.name === pageNamespace));
   const signingOut = useAction();
   const signOut = () =>
     signingOut.run(async () => {
@@ -78,10 +78,7 @@ export function Frame({ user }: { readonly user: string }) {
       </header>
       <main>
         {signingOut.failure && <Notice tone="bad">{strings.signIn.notSignedOut}</Notice>}
-        {pageNamespace && mayBeFork && <ForkBanner key={pageNamespace} namespace={pageNamespace} nowMs={nowMs} />}
-        {pageNamespace && original && (
-          <CopyBanner key={pageNamespace} namespace={pageNamespace} origin={original.namespace} />
-        )}
+        {pageNamespace && mayBeCopy && <ForkBanner key={pageNamespace} namespace={pageNamespace} nowMs={nowMs} />}
         {members.value?.hasQuorum === false && <Notice tone="bad">{strings.noQuorum}</Notice>}
         {isForbidden && mustChoose && <Notice tone="info">{strings.forbidden}</Notice>}
         {isUnreachable && <UnreachableNotice members={members.value} />}

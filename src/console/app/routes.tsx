@@ -24,7 +24,6 @@ const importPeoplePages = () => import("./views/people/pages.ts");
 const importYamlPages = () => import("./views/yaml_pages.ts");
 
 const AppPage = lazyView(async () => (await importPages()).AppPage);
-export const CopyBanner = lazyView(async () => (await importPages()).CopyBanner);
 export const ForkBanner = lazyView(async () => (await importPages()).ForkBanner);
 const Shell = lazyView(async () => (await import("./views/terminal.tsx")).TerminalView);
 const Browse = lazyView(async () => (await importPages()).Browse);

@@ -25,6 +25,7 @@ import { withHistory } from "../../apps/sources/history.ts";
 import type { Poller } from "../../apps/sources/poller.ts";
 import { withPreviewLogin } from "../../apps/sources/previews/preview_login.ts";
 import { withPreviewStates } from "../../apps/sources/previews/preview_settings.ts";
+import { readSourceInForce } from "../../apps/sources/settings_in_force.ts";
 import { SourceService } from "../../apps/sources/source_service.ts";
 import type { Env } from "../../env/env.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
@@ -81,6 +82,8 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     }
     if (request.method === "GET" && action === "build-log")
       return jsonResponse(200, await readBuildLogPage(options, await service.getForBuildLog(name), searchParams));
+    if (request.method === "GET" && name !== "" && action === "" && searchParams.has("inForce"))
+      return jsonResponse(200, { inForce: await readSourceInForce(caller.api, await service.get(name)) });
     if (request.method === "PATCH" && name !== "" && action === "") {
       const { dryRun, ...change } = await readJson(request, SourcePatch, bodyOptions);
       const check = <T>(work: (signal: AbortSignal) => Promise<T>) => withTimeout(options.clock, request, work);

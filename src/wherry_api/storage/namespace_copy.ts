@@ -18,6 +18,10 @@ type Annotated = {
 export const isMarkedAsCopy = (namespace: Annotated | undefined): boolean =>
   namespace?.metadata?.annotations?.[copyOfAnnotation] !== undefined;
 
+/** The namespace that a copy or a fork was made from. */
+export const originOfCopy = (namespace: Annotated | undefined): string | undefined =>
+  namespace?.metadata?.annotations?.[copyOfAnnotation]?.toString();
+
 export interface Original {
   readonly namespace: string;
   readonly paths: readonly string[];

@@ -9,6 +9,7 @@ import type { Variable } from "../../model/deploy_input.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
 import type { DeploymentId } from "../../model/record/record.ts";
 import type { ContainerLog } from "../../model/releases/saved_logs.ts";
+import type { InForce } from "../../model/settings/in_force.ts";
 import type { AppSettings, PolicySettings } from "../../model/settings/schema.ts";
 import type { RemovalRequest } from "../../plan/facts/plan.ts";
 import type { Preview } from "../../plan/facts/preview_types.ts";
@@ -68,6 +69,8 @@ export interface AppRequest {
 export interface SavedApp {
   /** Deploys the app as it is. Undefined if the app has no saved files that the user may read, or is from Git. */
   readonly request?: DeployRequest | undefined;
+  /** Set if the release with those files was not applied completely. */
+  readonly inForce?: InForce | undefined;
 }
 
 /**

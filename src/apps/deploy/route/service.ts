@@ -22,6 +22,7 @@ import { fieldManagerForUser } from "../../model/objects/change_author.ts";
 import { readMarks } from "../../model/record/marks.ts";
 import { readRecord, recordPath } from "../../model/record/store.ts";
 import { readLogs } from "../../model/releases/content.ts";
+import { inForceOf, readRunningDefinition } from "../../model/settings/in_force.ts";
 import { applyRemoval, previewRemoval } from "../lifecycle/remove.ts";
 import { startProject, stopProject } from "../lifecycle/stop_start.ts";
 import { resolvePolicy } from "../policy/policy.ts";
@@ -100,7 +101,10 @@ export class DeployService {
     const { id, definition, isFromGit } = await findSavedApp(api, app);
     if (definition === undefined || isFromGit) return {};
     const { rehearses } = await readMarks(api, id);
-    return { request: { ...savedRequestOf(id, definition), ...(rehearses && { rehearse: true }) } };
+    const request = { ...savedRequestOf(id, definition), ...(rehearses && { rehearse: true }) };
+    const running = await readRunningDefinition(api, id);
+    if (running === undefined || running.isNewest) return { request };
+    return { request, inForce: inForceOf(running.definition, request.variables ?? {}) };
   }
 
   preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {

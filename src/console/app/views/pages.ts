@@ -10,7 +10,6 @@ export { Browse } from "./browse.tsx";
 export { ServersPage } from "./cluster/servers_page.tsx";
 export { DataPage } from "./data/data_page.tsx";
 export { DeployPage } from "./deploy/deploy_page.tsx";
-export { CopyBanner } from "./forks/copy_banner.tsx";
 export { ForkBanner } from "./forks/fork_banner.tsx";
 export { ForkPage } from "./forks/fork_page.tsx";
 export { ProjectPage } from "./project/project_page.tsx";

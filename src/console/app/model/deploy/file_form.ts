@@ -168,6 +168,21 @@ export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): Fi
   return { ...withEdits(latest, base, form), files, variables };
 }
 
+/** A saved variable overrides .env. If the user has edited it only in .env, that edit replaces the saved value. */
+export function withDotEnvEdits(form: FileForm, base: FileForm): FileForm {
+  const linesOf = ({ files }: FileForm, name: string) =>
+    files
+      .flatMap(({ path, text = "" }) => (baseName(path) === ".env" ? text.split(/\r?\n/) : []))
+      .filter((line) => /^\s*(?:export\s+)?([\w.-]+)/.exec(line)?.[1] === name)
+      .join();
+  const isReplaced = (name: string) =>
+    form.variables[name] === base.variables[name] && ![linesOf(base, name), ""].includes(linesOf(form, name));
+  return {
+    ...form,
+    variables: Object.fromEntries(Object.entries(form.variables).filter(([name]) => !isReplaced(name))),
+  };
+}
+
 export interface TextPosition {
   /** The file's index in the form's list of files. */
   readonly index: number;

@@ -22,6 +22,8 @@ export interface Editor {
   readonly values: SettingsForm;
   /** If set, the rows that differ from it are marked. */
   readonly before?: SettingsForm | undefined;
+  /** What runs. If set, the entries in which `before` differs from it are marked as not deployed. */
+  readonly inForce?: SettingsForm | undefined;
   readonly onChange: (change: SettingsForm) => void;
   /** Empty if they are not known, for example because the files cannot be read. */
   readonly services: readonly Service[];
@@ -48,6 +50,9 @@ export const servicesOf = (apps: readonly App[]): Service[] =>
           }),
       })),
     );
+
+export const isUndeployed = ({ before = {}, inForce }: Editor, ...entries: readonly Entry[]) =>
+  inForce !== undefined && entries.some((entry) => valueAt(before, entry) !== valueAt(inForce, entry));
 
 export const problemAt = ({ problem }: Pick<Editor, "problem">, ...entries: readonly Entry[]) =>
   entries.some((entry) => entry.join() === problem?.entry.join()) ? problem?.text : undefined;

@@ -4,18 +4,27 @@ import { parseGoDurationMs } from "../../../../kinds/meta/timestamp.ts";
 import { Card } from "../../components.tsx";
 import { type Entry, hasAddedDatabase, listOf, valueAt, withEntry } from "../../model/deploy/settings_form.ts";
 import { editRow, Fold, Select, Text } from "./controls.tsx";
-import { type Editor, type EditorProps, problemAt } from "./editor.ts";
-import { AddButton, Rows, rowsOf } from "./rows.tsx";
+import { type Editor, type EditorProps, isUndeployed, problemAt } from "./editor.ts";
+import { AddButton, Rows, rowsOf, Undeployed } from "./rows.tsx";
 import { strings } from "./strings.ts";
 
 const { options: texts } = strings;
 
 type Name = Exclude<keyof typeof texts, "probePath" | "order">;
 
+/** Returns the props that mark a control whose saved value is not in force. `earlier` names the one that is. */
+function undeployedProps(editor: Editor, entries: readonly Entry[], earlier?: string) {
+  return isUndeployed(editor, ...entries) && { hint: <Undeployed text={strings.undeployed.changed(earlier)} /> };
+}
+
 /** Returns the props of the control for one setting. `parse` is needed unless the setting is a text. */
 function bind(editor: Editor, name: Name, parse: (text: string) => unknown = String) {
+  const labels = texts[name];
+  const earlier = `${editor.inForce?.[name] ?? ""}`;
+  const option = "options" in labels ? labels.options.find(([value]) => value === earlier) : undefined;
   return {
-    ...texts[name],
+    ...labels,
+    ...undeployedProps(editor, [[name]], option?.[1] ?? (earlier || "no value")),
     value: `${editor.values[name] ?? ""}`,
     error: problemAt(editor, [name]),
     onChange: (text: string) => editor.onChange({ [name]: text === "" ? undefined : parse(text) }),
@@ -24,9 +33,10 @@ function bind(editor: Editor, name: Name, parse: (text: string) => unknown = Str
 
 function foldProps(editor: Editor, names: readonly Name[], rows: readonly (readonly [Entry, string])[] = []) {
   const all = [...names.map((name): readonly [Entry, string] => [[name], texts[name].label]), ...rows];
+  const entries = all.map(([entry]) => entry);
   return {
     changed: [...new Set(all.map(([entry, label]) => valueAt(editor.values, entry) !== undefined && label))],
-    hasProblem: problemAt(editor, ...all.map(([entry]) => entry)) !== undefined,
+    hasProblem: problemAt(editor, ...entries) !== undefined || isUndeployed(editor, ...entries),
   };
 }
 
@@ -96,6 +106,7 @@ export function MoreSettings({ editor, isImageApp, isSourceCode }: EditorProps &
         )}
         <Select
           {...texts.failover}
+          {...undeployedProps(editor, [["failover"], ["syncWrites"]])}
           value={values.syncWrites ? "sync" : values.failover ? "on" : ""}
           error={problemAt(editor, ["failover"], ["syncWrites"])}
           onChange={(value) =>
@@ -106,6 +117,7 @@ export function MoreSettings({ editor, isImageApp, isSourceCode }: EditorProps &
         {(!isDockerfileApp || valueAt(values, order) !== undefined) && (
           <Select
             {...texts.order}
+            {...undeployedProps(editor, [order])}
             options={Object.entries(strings.services.orders)}
             value={values.updateOrder?.[everyService] ?? ""}
             error={problemAt(editor, order)}

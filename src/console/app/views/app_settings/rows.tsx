@@ -12,7 +12,7 @@ import {
 import { Badge, Icon } from "../../ui/index.ts";
 import { changeTones } from "../settings/form_parts.tsx";
 import { strings as sharedStrings } from "../settings/strings.ts";
-import { type Editor, problemAt } from "./editor.ts";
+import { type Editor, isUndeployed, problemAt } from "./editor.ts";
 import { strings } from "./strings.ts";
 
 const { value: texts } = sharedStrings;
@@ -25,6 +25,8 @@ export interface Row {
   /** Default: the name. */
   readonly title?: ComponentChildren;
   readonly detail?: ComponentChildren;
+  /** The detail of the setting that is in force. */
+  readonly earlier?: ComponentChildren;
   readonly status?: ComponentChildren;
   /** What the row edits. If it can be removed, the first entry is the row itself. */
   readonly entries?: readonly Entry[];
@@ -34,9 +36,11 @@ export interface Row {
 
 /** Returns the rows of one list. A removed row stays in its place until the deploy, so that it can be brought back. */
 export function rowsOf(editor: Editor, name: ListName, rowOf: (key: string, value: string) => Row): Row[] {
-  const { values, before = {}, onChange } = editor;
-  return [...new Map([...listOf(before, name), ...listOf(values, name)])].map(([key, value]) => ({
+  const { values, before = {}, inForce = {}, onChange } = editor;
+  const running = listOf(inForce, name);
+  return [...new Map([...running, ...listOf(before, name), ...listOf(values, name)])].map(([key, value]) => ({
     entries: [[name, key]],
+    earlier: rowOf(key, running.get(key) ?? value).detail,
     remove: () => onChange(withEntry(values, name, key, undefined)),
     ...rowOf(key, value),
   }));
@@ -60,11 +64,27 @@ export function Rows({ rows, editor, empty }: RowsProps) {
   );
 }
 
-function stateOf({ entries = [], remove }: Row, { before, values }: Editor): keyof typeof changeTones | undefined {
+function stateOf(
+  { entries = [], remove }: Row,
+  { before, values }: Pick<Editor, "before" | "values">,
+): keyof typeof changeTones | undefined {
   const [own] = entries;
   if (!before || !own || entries.every((entry) => valueAt(before, entry) === valueAt(values, entry))) return undefined;
   if (remove && valueAt(before, own) === undefined) return "new";
   return remove && valueAt(values, own) === undefined ? "removed" : "changed";
+}
+
+export const Undeployed = ({ text }: { readonly text: string }) => (
+  <>
+    <Badge tone="warning">{strings.undeployed.badge}</Badge> {text}
+  </>
+);
+
+function undeployedText(row: Row, { before = {}, inForce }: Editor): string {
+  const state = stateOf(row, { before: inForce, values: before });
+  const { added, removed, changed } = strings.undeployed;
+  if (state !== "changed") return state === "new" ? added : removed;
+  return changed(typeof row.earlier === "string" && row.earlier !== row.detail ? row.earlier : undefined);
 }
 
 function RowItem({ row, editor }: { readonly row: Row; readonly editor: Editor | undefined }) {
@@ -73,12 +93,16 @@ function RowItem({ row, editor }: { readonly row: Row; readonly editor: Editor |
   const problem = editor && problemAt(editor, ...entries);
   const item = useRef<HTMLLIElement>(null);
   useEffect(() => void (problem && item.current?.scrollIntoView({ block: "center" })), [problem]);
+  const undeployed = editor && isUndeployed(editor, ...entries) ? undeployedText(row, editor) : undefined;
+  const isOnlyInForce = state === undefined && undeployed === strings.undeployed.removed;
   const undo = () => {
     if (editor === undefined) return;
-    const { before = {}, values, isDockerfileApp, onChange } = editor;
-    onChange(entries.reduce((form, entry) => withoutEdit(before, form, entry, isDockerfileApp), values));
+    const { values, isDockerfileApp, onChange } = editor;
+    const earlier = (isOnlyInForce ? editor.inForce : editor.before) ?? {};
+    onChange(entries.reduce((form, entry) => withoutEdit(earlier, form, entry, isDockerfileApp), values));
   };
-  const canUndo = state === "changed" || state === "removed";
+  const isRemoved = state === "removed" || isOnlyInForce;
+  const canUndo = state === "changed" || isRemoved;
   const button = (label: string, onClick: () => void, content: ComponentChildren = label) => (
     <button type="button" class="quiet" aria-label={`${label} ${name}`} onClick={onClick}>
       {content}
@@ -89,6 +113,11 @@ function RowItem({ row, editor }: { readonly row: Row; readonly editor: Editor |
       <div>
         <b>{title}</b> {state && <Badge tone={changeTones[state]}>{texts.states[state]}</Badge>}
         {detail && <small>{detail}</small>}
+        {undeployed && (
+          <small>
+            <Undeployed text={undeployed} />
+          </small>
+        )}
         {problem && (
           <small class="error" role="alert">
             {problem}
@@ -97,7 +126,7 @@ function RowItem({ row, editor }: { readonly row: Row; readonly editor: Editor |
       </div>
       {status && <span role="status">{status}</span>}
       <div class="buttons">
-        {edit && state !== "removed" && button(strings.edit, edit)}
+        {edit && !isRemoved && button(strings.edit, edit)}
         {canUndo ? button(texts.undo, undo) : remove && button(texts.remove, remove, <Icon name="trash" />)}
       </div>
     </li>

@@ -74,7 +74,7 @@ function rowOf(editor: Editor, name: string, hasLimitsOnly: boolean): Row {
 }
 
 export function ServicesCard({ editor }: EditorProps) {
-  const { values, before = {}, services } = editor;
+  const { values, before = {}, inForce, services } = editor;
   const keysIn = (names: readonly List[]) =>
     [before, values]
       .flatMap((form) => names.flatMap((list) => [...listOf(form, list).keys()]))
@@ -86,10 +86,13 @@ export function ServicesCard({ editor }: EditorProps) {
     (services.some((one) => one.name === name && one.isOneShot) ||
       [before, values].some((form) => hasAddedDatabase(form, name)));
   const names = new Set([...services.map(({ name }) => name), ...others]);
-  const rows = [...names].map((name) => rowOf(editor, name, hasLimitsOnly(name)));
+  const rows = [...names, everyService].map((name) => {
+    const rowWith = (one: Editor) => rowOf(one, name, name === everyService || hasLimitsOnly(name));
+    return { ...rowWith(editor), earlier: inForce && rowWith({ ...editor, values: inForce }).detail };
+  });
   return (
     <Card title={texts.title}>
-      <Rows rows={[...rows, rowOf(editor, everyService, true)]} editor={editor} />
+      <Rows rows={rows} editor={editor} />
     </Card>
   );
 }

@@ -15,6 +15,12 @@ export const strings = {
   chooseService: "Choose a service.",
   isListed: (name: string) => `${name} is already in the list.`,
   seeRow: "A change is not possible. The reason is shown beside it.",
+  undeployed: {
+    badge: "Not deployed",
+    added: "Saved, but not in force.",
+    removed: "Removed, but still in force.",
+    changed: (earlier = "the earlier setting") => `Still in force: ${earlier}`,
+  },
   moreOptions: "More options",
   moreSettings: "More settings",
   otherSettings: "Access, schedules and other settings",

@@ -14,6 +14,7 @@ import {
   rebaseForm,
   requestOf,
   revertsChanges,
+  withDotEnvEdits,
 } from "../../model/deploy/file_form.ts";
 import { type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";
 import { parseRecord } from "../../model/origins.ts";
@@ -108,7 +109,7 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
       // Merge the edits into the latest saved files, because another user may have deployed while the form was open.
       const latest = (await readSaved?.()) ?? base.current;
       const merged = {
-        ...rebaseForm(form, base.current, latest),
+        ...withDotEnvEdits(rebaseForm(form, base.current, latest), latest),
         ...(purpose === "pull" && { pull: true }),
         ...(purpose === "pull-untried" && { pull: true, skipRehearsal: true }),
         ...(purpose === "template" && { files: await readNewerTemplate(latest.files) }),

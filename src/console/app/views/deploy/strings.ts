@@ -78,6 +78,7 @@ export const strings = {
     noCache: "Build without the cache",
     buildsNamedImages: "Also build the services that have both image and build.",
     showPasswords: "Show passwords",
+    overridesEnvFile: "Overrides the value in .env. Clear it to use that one.",
     inEnvFile: "Set in .env",
     defaultValueHint: (value: string) => (value === "" ? "Optional" : `Default: ${value}`),
     generatedValueHint: "Leave it empty, and a value is generated once and then kept.",

@@ -51,7 +51,11 @@ export function Variables({ variables: all, values, canAdd, onChange }: Variable
         {variables
           .toSorted((a, b) => Number(lacksValue(b)) - Number(lacksValue(a)))
           .map((variable) => (
-            <Field key={variable.name} label={variable.name} hint={hintOf(variable)}>
+            <Field
+              key={variable.name}
+              label={variable.name}
+              hint={variable.isInEnvFile && values[variable.name] ? texts.overridesEnvFile : hintOf(variable)}
+            >
               <input
                 {...plainTextInputProps}
                 // "new-password" keeps a password manager from filling in the user's console sign-in token.

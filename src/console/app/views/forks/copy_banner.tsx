@@ -9,13 +9,19 @@ import { strings } from "./strings.ts";
 
 const { copy: text } = strings;
 
-/** Stays at the top of every page that shows a restored copy, while the copy is in quarantine. */
-export function CopyBanner({ namespace, origin }: { readonly namespace: string; readonly origin: string }) {
+interface CopyBannerProps {
+  readonly namespace: string;
+  readonly origin: string;
+  readonly mayEnd: boolean;
+}
+
+/** Stays at the top of every page that shows a restored copy. */
+export function CopyBanner({ namespace, origin, mayEnd }: CopyBannerProps) {
   const selector = new URLSearchParams({ labelSelector: `${quarantineLabel}=copy` });
   const path = withQuery(pathOf("networking.k8s.io/v1", "networkpolicies", namespace), String(selector));
   const { value, refresh } = usePolled<{ readonly items: readonly NetworkPolicy[] }>(path, 30_000);
   const { run, isBusy, failure } = useAction();
-  if (!value?.items.length) return null;
+  const isInQuarantine = Boolean(value?.items.length);
   const end = async () => {
     if (await confirmAction({ title: text.endTitle(namespace), text: text.endText(origin), confirmLabel: text.end }))
       await fetchApi(path, { method: "DELETE" }).finally(refresh);
@@ -24,11 +30,13 @@ export function CopyBanner({ namespace, origin }: { readonly namespace: string; 
     <>
       <div class="notice tone-fork" role="status">
         <div>
-          <b>{text.banner(origin)}</b> {text.quarantine}
+          <b>{(isInQuarantine ? text.banner : text.released)(origin)}</b> {isInQuarantine && text.quarantine}
         </div>
-        <button type="button" disabled={isBusy} onClick={() => run(end)}>
-          {text.end}
-        </button>
+        {isInQuarantine && mayEnd && (
+          <button type="button" disabled={isBusy} onClick={() => run(end)}>
+            {text.end}
+          </button>
+        )}
       </div>
       <Failure failure={failure} />
     </>

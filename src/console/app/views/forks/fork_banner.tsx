@@ -2,12 +2,14 @@ import type { Namespace } from "../../../../kinds/core/namespace.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
 import { humanDuration } from "../../../../lib/duration.ts";
 import { type Fork, forkOf } from "../../../../wherry_api/storage/fork.ts";
+import { originOfCopy } from "../../../../wherry_api/storage/namespace_copy.ts";
 import { fetchApi } from "../../api.ts";
 import { Failure } from "../../components.tsx";
 import { useNamespaces } from "../../fork_badge.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { pathOf, withStaleRead } from "../../model/paths.ts";
 import { confirmAction, useAction } from "../../ui/index.ts";
+import { CopyBanner } from "./copy_banner.tsx";
 import { strings } from "./strings.ts";
 
 /** A user who may not list namespaces may still read their own. */
@@ -31,12 +33,16 @@ export async function deleteFork({ metadata: { name, uid } }: Observed<Namespace
   return true;
 }
 
-/** Stays at the top of every page that shows a fork. */
+/** Stays at the top of every page that shows a fork or a restored copy. */
 export function ForkBanner({ namespace, nowMs }: { readonly namespace: string; readonly nowMs: number }) {
   const object = useNamespace(namespace);
   const { run, isBusy, failure } = useAction();
   const fork = forkOf(object);
-  if (object === undefined || fork === undefined) return null;
+  // A user who may not even list namespaces cannot delete one, or end a quarantine.
+  const mayChange = useNamespaces().failure?.status !== 403;
+  const origin = originOfCopy(object);
+  if (object === undefined || fork === undefined)
+    return origin === undefined ? null : <CopyBanner namespace={namespace} origin={origin} mayEnd={mayChange} />;
   const remove = async () => (await deleteFork(object, fork)) && location.assign(linkTo("apps"));
   const isDeleting = object.metadata.deletionTimestamp !== undefined;
   return (
@@ -48,9 +54,11 @@ export function ForkBanner({ namespace, nowMs }: { readonly namespace: string; r
             <a href={linkTo("project", fork.origin, fork.app, "settings")}>{strings.findPassword}</a>
           )}
         </div>
-        <button type="button" disabled={isBusy || isDeleting} onClick={() => run(remove)}>
-          {isDeleting ? strings.deleting : strings.delete}
-        </button>
+        {mayChange && (
+          <button type="button" disabled={isBusy || isDeleting} onClick={() => run(remove)}>
+            {isDeleting ? strings.deleting : strings.delete}
+          </button>
+        )}
       </div>
       <Failure failure={failure} />
     </>

@@ -9,12 +9,12 @@ import type { ViewProps } from "../../view_props.ts";
 import { AddressLink } from "../apps.tsx";
 import { Choice } from "../data/choice.tsx";
 import { DomainHint } from "../deploy/domain_hint.tsx";
+import { forkUser } from "./fork_login.tsx";
 import { strings } from "./strings.ts";
 
 const { form: texts } = strings;
 // Importing these would add the request's schema, and with it more of zod, to the first load.
 const forksPath: typeof Api.forksPath = "/wherry/v1/forks";
-const forkUser: typeof Api.forkUser = "fork";
 
 /** The page #/fork/NAMESPACE/APP. Without the app, it forks the namespace. */
 export function ForkPage({ routeParams: [namespace = "", app] }: ViewProps) {

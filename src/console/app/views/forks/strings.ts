@@ -8,6 +8,7 @@ export const strings = {
   },
   copy: {
     banner: (origin: string) => `This is a restored copy of ${origin}, not production.`,
+    released: (origin: string) => `This is a restored copy of ${origin}.`,
     quarantine: "It is in quarantine: it reaches no outside services, runs no schedules and raises no alerts.",
     end: "End quarantine",
     endTitle: (name: string) => `End the quarantine of ${name}?`,
@@ -26,6 +27,8 @@ export const strings = {
   forks: "Forks",
   previews: "Previews",
   findPassword: "All previews, and their password",
+  fixedDomains: "A fork keeps the domains that it was created with. For another domain, fork the original again.",
+  showPassword: "Show the fork's password",
   previewLogin: (user: string) => `To open a preview, sign in as ${user}, with this password:`,
   noPreviews: "No branch has a preview. To deploy each matching branch as its own fork:",
   drills: {

@@ -9,7 +9,7 @@ import type { ProjectDetails } from "./use_project.ts";
 const { settings: texts } = strings;
 
 export function DeleteCard({
-  project: { name, namespace, origin, apps, id, sources },
+  project: { name, namespace, origin, apps, id, sources, isCopy },
 }: {
   readonly project: ProjectDetails;
 }) {
@@ -17,7 +17,8 @@ export function DeleteCard({
   const isCompose = origin === "compose";
   const remove = () =>
     confirmAndRemove({
-      name,
+      // A copy has the original's name, so that alone must not confirm the deletion.
+      name: isCopy ? `${namespace}/${name}` : name,
       request: {
         namespace,
         ...(isCompose ? { project: id?.name ?? name } : { workloads: apps.map(workloadRef) }),

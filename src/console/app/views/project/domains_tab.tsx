@@ -2,22 +2,32 @@ import { useState } from "preact/hooks";
 import { domainsOf } from "../../model/settings/domains.ts";
 import { AccessCard } from "../app_settings/access.tsx";
 import { DomainOptions } from "../app_settings/options.tsx";
+import { ForkLogin } from "../forks/fork_login.tsx";
 import { AddDomain } from "../settings/add_domain.tsx";
 import { routesOf, useTlsSecrets } from "../settings/certificates.tsx";
 import { DomainsCard } from "../settings/domains_tab.tsx";
 import { SaveBar } from "../settings/form_parts.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
 import { strings } from "./strings.ts";
+import { UndeployedNotice } from "./undeployed_notice.tsx";
 import type { ProjectTabProps } from "./use_project.ts";
-import { useSettingsForm } from "./use_settings_form.ts";
+import { isDomainSetting, useSettingsForm } from "./use_settings_form.ts";
 
 export function DomainsTab(props: ProjectTabProps) {
   const { project, nowMs } = props;
   const { namespace, apps, may } = project;
-  const { editor, review, saveBar } = useSettingsForm(project, nowMs);
+  const { editor, undeployed, review, saveBar } = useSettingsForm(project, nowMs);
   if (review) return review;
+  // A fork's saved settings have the original's domains and passwords.
+  if (project.isFork)
+    return (
+      <DomainsCard namespace={namespace} apps={apps} hasSettings={false} canEdit={false} nowMs={nowMs}>
+        <ForkLogin namespace={namespace} mayRead={may.readSecrets} />
+      </DomainsCard>
+    );
   return (
     <>
+      {undeployed.some(isDomainSetting) && <UndeployedNotice project={project} />}
       <DomainsCard
         namespace={namespace}
         apps={apps}

@@ -82,7 +82,8 @@ function Site({ project, cluster, nowMs }: ProjectTabProps) {
         {isStopped && project.may.operate && <p>{texts.howToStart}</p>}
         {addresses.length === 0 && (
           <p>
-            {texts.noDomain} {project.isEditable && <a href={project.linkTo("domains")}>{texts.addDomain}</a>}
+            {texts.noDomain}{" "}
+            {project.isEditable && !project.isFork && <a href={project.linkTo("domains")}>{texts.addDomain}</a>}
           </p>
         )}
       </div>

@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 import { Failure } from "../../components.tsx";
+import { ForkBadge } from "../../fork_badge.tsx";
 import { linkTo } from "../../hooks.ts";
 import { consoleActionsOf, resourceOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
@@ -84,7 +85,8 @@ export function ProjectHeader({ project, cluster }: Pick<ProjectTabProps, "proje
             <Badge tone={tone}>
               <Icon name={icon} />
               {badge}
-            </Badge>
+            </Badge>{" "}
+            <ForkBadge namespace={namespace} />
           </>
         }
       >

@@ -2,6 +2,8 @@
 import { useEffect, useState } from "preact/hooks";
 import type { SavedApp } from "../../../../apps/deploy/protocol/protocol.ts";
 import { savedFilesLabel, savedObjectsKey } from "../../../../apps/model/record/secret_names.ts";
+import type { Source } from "../../../../apps/sources/definition/source.ts";
+import { sourcesPath } from "../../../../apps/sources/definition/sources_path.ts";
 import { usePolled } from "../../hooks.ts";
 import { manifestSetNameOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
@@ -48,5 +50,13 @@ export function useSavedFiles(
       isCurrent = false;
     };
   }, [app?.namespace, app?.name, version]);
-  return { request: app && saved?.request, loaded: app === undefined || saved !== undefined };
+  return { ...(app && saved), loaded: app === undefined || saved !== undefined };
+}
+
+/** Asks what runs of a Git source's settings, and again when the source or `version` changes. */
+export function useSourceInForce(source: Source | undefined, version: string) {
+  const path = source && `${sourcesPath}/${source.name}?inForce`;
+  const { value, failure, refresh } = usePolled<Pick<SavedApp, "inForce">>(path, 15_000);
+  useEffect(refresh, [source?.revision, source?.status.changedAt, version]);
+  return { ...value, loaded: source === undefined || (value ?? failure) !== undefined };
 }

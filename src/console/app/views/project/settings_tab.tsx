@@ -15,9 +15,10 @@ import { DeleteCard } from "./delete_card.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
 import { RunningSettings, SetInFiles } from "./running_settings.tsx";
 import { strings } from "./strings.ts";
+import { UndeployedNotice } from "./undeployed_notice.tsx";
 import { UpdatesCard } from "./updates.tsx";
 import type { ProjectDetails, ProjectTabProps } from "./use_project.ts";
-import { useSettingsForm } from "./use_settings_form.ts";
+import { isDomainSetting, useSettingsForm } from "./use_settings_form.ts";
 
 const { settings: texts } = strings;
 
@@ -28,7 +29,7 @@ export function SettingsTab({ project, params: [step], cluster, nowMs }: Project
   const [typedImage, setTypedImage] = useState<string>();
   const newImage = typedImage?.trim() === savedImage ? undefined : typedImage?.trim();
   const isImageValid = newImage === undefined || isImageReference(newImage);
-  const { editor, review, saveBar } = useSettingsForm(project, nowMs, () => setTypedImage(undefined));
+  const { editor, undeployed, review, saveBar } = useSettingsForm(project, nowMs, () => setTypedImage(undefined));
   if (step && saved)
     return (
       <div class="deploy">
@@ -43,8 +44,11 @@ export function SettingsTab({ project, params: [step], cluster, nowMs }: Project
       </div>
     );
   if (review) return review;
+  // The files and the image of a release that was not applied completely may not run either.
+  const hasUndeployed = !undeployed.every(isDomainSetting) || (saved && project.inForce) !== undefined;
   return (
     <>
+      {hasUndeployed && <UndeployedNotice project={project} />}
       {savedImage === undefined && <SourceCard project={project} />}
       {project.isEditable && (
         <div>

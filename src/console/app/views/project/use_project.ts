@@ -3,8 +3,10 @@ import { useEffect, useState } from "preact/hooks";
 import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
 import type { DeploymentId } from "../../../../apps/model/record/record.ts";
 import type { Release } from "../../../../apps/model/releases/release.ts";
+import type { InForce } from "../../../../apps/model/settings/in_force.ts";
 import type { Source } from "../../../../apps/sources/definition/source.ts";
 import { isFork } from "../../../../wherry_api/storage/fork.ts";
+import { isMarkedAsCopy } from "../../../../wherry_api/storage/namespace_copy.ts";
 import { fetchJson, withRetries } from "../../api.ts";
 import type { Cluster } from "../../cluster.ts";
 import { linkTo } from "../../hooks.ts";
@@ -13,7 +15,7 @@ import type { Project } from "../../model/projects.ts";
 import { useOrigins } from "../../origins.ts";
 import { useNamespace } from "../forks/fork_banner.tsx";
 import { useReleases } from "../releases/use_releases.ts";
-import { useLegacyFilesId, useSavedFiles } from "./saved_files.tsx";
+import { useLegacyFilesId, useSavedFiles, useSourceInForce } from "./saved_files.tsx";
 
 const permissions = {
   operate: { verb: "patch", group: "apps", resource: "deployments" },
@@ -42,7 +44,11 @@ export interface ProjectDetails extends Project {
   readonly editedSource: Source | undefined;
   /** Whether the user can change the domains, variables and settings. Manifests have none. */
   readonly isEditable: boolean;
+  /** What runs, if that can differ from `saved` or `editedSource`. */
+  readonly inForce: InForce | undefined;
   readonly isFork: boolean;
+  /** True for a fork too. */
+  readonly isCopy: boolean;
   readonly may: Permissions;
   /** False until the fields above are final. */
   readonly isLoaded: boolean;
@@ -71,12 +77,12 @@ export function useProject(project: Project): ProjectDetails {
   const isCompose = project.origin === "compose";
   const mayHaveFiles = origins.loaded && sources.length === 0 && may?.operate === true;
   const legacyFiles = useLegacyFilesId(project, mayHaveFiles && !isCompose && records.length === 0);
-  const saved = useSavedFiles(
-    id ?? (isCompose ? project : legacyFiles.id),
-    mayHaveFiles,
-    `${releases[0]?.number} ${releases[0]?.isSaved}`,
-  );
+  const [newest] = releases;
+  const version = [newest?.number, newest?.isSaved, newest?.isApplied, newest?.outcome].join();
+  const saved = useSavedFiles(id ?? (isCompose ? project : legacyFiles.id), mayHaveFiles, version);
   const editedSource = isCompose && may?.sync && may.readSecrets ? sources[0] : undefined;
+  const ofSource = useSourceInForce(editedSource, version);
+  const namespaceObject = useNamespace(namespace);
   return {
     ...project,
     apps,
@@ -88,9 +94,11 @@ export function useProject(project: Project): ProjectDetails {
     editedSource,
     saved: saved.request,
     isEditable: isCompose && (editedSource ?? saved.request) !== undefined,
-    isFork: isFork(useNamespace(namespace)),
+    inForce: ofSource.inForce ?? saved.inForce,
+    isFork: isFork(namespaceObject),
+    isCopy: isMarkedAsCopy(namespaceObject),
     may: may ?? {},
-    isLoaded: origins.loaded && may !== undefined && legacyFiles.loaded && saved.loaded,
+    isLoaded: origins.loaded && may !== undefined && legacyFiles.loaded && saved.loaded && ofSource.loaded,
     linkTo: (...parts) => linkTo("project", namespace, name, ...parts),
   };
 }

@@ -14,6 +14,16 @@ const isDockerfileAppOf = ({ editedSource, saved }: ProjectDetails): boolean =>
   ) ??
   false;
 
+/** A fork has the original's settings, and leaves some of them out. */
+function settingsInForce({ inForce, isFork }: ProjectDetails, saved: SettingsForm): SettingsForm {
+  const leftOut = { schedules: undefined, failover: undefined, syncWrites: undefined };
+  return settingsFormOf({ ...(inForce?.settings ?? saved), ...(isFork && leftOut) });
+}
+
+/** Whether the Domains tab has the setting. The Settings tab has the others. */
+export const isDomainSetting = (name: string): boolean =>
+  ["domains", "redirects", "passwords", "allowFrom", "tls", "httpsRedirect", "requestLog", "probe"].includes(name);
+
 /**
  * The app's settings as a form, with its preview. A setting that the user has not edited follows the newest release.
  * `onDiscard` clears the tab's other fields.
@@ -29,8 +39,10 @@ export function useSettingsForm(project: ProjectDetails, nowMs: number, onDiscar
   };
   const { planOf, showPreview, review, action } = useEdit(project, nowMs, discard);
   const isDockerfileApp = isDockerfileAppOf(project);
+  const inForce = settingsInForce(project, before);
   const editor: Editor = {
     before,
+    inForce,
     values: after,
     problem,
     isDockerfileApp,
@@ -46,5 +58,6 @@ export function useSettingsForm(project: ProjectDetails, nowMs: number, onDiscar
     });
   };
   const unsavedCount = editedEntries(before, after).length;
-  return { editor, review, saveBar: { action, discard, save, unsavedCount, saveLabel: strings.preview } };
+  const undeployed = editedEntries(inForce, before).map(([name]) => name);
+  return { editor, undeployed, review, saveBar: { action, discard, save, unsavedCount, saveLabel: strings.preview } };
 }

@@ -6,6 +6,7 @@ import { looksSecret } from "../../model/settings/environment.ts";
 import type * as FileVariables from "../../model/settings/file_variables.ts";
 import { containersOf } from "../../model/settings/workload.ts";
 import { strings as sharedStrings } from "../../strings.ts";
+import { Undeployed } from "../app_settings/rows.tsx";
 import { strings as appSettingsStrings } from "../app_settings/strings.ts";
 import { inspectFiles } from "../deploy/deploy_api.ts";
 import { hintOf } from "../deploy/variables.tsx";
@@ -14,6 +15,7 @@ import { strings as settingsStrings } from "../settings/strings.ts";
 import { PasteForm } from "../settings/variables.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
 import { strings } from "./strings.ts";
+import { UndeployedNotice } from "./undeployed_notice.tsx";
 import { useEdit } from "./use_edit.tsx";
 import type { ProjectDetails, ProjectTabProps } from "./use_project.ts";
 
@@ -91,7 +93,8 @@ function Editor({ project, nowMs }: ProjectTabProps) {
   const usesEveryVariable = inspection === undefined || inspection.isDockerfileApp || inspection.readsDotEnv;
   const inFiles = (saved && yaml?.fileVariablesOf(saved)) ?? [];
   const isInFile = (key: string) => inFiles.some((one) => one.key === key);
-  const names = new Set([...values.keys(), ...declared.keys()].sort());
+  const undeployed = project.inForce?.undeployedVariables ?? [];
+  const names = new Set([...values.keys(), ...declared.keys(), ...undeployed].sort());
   const rows: readonly Row[] = [
     ...[...new Set([...names, ...edits.keys()])].flatMap((name): Row[] => {
       const use = declared.get(name);
@@ -147,6 +150,7 @@ function Editor({ project, nowMs }: ProjectTabProps) {
   );
   return (
     <div>
+      {undeployed.length > 0 && <UndeployedNotice project={project} />}
       <Card title={strings.tabs.variables} actions={pasteButton}>
         {isPasting && <PasteForm paste={paste} hint={texts.pasteHint} />}
         {rows.length + databases.length === 0 && <p class="quiet">{texts.none}</p>}
@@ -162,11 +166,12 @@ function Editor({ project, nowMs }: ProjectTabProps) {
           ))}
           {rows.map(({ key, name, value, note, isSet }) => {
             const edit = edits.get(key);
+            const { added, removed } = appSettingsStrings.undeployed;
             return (
               <ValueRow
                 key={key}
                 name={name}
-                note={note}
+                note={undeployed.includes(key) ? <Undeployed text={values.has(key) ? added : removed} /> : note}
                 value={edit ?? value}
                 placeholder={isSet ? texts.hiddenValue : ""}
                 // An empty input is never masked, so that it stays while the user types.

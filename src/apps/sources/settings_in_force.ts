@@ -1,0 +1,21 @@
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { type InForce, inForceOf, readRunningDefinition } from "../model/settings/in_force.ts";
+import { type StoredSource, toApiSource } from "./definition/stored_source.ts";
+
+/**
+ * Returns what runs of a source's settings. `api` acts as the caller, who must be able to read the app's releases. A
+ * password that is in force is spelled as in the source's API, without its hash, so that a client can compare the two.
+ */
+export async function readSourceInForce(api: RestClient, source: StoredSource): Promise<InForce | undefined> {
+  const { status, revision, definition: saved } = source;
+  const running = status.deployment && (await readRunningDefinition(api, status.deployment));
+  if (running === undefined) return undefined;
+  const isApplied = status.applied?.revision === revision && status.applied.error === undefined;
+  const inForce = inForceOf(running.definition, saved.variables, isApplied && !running.isRollback);
+  const shown = toApiSource(source).spec.passwords;
+  const passwords = Object.entries(inForce.settings.passwords ?? {}).map(([host, lines]) => [
+    host,
+    lines === saved.spec.passwords?.[host] ? shown?.[host] : lines,
+  ]);
+  return { ...inForce, settings: { ...inForce.settings, passwords: Object.fromEntries(passwords) } };
+}
