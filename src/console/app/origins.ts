@@ -1,15 +1,11 @@
 import { useMemo } from "preact/hooks";
-import { recordKey, recordLabel, releasesKey } from "../../apps/model/record/keys.ts";
-import type { DeploymentRecord } from "../../apps/model/record/record.ts";
-import { appliedReleases, parseReleases } from "../../apps/model/releases/release.ts";
+import { recordKey, recordLabel } from "../../apps/model/record/keys.ts";
 import type { Source } from "../../apps/sources/definition/source.ts";
 import { sourcesPath } from "../../apps/sources/definition/sources_path.ts";
-import type { Cluster } from "./cluster.ts";
 import { useLiveObjects, usePolled } from "./hooks.ts";
 import type { LiveObject } from "./live_objects.ts";
-import { type OriginCandidates, originOf, parseRecord } from "./model/origins.ts";
+import { type OriginCandidates, parseRecord } from "./model/origins.ts";
 import { pathOf } from "./model/paths.ts";
-import { projectsOf } from "./model/projects.ts";
 
 type RecordConfigMap = LiveObject & { readonly data?: Readonly<Record<string, string>> };
 
@@ -31,23 +27,4 @@ export function useOrigins(namespace: string | undefined): OriginCandidates & { 
     (sources.value ?? sources.failure) !== undefined &&
     (recordConfigMaps.loaded || recordConfigMaps.failure !== undefined);
   return { sources: sources.value?.items ?? [], records, loaded };
-}
-
-const workloadKinds = ["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"];
-
-/** The deleted apps that a release can bring back. Undefined while loading. */
-export function useDeletedApps(namespace: string | undefined, cluster: Cluster): DeploymentRecord[] | undefined {
-  const { items, loaded, failure } = useRecordConfigMaps(namespace);
-  if (!cluster.loaded || !(loaded || failure)) return undefined;
-  const projects = new Set(projectsOf(cluster.apps).map(({ key }) => key));
-  const isRunning = (record: DeploymentRecord) =>
-    projects.has(`${record.id.namespace}/${record.id.name}`) ||
-    cluster.apps.some((app) => originOf({ sources: [], records: [record] }, app).record);
-  return (cluster.failure ? [] : items).flatMap(({ metadata, data }) =>
-    parseRecord(data?.[recordKey])
-      .map((record) => ({ ...record, id: { ...record.id, namespace: metadata.namespace ?? "" } }))
-      // Manifests may never have had a workload.
-      .filter(({ id, objects }) => id.type === "compose" || objects.some(({ kind }) => workloadKinds.includes(kind)))
-      .filter((record) => !isRunning(record) && appliedReleases(parseReleases(data?.[releasesKey])).length > 0),
-  );
 }

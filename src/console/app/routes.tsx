@@ -25,6 +25,7 @@ const importYamlPages = () => import("./views/yaml_pages.ts");
 
 const AppPage = lazyView(async () => (await importPages()).AppPage);
 export const ForkBanner = lazyView(async () => (await importPages()).ForkBanner);
+const DeletedApps = lazyView(async () => (await importPages()).DeletedApps);
 const Shell = lazyView(async () => (await import("./views/terminal.tsx")).TerminalView);
 const Browse = lazyView(async () => (await importPages()).Browse);
 const ObjectView = lazyView(async () => (await importYamlPages()).ObjectView);
@@ -38,7 +39,7 @@ export const homeRoute: Route = {
 /** All routes, in the order of the navigation menu. The route "deploy" is shown as the Deploy button. */
 export const routes: readonly Route[] = [
   homeRoute,
-  { name: "apps", nav: { title: "Apps", icon: "apps" }, View: Apps },
+  { name: "apps", nav: { title: "Apps", icon: "apps" }, View: (props) => <Apps {...props} Deleted={DeletedApps} /> },
   { name: "app", nav: "apps", View: (props) => <AppPage key={props.routeParams.slice(0, 3).join("/")} {...props} /> },
   {
     name: "project",

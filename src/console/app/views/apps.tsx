@@ -1,11 +1,11 @@
 /** The list of apps, and its short form on the overview. */
 
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, ComponentType } from "preact";
 import { useState } from "preact/hooks";
 import { stateText } from "../../../apps/sources/definition/source_text.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { useCluster } from "../cluster.ts";
-import { Card, Failure, Search, useShowMore } from "../components.tsx";
+import { Failure, Search, useShowMore } from "../components.tsx";
 import { ForkBadge } from "../fork_badge.tsx";
 import { linkTo } from "../hooks.ts";
 import type { Address } from "../model/addresses.ts";
@@ -14,7 +14,7 @@ import { type ListedApp, listedApps } from "../model/listed_apps.ts";
 import { cpuPercentText, type Usage } from "../model/metrics/usage.ts";
 import { type OriginCandidates, originOf } from "../model/origins.ts";
 import { verdictOf } from "../model/verdict.ts";
-import { useDeletedApps, useOrigins } from "../origins.ts";
+import { useOrigins } from "../origins.ts";
 import { useAppUsage } from "../pod_usage.ts";
 import type { OwnApp } from "../scope.ts";
 import { strings } from "../strings.ts";
@@ -27,14 +27,19 @@ export const linkToApp = ({ namespace, typeName, name }: App, ...tab: readonly s
 
 export const reasonOf = ({ ownStatus }: App) => ownStatus.fault ?? ownStatus.reason;
 
-export const Apps = (props: ViewProps) =>
+interface AppsProps extends ViewProps {
+  /** Follows the list. Its code is loaded on demand. */
+  readonly Deleted?: ComponentType<ViewProps & { readonly filter: string }>;
+}
+
+export const Apps = (props: AppsProps) =>
   props.ownApps ? <OwnApps apps={props.ownApps} nowMs={props.nowMs} /> : <AllApps {...props} />;
 
-function AllApps({ cluster, namespace }: ViewProps) {
+function AllApps({ Deleted, ...props }: AppsProps) {
+  const { cluster, namespace } = props;
   const [filter, setFilter] = useState("");
   const apps = listedApps(cluster.apps);
   const matching = apps.filter((app) => searchTextOf(app).includes(filter.trim().toLowerCase()));
-  const deleted = useDeletedApps(namespace, cluster)?.filter(({ id }) => id.name.includes(filter.trim().toLowerCase()));
   const [visibleApps, showMoreButton] = useShowMore(matching, 100);
   return (
     <>
@@ -50,18 +55,7 @@ function AllApps({ cluster, namespace }: ViewProps) {
         </Table>
       )}
       {showMoreButton}
-      {deleted !== undefined && deleted.length > 0 && (
-        <Card title={texts.deletedTitle}>
-          <p class="quiet">{texts.deletedHint}</p>
-          <div class="buttons">
-            {deleted.map(({ id }) => (
-              <a key={`${id.namespace}/${id.name}`} class="button" href={linkTo("project", id.namespace, id.name)}>
-                {id.name} {id.name !== id.namespace && texts.inNamespace(id.namespace)}
-              </a>
-            ))}
-          </div>
-        </Card>
-      )}
+      {Deleted && <Deleted {...props} filter={filter.trim().toLowerCase()} />}
     </>
   );
 }

@@ -9,6 +9,7 @@ export { AppPage } from "./app/app_page.tsx";
 export { Browse } from "./browse.tsx";
 export { ServersPage } from "./cluster/servers_page.tsx";
 export { DataPage } from "./data/data_page.tsx";
+export { DeletedApps } from "./deleted_apps.tsx";
 export { DeployPage } from "./deploy/deploy_page.tsx";
 export { ForkBanner } from "./forks/fork_banner.tsx";
 export { ForkPage } from "./forks/fork_page.tsx";

@@ -43,7 +43,7 @@ export const appTabs: readonly AppTab[] = [
     appliesTo: ({ typeName }) => typeName !== "job" && typeName !== "cronjob",
   },
   { name: "volumes", title: "Volumes", View: VolumesTab },
-  { name: "history", title: "History", View: lazyTab(async () => (await import("../yaml_pages.ts")).HistoryTab) },
+  { name: "history", title: "History", View: lazyTab(async () => (await import("./history_tab.tsx")).HistoryTab) },
   {
     name: "settings",
     title: "Settings",
