@@ -14,6 +14,7 @@ import { runAllControllers } from "../control/controllers.ts";
 import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { NewData } from "../data/volumes/backup/built_in/new_data.ts";
+import { DestinationWatch } from "../data/volumes/backup/scheduler/destination_watch.ts";
 import { runBackupSchedule } from "../data/volumes/backup/scheduler/scheduler.ts";
 import { DeletionRecorder } from "../data/volumes/undelete/deletion_recorder.ts";
 import { WalController } from "../data/volumes/wal/controller.ts";
@@ -104,9 +105,10 @@ export function startScheduledBackups(
     const wal = new WalController(options);
     builtInBackups.wal = wal;
     const newData = new NewData(client, env.clock, () => builtInBackups.keeper.listData());
+    const destinationWatch = new DestinationWatch(options);
     const runSchedule = () =>
       runBackupSchedule(
-        { ...options, wal, newData, startDrillIfDue: (schedule) => startDrill(schedule, signal) },
+        { ...options, wal, newData, destinationWatch, startDrillIfDue: (schedule) => startDrill(schedule, signal) },
         signal,
       );
     await Promise.all([wal.run(signal), Promise.race([backupsUnblocked, untilAborted(signal)]).then(runSchedule)]);

@@ -2,6 +2,7 @@
 
 import { backupStatusOfItem } from "../../cluster/inventory/backup_status.ts";
 import { takeInventory } from "../../cluster/inventory/inventory.ts";
+import { backupProblem } from "../../data/backup/backup_problem.ts";
 import { belongsTo } from "../../data/volumes/app_items.ts";
 import { isAppData } from "../../data/volumes/backup/built_in/new_data.ts";
 import { readItemStatuses } from "../../data/volumes/backup/record_status.ts";
@@ -32,5 +33,9 @@ export async function readBackupLines(cli: Cli, { id, record }: AppState): Promi
     if (lastAttempt === undefined) return `${item.title} has no backup yet`;
     return `${item.title} has no backup: ${lastAttempt.problem ?? "backups leave it out"}`;
   });
-  return [...reachLines(reaches, (own ?? builtIn)?.to, cli.env.clock.now()), ...lines];
+  const nowMs = cli.env.clock.now();
+  const problem = own && backupProblem(own, nowMs);
+  // It is not known how far back an app can go while its backups cannot be found.
+  const reachText = own?.destinationProblem ? [] : reachLines(reaches, (own ?? builtIn)?.to, nowMs);
+  return [...(problem === undefined ? [] : [problem]), ...reachText, ...lines];
 }

@@ -1,6 +1,7 @@
 /** `wherry status APP`. */
 
 import { readList } from "../../client/rest/object.ts";
+import { workloadStateOf } from "../../health/diagnosis/app_state.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { hasSyncWritesMark } from "../../kinds/storage/replicated.ts";
@@ -15,7 +16,7 @@ import { ExitError } from "../errors.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
-import { findingLines, workloadStateOf } from "../status/apps.ts";
+import { findingLines } from "../status/apps.ts";
 import { readMembers } from "../status/members.ts";
 import { readUsage, type UsageOf } from "../status/memory.ts";
 import { outsideDataLines, outsideDataReport, readOutsideData } from "../status/outside_data.ts";

@@ -5,6 +5,7 @@
 import { readRefusedConnections } from "../../client/rest/checks.ts";
 import { readCeilings } from "../../client/rest/memory_ceilings.ts";
 import { readList } from "../../client/rest/object.ts";
+import { appStateOf, worstFirst } from "../../health/diagnosis/app_state.ts";
 import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
 import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
@@ -143,24 +144,7 @@ export async function readNodeForecasts(cli: Cli): Promise<Forecast["nodes"]> {
   return isRecord(forecast) && Array.isArray(forecast.nodes) ? (forecast.nodes as Forecast["nodes"]) : [];
 }
 
-/** An app has the first of these states that one of its workloads has. */
-const stateOrder = ["down", "degraded", "failed", "starting", "stopped", "healthy", "idle", "completed"] as const;
-/** What these states mean for an app that also has a healthy workload. */
-const partialStates: Readonly<Record<string, string>> = { failed: "degraded", stopped: "partly stopped" };
 const maxNamesShown = 5;
-
-/** Nobody has stopped a scheduled command that has not run yet. The console calls it idle too. */
-export const workloadStateOf = ({ kind, status: { state } }: ClusterApp) =>
-  kind === "CronJob" && state === "stopped" ? "idle" : state;
-
-const worstFirst = (workloads: readonly ClusterApp[]) =>
-  workloads.toSorted((a, b) => stateOrder.indexOf(workloadStateOf(a)) - stateOrder.indexOf(workloadStateOf(b)));
-
-/** The state of the app that consists of these workloads. */
-export function appStateOf(workloads: readonly ClusterApp[]): string {
-  const [worst = "", ...others] = worstFirst(workloads).map(workloadStateOf);
-  return (others.includes("healthy") && partialStates[worst]) || worst;
-}
 
 /** Groups workloads into apps as the console does, and names them by state, such as "1 down (a), 2 healthy (b, c)". */
 export function formatApps(workloads: readonly ClusterApp[]): string {

@@ -151,6 +151,8 @@ export const BackupState = z.object({
   problem: z.string().optional(),
   /** Set if that attempt failed because earlier backups are missing from the destination. */
   vanished: z.literal("true").optional(),
+  /** Why the destination cannot be listed, or has lost backups, as the leader has found between two backups. */
+  destinationProblem: z.string().optional(),
   /** The time of the last attempt, if it failed. */
   tried: z.string().optional(),
   /** Why old backups could not be deleted after the last backup. */

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { serveUnreadyAnnotation } from "../../kinds/core/service/annotations.ts";
+import { oneOffLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { type ClusterObjects, clusterApps } from "./apps.ts";
 import { diagnose } from "./causes/diagnose.ts";
 import type { HealthState } from "./diagnosis.ts";
@@ -367,6 +368,28 @@ test("an alert fires if a new version does not start, although the old pods are 
     expect.stringContaining("CrashLoopBackOff"),
   ]);
   expect(alerts(midRollout({}))).toEqual([]);
+});
+
+test("a failed one-off command is no app, and raises no finding", () => {
+  const metadata = { name: "web-run-x", uid: "run", labels: { [oneOffLabel]: "web" }, ownerReferences: [] };
+  const { apps, findings } = cluster({ pods: [pod(), terminatedPod({ phase: "Failed" }, metadata)] });
+  expect(findings).toEqual([]);
+  expect(apps.map(({ name, status }) => [name, status.state])).toEqual([["web", "healthy"]]);
+});
+
+test.each<[string, number, number, object, HealthState]>([
+  ["once, two minutes ago", 1, 2, {}, "healthy"],
+  ["once, seconds ago", 1, 0.2, {}, "degraded"],
+  ["again after a short run", 2, 2, {}, "degraded"],
+  ["again after a day", 2, 2, { startedAt: timeAgo(24 * 60) }, "healthy"],
+  ["for lack of memory", 1, 2, { reason: "OOMKilled" }, "degraded"],
+])("a site that answers, and has crashed %s", (_, restartCount, minutesAgo, termination, state) => {
+  const terminated = { exitCode: 3, startedAt: timeAgo(5), finishedAt: timeAgo(minutesAgo), ...termination };
+  const container = { restartCount, lastState: { terminated }, state: { running: { startedAt: timeAgo(minutesAgo) } } };
+  const { objects } = cluster({ pods: [pod({}, {}, container)], services: [service()], ingresses: [ingress()] });
+  const route = { namespace: "shop", name: "web" };
+  const domainChecks = [{ host: "a.test", route, service: route, result: "answered" }];
+  expect(clusterApps(objects, nowMs, { domainChecks } as unknown as ReachabilityEvidence)[0]?.status.state).toBe(state);
 });
 
 test("an app stays healthy if a Service of the same name selects another app", () => {

@@ -26,6 +26,7 @@ import type { RolloutStatus } from "./observation.ts";
 import {
   containerStatusesOf,
   hasCrashed,
+  hasRecovered,
   isBetweenRuns,
   isContainerFailing,
   isOnLostNode,
@@ -106,8 +107,10 @@ export function appHealth(input: HealthInput): Health {
       ? lastJob !== undefined && lastJob.failure === undefined && createdAtMs(pod) <= lastJob.endedMs
       : ready >= wanted && (wanted === 0 || nowMs - failedAtMs(pod) > recentRestartMs);
   const pods = input.pods.filter((pod) => !(hasFailed(pod) && isSuperseded(pod)));
+  const answers = checksOfApp(input, input.domainChecks).some(({ result }) => result === "answered");
   const failingOrStartingPods = pods.filter(
-    (pod) => !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs, hasVisitors),
+    (pod) =>
+      !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs, hasVisitors) && !(answers && hasRecovered(pod, nowMs)),
   );
   const failingPods = failingOrStartingPods.filter((pod) => !isStarting(pod, input));
   const problems = reachabilityProblems({ ...input, pods });

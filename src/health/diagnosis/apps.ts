@@ -16,7 +16,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { imagePullLabel, isStoppedByDeploy } from "../../wherry_api/deploy/compose_label.ts";
+import { imagePullLabel, isStoppedByDeploy, oneOffLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
 import { appHealth, type Health } from "./app_health.ts";
 import { checksOfApp } from "./causes/domain_causes.ts";
@@ -188,9 +188,9 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
       replicas: 0,
     })),
     ...objects.jobs.map(({ metadata, spec }) => ({ kind: "Job", metadata, template: spec.template })),
-    // Skip the temporary pods that pre-pull images during a deploy. Their failures appear in the deploy's own output.
+    // The pods that pull images for a deploy, and those of `wherry run`, are no apps. Their commands report failures.
     ...objects.pods
-      .filter(({ metadata }) => metadata.labels?.[imagePullLabel] === undefined)
+      .filter(({ metadata }) => (metadata.labels?.[imagePullLabel] ?? metadata.labels?.[oneOffLabel]) === undefined)
       .map(({ metadata, spec }) => ({ kind: "Pod", metadata, template: { metadata, spec } })),
   ];
 }

@@ -134,6 +134,18 @@ export function isPodFailing(pod: Observed<Pod>, nowMs: number, isSite = false):
   return (!isReady(pod) && (isSite || !isBetweenRuns(pod, nowMs))) || containerStatusesOf(pod).some(isFailing);
 }
 
+/**
+ * Whether the pod has been ready for a minute since a crash that was its first, or the first in an hour. A lack of
+ * memory does not pass by itself.
+ */
+export function hasRecovered(pod: Observed<Pod>, nowMs: number): boolean {
+  const isOver = (status: ReadonlyContainerStatus) =>
+    (status.restartCount === 1 || lastRunMsOf(status) >= 3_600_000) &&
+    lastTermination(status)?.reason !== "OOMKilled" &&
+    !isWithinGracePeriod(status.state?.running?.startedAt, nowMs, 60_000);
+  return isReady(pod) && containerStatusesOf(pod).every((one) => !isContainerFailing(one, nowMs) || isOver(one));
+}
+
 /** Whether a container has restarted repeatedly, and has not yet run for clearly longer than its last, short run. */
 export function keepsCrashing(pod: Observed<Pod>, nowMs: number, isSite = false): boolean {
   return containerStatusesOf(pod).some((status) => {

@@ -148,6 +148,20 @@ test("backups fail until an unmounted destination is mounted again", () =>
     expect(await archives()).toHaveLength(2);
   }));
 
+test("status reports lost backups before the next one is due, until they are back", () =>
+  simulate(1, async (sim) => {
+    const { node, run, wherry, changeSchedule, archives } = await startWithDatabase(sim);
+    await changeSchedule("@yearly --to /mnt/backups");
+    const before = await archives();
+    node.backups.state = "unmounted";
+    await sim.clock.advance(90_000);
+    expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("have vanished") });
+    node.backups.state = "mounted";
+    await sim.clock.advance(20_000);
+    await wherry("status");
+    expect(await archives()).toEqual(before);
+  }));
+
 test.each([".age", "/config"])(
   "a missing %s file at the destination is an error until the user passes --accept-missing",
   (suffix) =>

@@ -10,6 +10,8 @@ export interface Members {
     readonly roundTripMs?: number;
     /** When the member became unreachable. */
     readonly missingSince?: string;
+    /** Set while the member is refused because this version of Wherry is too old. */
+    readonly refusedVersion?: string;
     /** Set only if the member's disk is full. The value is the path of its store directory. */
     readonly fullDisk?: string;
   }[];

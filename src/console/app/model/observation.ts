@@ -11,7 +11,8 @@ import { isStoppedByDeploy } from "../../../wherry_api/deploy/compose_label.ts";
 import type { App } from "./apps.ts";
 
 /** Further inputs for the diagnosis. `sources` are the Git repositories that apps are deployed from. */
-export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "sources" | "portChecks" | "domainChecks"> {
+export interface RelatedObjects
+  extends Pick<Observation, "tlsSecrets" | "sources" | "portChecks" | "domainChecks" | "connections"> {
   /** The Ingresses that return 503 because their access control cannot be enforced. */
   readonly closedRoutes?: Observation["closedRoutes"] | undefined;
   readonly events: readonly Observed<Event>[];
@@ -47,6 +48,7 @@ export function observationOf(
     events,
     pastEvents,
     nodes,
+    connections,
     claims,
     volumes,
     tlsSecrets,
@@ -68,6 +70,7 @@ export function observationOf(
     events,
     pastEvents,
     nodes,
+    connections,
     services: app.services,
     ingresses: app.ingresses,
     jobs: app.jobs,

@@ -7,7 +7,7 @@ import { imageLabel, siteOf } from "./site.ts";
 const service = (name: string, state: HealthState, ...urls: string[]) =>
   ({
     namespace: "shop",
-    typeName: "deployment",
+    kind: "Deployment",
     status: { state },
     services: [{ metadata: { name } }],
     ingresses: [],
@@ -18,7 +18,7 @@ const check = (result: DomainCheck["result"], namespace = "shop") =>
 const apps = [service("web", "healthy", "https://shop.example.com"), service("worker", "down")];
 
 test.each([
-  [check("answered"), "failing", "ok"],
+  [check("answered"), "down", "ok"],
   [check("serverError"), "down", "error"],
   [check("unreachable"), "down", "none"],
   [check("notChecked"), "down", undefined],

@@ -18,7 +18,7 @@ export interface Site {
 
 /** A problem is reported at once, and success only if `isHealthKnown`. */
 export function siteOf(
-  apps: readonly Pick<App, "namespace" | "typeName" | "status" | "addresses" | "services" | "ingresses">[],
+  apps: readonly Pick<App, "namespace" | "kind" | "status" | "addresses" | "services" | "ingresses">[],
   checks: readonly DomainCheck[] | undefined,
   isHealthKnown: boolean,
 ): Site {
@@ -43,10 +43,6 @@ export function siteOf(
   });
   const addresses = [...new Map(all.map((address) => [address.text, address])).values()];
   const verdict = verdictOf(apps);
-  const answers = addresses.flatMap(({ answer }) => answer ?? []);
-  // A worker that is down does not take the site down.
-  if (verdict === "down" && answers.length > 0 && answers.every((answer) => answer === "ok"))
-    return { state: "failing", addresses };
   return { state: verdict === "running" && !isHealthKnown ? "checking" : verdict, addresses };
 }
 

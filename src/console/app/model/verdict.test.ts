@@ -9,9 +9,9 @@ test.each<[HealthState[], HealthState, Verdict]>([
   [["down", "degraded", "healthy"], "healthy", "down"],
   [["starting", "healthy"], "healthy", "starting"],
   [["stopped", "healthy"], "healthy", "partlyStopped"],
-  [["stopped", "completed"], "healthy", "stopped"],
-  [["completed"], "healthy", "completed"],
+  [["stopped", "completed"], "completed", "stopped"],
+  [["completed"], "completed", "completed"],
 ])("services %j with a %s scheduled command are %s", (states, scheduled, verdict) => {
-  const apps = states.map((state) => ({ typeName: "deployment", status: { state } }));
-  expect(verdictOf([...apps, { typeName: "cronjob", status: { state: scheduled } }])).toBe(verdict);
+  const apps = states.map((state) => ({ kind: "Deployment", status: { state } }));
+  expect(verdictOf([...apps, { kind: "CronJob", status: { state: scheduled } }])).toBe(verdict);
 });

@@ -1,18 +1,18 @@
-/** Sums up the health of a project's services. The functions here are pure. */
-import type { App } from "./apps.ts";
+/** Names the state that `wherry status` gives an app, for the console's badges. Pure. */
+import { type AppHealthState, appStateOf } from "../../../health/diagnosis/app_state.ts";
 
-export type Verdict = "down" | "failing" | "starting" | "running" | "partlyStopped" | "stopped" | "completed";
+const verdicts = {
+  down: "down",
+  degraded: "failing",
+  failed: "failing",
+  starting: "starting",
+  healthy: "running",
+  idle: "running",
+  "partly stopped": "partlyStopped",
+  stopped: "stopped",
+  completed: "completed",
+} as const satisfies Record<AppHealthState, string>;
 
-export function verdictOf(
-  apps: readonly { readonly typeName: string; readonly status: Pick<App["status"], "state"> }[],
-): Verdict {
-  // A scheduled command is idle between its runs, and only its failure says something about the project.
-  const states = apps.flatMap(({ typeName, status: { state } }) =>
-    typeName === "cronjob" && state !== "failed" ? [] : state,
-  );
-  if (states.includes("down")) return "down";
-  if (states.includes("degraded") || states.includes("failed")) return "failing";
-  if (states.includes("starting")) return "starting";
-  if (states.includes("stopped")) return states.includes("healthy") ? "partlyStopped" : "stopped";
-  return states.includes("completed") && !states.includes("healthy") ? "completed" : "running";
-}
+export type Verdict = (typeof verdicts)[AppHealthState];
+
+export const verdictOf = (apps: Parameters<typeof appStateOf>[0]): Verdict => verdicts[appStateOf(apps)];

@@ -5,6 +5,7 @@ import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volum
 import type { Observed } from "../../../kinds/kind.ts";
 import { ageOf, humanDuration } from "../../../lib/duration.ts";
 import { isImageVolumeOf } from "../../../wherry_api/deploy/compose_label.ts";
+import type { BackupListing } from "../../../wherry_api/storage/backup_listing.ts";
 import type { VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
 import type { App } from "./apps.ts";
 
@@ -19,9 +20,16 @@ const staleBackupAgeMs = 8 * 86_400_000;
 export const lacksBackup = ({ lastGoodBackup, lastBackupResult }: VolumeSummary): boolean =>
   !lastGoodBackup && lastBackupResult !== "excluded";
 
-export function backupRating({ lastGoodBackup, lastBackupResult }: VolumeSummary, nowMs: number): Rating {
+/** A volume records its last backup, but only `listing` says whether that still exists. */
+export function backupRating(
+  { lastGoodBackup, lastBackupResult }: VolumeSummary,
+  nowMs: number,
+  listing?: BackupListing,
+): Rating {
   if (lastBackupResult === "excluded") return { tone: "neutral", text: "Excluded" };
   const age = lastGoodBackup === undefined ? "Never" : `${ageOf(lastGoodBackup, nowMs)} ago`;
+  const isGone = listing?.destinationProblem !== undefined || (listing?.builtInDirectory && !listing.backups[0]);
+  if (lastGoodBackup !== undefined && isGone) return { tone: "bad", text: `${age}, but not found` };
   if (lastBackupResult !== undefined && lastBackupResult !== "good")
     return { tone: "bad", text: `${age}, latest ${lastBackupResult}` };
   const isRecent = lastGoodBackup !== undefined && nowMs - Date.parse(lastGoodBackup) < staleBackupAgeMs;

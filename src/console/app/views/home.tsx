@@ -19,6 +19,7 @@ import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import type { BackupListing } from "../../../wherry_api/storage/backup_listing.ts";
 import { dataPath } from "../../../wherry_api/storage/data_api.ts";
 import { Age, Failure, Stat } from "../components.tsx";
+import { useConnections } from "../connections.ts";
 import { useNamespaces } from "../fork_badge.tsx";
 import { linkTo, useLiveObjects, usePolled } from "../hooks.ts";
 import { lazyView } from "../lazy.tsx";
@@ -60,6 +61,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 30_000);
   const alerts = usePolled<AlertSetup>(alertsPath, 60_000);
   const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
+  const connections = useConnections(nodes.items);
   if (nodes.failure?.status === 403) return cluster.loaded ? <Forbidden /> : null;
   if (!nodes.loaded || !cluster.loaded || (members.value ?? members.failure) === undefined)
     return nodes.failure ? <Failure failure={nodes.failure} /> : <HealthBanner findings={[]} isComplete={false} />;
@@ -67,11 +69,12 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const lastBackup = listing
     ? listing.backups.find(({ fork, isIncomplete }) => fork === undefined && !isIncomplete)?.created
     : backupState?.last;
-  const lostBackups = listing?.destinationProblem && `destination has a problem: ${listing.destinationProblem}`;
   const hasNoBackupSchedule = backupPoll.failure?.status === 404;
   const snapshot: ClusterSnapshot = {
     nowMs,
     servers: members.value,
+    // Without a quorum, a refused member's Node stays ready.
+    connections: [...(members.value?.members ?? []), ...connections],
     nodes: nodes.items,
     // Pass no Leases, which skips the checks based on them. Those checks would compare Lease times with the browser's
     // clock, which may be wrong. Clock skew between nodes is reported through `forecast` instead.
@@ -82,7 +85,13 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     events: mountFailures.value?.items ?? [],
     services: cluster.objects.services,
     backups: backupState
-      ? { problem: backupProblem(backupState, nowMs) ?? lostBackups, state: backupState }
+      ? {
+          problem: backupProblem(
+            { ...backupState, ...(listing && { destinationProblem: listing.destinationProblem }) },
+            nowMs,
+          ),
+          state: backupState,
+        }
       : hasNoBackupSchedule
         ? "none"
         : undefined,

@@ -6,6 +6,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../../kinds/storage/volume_hold.ts";
 import type { VolumeSummary } from "../../../wherry_api/storage/data_api.ts";
+import { isFork } from "../../../wherry_api/storage/fork_label.ts";
 import { backupStatusOf } from "../../../wherry_api/storage/volume_backup.ts";
 
 export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number | undefined): VolumeSummary {
@@ -22,7 +23,7 @@ export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number 
     node: nodeOfVolume(volume),
     capacity: spec.capacity?.storage,
     lastGoodBackup: backup?.lastGood?.time,
-    lastBackupResult: backup?.lastAttempt.result,
+    lastBackupResult: isFork(volume) ? "excluded" : backup?.lastAttempt.result,
     replication: record && {
       state: record.state,
       standby: record.standby,

@@ -9,7 +9,7 @@ import { encryptBackup } from "../../../data/backup/encryption.ts";
 import { isFutureBackup } from "../../../data/backup/future.ts";
 import { isIncompleteBackup, keyFileName, parseBackupName, releaseNamespaceOf } from "../../../data/backup/names.ts";
 import { policyOf } from "../../../data/backup/retention.ts";
-import { type BackupSchedule, type BackupState, releasableBackupsOf } from "../../../data/backup/schedule.ts";
+import { type BackupSchedule, type BackupState, reachOf, releasableBackupsOf } from "../../../data/backup/schedule.ts";
 import { checkDestination, describeLostBackups } from "../../../data/volumes/backup/destination_history.ts";
 import { preflightOperation } from "../../../data/volumes/backup/operations.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
@@ -69,7 +69,8 @@ export async function backupsOverview(context: BackupContext): Promise<BackupLis
   const destinationProblem = problems[0] ?? lossMessage;
   const lastRunReportedLoss = state?.vanished !== undefined;
   if (lossMessage !== undefined && !lastRunReportedLoss) problems.push(`The ${lossMessage}`);
-  const scheduleProblem = state && backupProblem(state, clock.now());
+  // The listing above is newer than the leader's last look at the destination.
+  const scheduleProblem = state && backupProblem({ ...state, destinationProblem: undefined }, clock.now());
   if (scheduleProblem !== undefined) problems.push(scheduleProblem);
   const gaps = await backupCoverageGaps(client, { problem: scheduleProblem, state }, clock.now());
   const textOf = ({ finding }: Finding) => finding.charAt(0).toUpperCase() + finding.slice(1);
@@ -111,6 +112,7 @@ export async function backupsOverview(context: BackupContext): Promise<BackupLis
     failedDrills,
     hasVanished: hasLostBackups,
     destinationProblem,
+    reach: await oldestBackups(client, state),
     backups,
   };
 }
@@ -131,7 +133,13 @@ async function overviewWithoutSchedule(context: BackupContext, problems: readonl
     ...(volumeProblem === undefined ? [] : [`The last built-in backup is incomplete: ${volumeProblem}`]),
   ];
   const backups = newestFirst(await builtInBackups(context), clock.now());
-  return { problems, warnings, backups, hadSchedule, builtInDirectory: schedule?.to };
+  return { problems, warnings, backups, hadSchedule, builtInDirectory: schedule?.to, reach: reachOf(state) };
+}
+
+/** Of the schedule's backups and the built-in ones, which are listed together. */
+async function oldestBackups(client: Client, state: BackupState | undefined): Promise<Record<string, string>> {
+  const entries = [state, await findBuiltInState(client)].flatMap((one) => Object.entries(reachOf(one)));
+  return Object.fromEntries(entries.sort(([, a], [, b]) => b.localeCompare(a)));
 }
 
 async function builtInBackups(context: BackupContext): Promise<ListedBackup[]> {

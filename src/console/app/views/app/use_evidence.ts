@@ -5,6 +5,7 @@ import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_vo
 import type { Observed } from "../../../../kinds/kind.ts";
 import { historyPath } from "../../../../wherry_api/cluster/event_history.ts";
 import type { Cluster } from "../../cluster.ts";
+import { useConnections } from "../../connections.ts";
 import { useLiveObjects, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { observationOf } from "../../model/observation.ts";
@@ -23,9 +24,11 @@ export function useEvents(namespace: string) {
 
 /** Loads what a diagnosis needs beyond the workloads. A list that the user may not read stays empty. */
 export function useEvidence(namespace: string, { reachability }: Cluster, { sources }: OriginCandidates) {
+  const nodes = useLiveObjects<Observed<Node>>(pathOf("v1", "nodes", undefined)).items;
   const evidence = {
     ...useEvents(namespace),
-    nodes: useLiveObjects<Observed<Node>>(pathOf("v1", "nodes", undefined)).items,
+    nodes,
+    connections: useConnections(nodes),
     claims: useLiveObjects<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace)).items,
     volumes: useLiveObjects<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined)).items,
   };

@@ -2,6 +2,7 @@ import { useState } from "preact/hooks";
 import { isUpgradeRunning, upgradePath } from "../../../../cluster/upgrade/paths.ts";
 import type { UpgradeOverview } from "../../../../cluster/upgrade/status.ts";
 import { isReady, isSucceededOrDeleting } from "../../../../health/diagnosis/pod_view.ts";
+import { jointRestartRemedy, refusalOf } from "../../../../health/diagnosis/refused_nodes.ts";
 import { integerValue, milliValue, parseQuantity } from "../../../../kinds/machinery/quantity.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { wherryVersionFromKubeletVersion } from "../../../../lib/version.ts";
@@ -10,6 +11,7 @@ import { type NodeMemory, roomText } from "../../../../wherry_api/metrics/node_m
 import { isNodeReady } from "../../../../wherry_api/node/node_ready.ts";
 import type { Cluster } from "../../cluster.ts";
 import { Failure } from "../../components.tsx";
+import { useConnections } from "../../connections.ts";
 import { linkTo, type Polled, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import type { Members } from "../../model/members.ts";
@@ -41,6 +43,12 @@ export function Servers({ cluster, members }: ServersProps) {
   );
   const [selectedAppKey, selectApp] = useState<string>();
   const apps = cluster.apps;
+  const connections = [...(members.value?.members ?? []), ...useConnections(nodes.items)];
+  const refusals = new Set(
+    connections.flatMap(({ name, refusedVersion }) =>
+      refusedVersion ? `${name} is ${refusalOf(name, { connections })}.` : [],
+    ),
+  );
   return (
     <>
       <PageHeader title={text.title}>
@@ -60,6 +68,11 @@ export function Servers({ cluster, members }: ServersProps) {
         </Notice>
       ) : (
         versions.length > 1 && <Notice tone="warning">{text.versions(versions)}</Notice>
+      )}
+      {refusals.size > 0 && (
+        <Notice tone="bad">
+          {[...refusals].join(" ")} {jointRestartRemedy.text} <code>{jointRestartRemedy.command}</code>
+        </Notice>
       )}
       <div class="servers">
         {nodes.items.map((node) => {
@@ -158,7 +171,9 @@ function RaftRole({ members, name, lag }: RaftRoleProps) {
   const member = members?.members.find((one) => one.name === name);
   if (member === undefined) return null;
   const { connected, isLeader, role, roundTripMs } = member;
-  const state = !connected ? text.servers.unreachable : isLeader ? text.servers.leader : text.servers.follower;
+  const presentRole = isLeader ? text.servers.leader : text.servers.follower;
+  const absence = member.refusedVersion ? text.servers.refused : text.servers.unreachable;
+  const state = connected ? presentRole : absence;
   const roundTripText = roundTripMs === undefined || isLeader || !connected ? "" : `, ${roundTripMs.toFixed(1)} ms`;
   return (
     <p class={connected ? "role" : "role away"}>

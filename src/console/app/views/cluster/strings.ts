@@ -12,6 +12,7 @@ export const strings = {
     leader: "leader",
     follower: "follower",
     unreachable: "unreachable",
+    refused: "refused as too old",
     witness: "witness",
     lag: (changes: number) => (changes === 0 ? "up to date" : `${pluralize(changes, "change")} behind`),
     pods: (pods: number) => pluralize(pods, "pod"),

@@ -54,9 +54,11 @@ export function BackupPage({ backup, app, at }: BackupPageProps) {
         <Field label={text.namespace}>
           <select value={namespace} onChange={({ currentTarget }) => setNamespace(currentTarget.value)}>
             <option value="">{text.chooseNamespace}</option>
-            {value.namespaces.map((name) => (
-              <option key={name}>{name}</option>
-            ))}
+            {value.namespaces
+              .filter((name) => !name.startsWith("kube-"))
+              .map((name) => (
+                <option key={name}>{name}</option>
+              ))}
           </select>
         </Field>
       )}

@@ -11,6 +11,7 @@ import { backupRating, lacksBackup, type Rating, replicaRating, usesVolume } fro
 import { Badge, Empty, Notice } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
+import { useBackups } from "./backups.tsx";
 import { strings } from "./strings.ts";
 
 const text = strings.volumes;
@@ -77,6 +78,7 @@ interface VolumeTableProps {
  */
 export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTableProps) {
   const [visibleVolumes, showMoreButton] = useShowMore(volumes, 100);
+  const backups = useBackups(30_000).value;
   if (volumes.length === 0)
     return (
       <Empty icon="volume" title={text.emptyTitle}>
@@ -126,7 +128,7 @@ export function VolumeTable({ volumes, appsOf, emptyText, nowMs }: VolumeTablePr
                 </div>
               </td>
               <td data-name={backupHeader}>
-                <RatingBadge {...backupRating(volume, nowMs)} />
+                <RatingBadge {...backupRating(volume, nowMs, backups)} />
               </td>
             </tr>
           ))}

@@ -40,6 +40,8 @@ export function Progress({
 }: ProgressProps) {
   const hasSucceeded = hasRunSucceeded(events);
   const errors = errorsOf(events);
+  // After a failure, the run goes on until it has rolled back or cleaned up.
+  const runningText = errors.length > 0 ? texts.finishing : wording.running;
   const buildLog = events.flatMap((event) => (event.type === "build" ? event.text : [])).join("");
   // An "orphan" is an object that is no longer in the files but stays in the cluster, so it needs no change.
   const remainingCount = remainingChanges?.changes.filter(
@@ -72,7 +74,7 @@ export function Progress({
     <>
       {hasSucceeded === undefined && (
         <Notice tone={isRunning ? "info" : "warning"}>
-          {isRunning ? wording.running : texts.connectionLost(remainingCount)}
+          {isRunning ? runningText : texts.connectionLost(remainingCount)}
         </Notice>
       )}
       {hasSucceeded === true && <Notice tone="good">{wording.succeeded}</Notice>}

@@ -149,6 +149,7 @@ export const strings = {
     running: "Deploying… This continues if you close the page.",
     succeeded: "Deployed.",
     failed: "The deploy did not succeed.",
+    finishing: "Wherry is still handling this failure. That continues if you close the page.",
     connectionLost: (remainingCount: number | undefined) =>
       remainingCount === undefined
         ? "The server cannot be reached, so the result is unknown. Preview again to see what is left."

@@ -59,9 +59,14 @@ export function NoBackupNotice({
   );
 }
 
-export function BackupsCard({ project: { namespace, name }, overview: { value, failure } }: BackupProps) {
+export function BackupsCard({ project: { namespace, name, apps }, overview: { value, failure } }: BackupProps) {
+  // An app that was deleted and deployed again has backups that are older than its services.
+  const oldest = value?.reach?.[namespace];
+  const [since = ""] = oldest === undefined ? [] : [oldest, ...apps.map(({ createdAt }) => createdAt)].sort();
   // A backup for a fork may have another app's data, and an extra one the mistake that a restore should undo.
-  const usable = (value?.backups ?? []).filter(({ fork, releaseOf }) => fork === undefined || releaseOf === namespace);
+  const usable = (value?.backups ?? []).filter(({ created, fork, releaseOf }) =>
+    fork === undefined ? created >= since : releaseOf === namespace,
+  );
   const regular = usable.filter(({ isExtra }) => !isExtra);
   const fullBackups = regular.length > 0 ? regular : usable;
   const [backups, showMoreButton] = useShowMore(fullBackups, 3);

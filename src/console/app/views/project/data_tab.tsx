@@ -68,7 +68,7 @@ export function DataTab({ project, nowMs }: ProjectTabProps) {
                   <td data-name={size}>{one.usedBytes === undefined ? "–" : formatBytes(one.usedBytes)}</td>
                   {!isNeverSaved && (
                     <td data-name={backup}>
-                      <RatingBadge {...backupRating(one, nowMs)} />
+                      <RatingBadge {...backupRating(one, nowMs, backups.value)} />
                     </td>
                   )}
                 </tr>

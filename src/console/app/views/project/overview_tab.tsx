@@ -64,13 +64,16 @@ function Site({ project, cluster, nowMs }: ProjectTabProps) {
   const { state, addresses } = siteOf(project.apps, cluster.reachability.domainChecks, cluster.isHealthKnown);
   const [shown, showMoreButton] = useShowMore(addresses, 4);
   const { tone, icon, text } = strings.states[state];
+  const answers = addresses.flatMap(({ answer }) => answer ?? []);
+  const isSiteUp = answers.length > 0 && answers.every((answer) => answer === "ok");
+  const subject = state === "down" && isSiteUp ? `A service of ${project.name}` : project.name;
   const isStopped = state === "stopped";
   const localPorts = project.apps.flatMap((app) => app.addresses).filter(({ isLocalPort }) => isLocalPort);
   return (
     <section class={`card site tone-${tone}`}>
       <Icon name={icon} />
       <div role="status">
-        <h2>{`${project.name} ${text}.`}</h2>
+        <h2>{`${subject} ${text}.`}</h2>
         {shown.map((address) => (
           <p key={address.text}>
             <AddressLink address={address} /> {!isStopped && <Answer {...address} />}

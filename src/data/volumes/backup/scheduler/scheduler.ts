@@ -31,6 +31,7 @@ import type { WalController } from "../../wal/controller.ts";
 import type { NewData } from "../built_in/new_data.ts";
 import { lastArchive } from "../destination_history.ts";
 import { findScheduleInUse } from "../schedule_objects.ts";
+import type { DestinationWatch } from "./destination_watch.ts";
 import {
   type BackupAttempt,
   type BackupDependencies,
@@ -44,6 +45,8 @@ export interface ScheduledBackupsOptions extends BackupDependencies {
   readonly save?: (attempt: BackupAttempt) => Promise<BackupResult>;
   /** Called at each poll at which drills are scheduled and no backup is due. A drill must not delay the backups. */
   readonly startDrillIfDue?: (schedule: BackupSchedule) => void;
+  /** Asked at each poll at which no backup is due. */
+  readonly destinationWatch?: Pick<DestinationWatch, "checkIfDue">;
   /** Asks for extra backups, and learns what each backup has done for the databases' logs. */
   readonly wal?: Pick<WalController, "namespacesToBackUp" | "beginBackup">;
   /** Makes a built-in backup due before its time. */
@@ -153,6 +156,7 @@ class Scheduler {
       const extraFor = this.#options.wal?.namespacesToBackUp() ?? [];
       if (schedule.volumes && previousState && !previousState.paused && extraFor.length > 0)
         return this.#takeExtraBackup(schedule, previousState, extraFor);
+      if (previousState !== undefined) this.#options.destinationWatch?.checkIfDue(schedule, previousState);
       if (schedule.drill !== undefined && !previousState?.paused) this.#options.startDrillIfDue?.(schedule);
       return;
     }
