@@ -85,6 +85,11 @@ export async function saveAlertSettings(
   return settings;
 }
 
+/** Puts back the settings that the Secret had when it was read. The result of the last test does not apply to them. */
+export async function restoreAlertSettings(api: RestClient, { data }: Observed<Secret>): Promise<void> {
+  await patchSecret(api, { metadata: { annotations: { [testAlertAnnotation]: null } }, data });
+}
+
 /** Has the leader send a test message. Returns the result for each receiver, or undefined after the timeout. */
 export async function testAlerts(
   api: RestClient,

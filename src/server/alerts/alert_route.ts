@@ -4,16 +4,18 @@ import { jsonResponse, methodNotAllowed } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Clock } from "../../env/clock.ts";
+import { testAlertAnnotation } from "../../health/alerts/report.ts";
 import {
   checkAlertChanges,
   findAlertReport,
   findAlertsSecret,
+  restoreAlertSettings,
   saveAlertSettings,
   testAlerts,
 } from "../../health/alerts/set_up.ts";
 import { InvalidSettingsError, parseAlertSettings, targetDisplayName } from "../../health/alerts/settings.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { AlertSetup } from "../../wherry_api/cluster/alerts.ts";
+import type { AlertSetup, AlertTestResults } from "../../wherry_api/cluster/alerts.ts";
 
 const Urls = z.array(z.string()).max(20);
 const Changes = z.strictObject({ ntfy: Urls, webhook: Urls, heartbeat: z.string(), name: z.string() }).partial();
@@ -24,6 +26,7 @@ export async function serveAlerts(clock: Clock, request: Request, api: RestClien
   if (request.method === "GET") return jsonResponse(200, await readSetup(api));
   if (request.method !== "POST") throw methodNotAllowed();
   const changes = await readJson(request, Changes);
+  const earlier = await findAlertsSecret(api);
   try {
     checkAlertChanges(changes);
     await saveAlertSettings(api, changes);
@@ -32,9 +35,20 @@ export async function serveAlerts(clock: Clock, request: Request, api: RestClien
     throw new StatusError(422, "Invalid", error.message, { causes: [...error.causes] });
   }
   const results = await testAlerts(api, clock, testTimeoutMs);
+  // A mistyped URL must not replace one that works. Each result's name starts with the kind of its target.
+  const failure = failureOf(results?.filter(({ to }) => Object.keys(changes).some((kind) => to.startsWith(kind))));
+  if (earlier !== undefined && failure !== undefined) {
+    await restoreAlertSettings(api, earlier);
+    throw new StatusError(422, "Invalid", `Nothing was changed, because ${failure}. Check the URL`);
+  }
   if (results !== undefined) return jsonResponse(200, results);
   const message = `The settings are saved, but no test message was sent within ${testTimeoutMs / 1000} s. Run: wherry status`;
   throw new StatusError(504, "Timeout", message);
+}
+
+function failureOf(results: AlertTestResults | undefined): string | undefined {
+  const failed = results?.find(({ problem }) => problem !== undefined);
+  return failed && `the test message was not delivered (${failed.to}: ${failed.problem})`;
 }
 
 async function readSetup(api: RestClient): Promise<AlertSetup> {
@@ -42,7 +56,9 @@ async function readSetup(api: RestClient): Promise<AlertSetup> {
   if (secret === undefined) return { receivers: [] };
   try {
     const { to, heartbeat } = parseAlertSettings(secret.data);
-    const { problem } = (await findAlertReport(api)) ?? {};
+    const report = await findAlertReport(api);
+    const isTestCurrent = report?.testResult?.requestId === secret.metadata.annotations?.[testAlertAnnotation];
+    const problem = report?.problem ?? failureOf(isTestCurrent ? report?.testResult?.results : undefined);
     return { receivers: to.map(targetDisplayName), heartbeatHost: heartbeat && new URL(heartbeat.url).host, problem };
   } catch (error) {
     if (error instanceof InvalidSettingsError) return { receivers: [], problem: error.message };
