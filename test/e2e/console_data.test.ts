@@ -4,7 +4,7 @@
  * rollback.
  */
 import { describe, expect } from "bun:test";
-import { cp, mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { generateIdentity } from "age-encryption";
 import Docker from "dockerode";
@@ -127,6 +127,21 @@ ui.test("a schedule is saved only with a stored key, a destination and restic (n
   await shows(page.getByRole("row", { name: "orders" }), /\d+[sm] ago/);
   await ui.picture("volumes tab");
 });
+
+ui.test(
+  "the overview and an app's Data tab report a destination that has lost its backups (needs restic)",
+  async () => {
+    const isStatusOk = async () => !(await ui.server.wherry("status")).stdout.includes("destination has a problem");
+    await rename(inHost("backups"), inHost("moved"));
+    await open("home");
+    await shows(ui.page.locator(".finding"), "destination has a problem");
+    await open("project/shop/shop/data");
+    await shows(ui.page.getByRole("row", { name: "orders" }), "but not found");
+    await ui.checkLayout("lost backups");
+    await rename(inHost("moved"), inHost("backups"));
+    await until("the status is right again", isStatusOk);
+  },
+);
 
 ui.test("a deleted Compose project is restored with its rows, and only with the right key (needs restic)", async () => {
   const { page } = ui;

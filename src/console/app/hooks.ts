@@ -83,11 +83,22 @@ export function useNow(intervalMs = 10_000): number {
   return now;
 }
 
-/** The decoded parts of the URL after "#/". */
+/** Each form that has unsaved edits adds a function that asks the user. See `useUnsavedEdits`. */
+export const leaveQuestions = new Set<() => Promise<boolean>>();
+
+/** The decoded parts of the URL after "#/". The page stays if the user wants to keep their unsaved edits. */
 export function useRoute(): readonly string[] {
   const [hash, setHash] = useState(location.hash);
   useEffect(() => {
-    const onHashChange = () => setHash(location.hash);
+    let shown = location.hash;
+    const onHashChange = async () => {
+      const wanted = location.hash;
+      const [mayLeave] = wanted === shown ? [] : leaveQuestions;
+      if (mayLeave === undefined || (await mayLeave())) shown = wanted;
+      // A later change of the URL cancels the question, and asks its own.
+      else if (location.hash === wanted) history.pushState(null, "", shown || "#/");
+      setHash(shown);
+    };
     addEventListener("hashchange", onHashChange);
     return () => removeEventListener("hashchange", onHashChange);
   }, []);

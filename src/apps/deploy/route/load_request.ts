@@ -141,7 +141,9 @@ export async function loadRequest(
       variables: definition.settings.variables ?? {},
       isNew: (variable): boolean => variables[variable] !== before?.variables?.[variable],
       // The command merges its flags with the saved settings, so it lacks only the variables that it has removed.
-      isRemoved: () => isCommand === true,
+      // So does an edit of saved files. A new upload may have forgotten them.
+      isRemoved: (variable) =>
+        isCommand === true || (base?.settings.variables?.[variable] !== undefined && variables[variable] === undefined),
       generated: { random: seededRandom(seed) },
       namespace,
       owner,

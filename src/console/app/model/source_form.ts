@@ -4,6 +4,7 @@
 
 import type { Credentials, NewSource, Source, SourceChange } from "../../../apps/sources/definition/source.ts";
 import { settingsFormOf, settingsOfForm } from "./deploy/settings_form.ts";
+import { typedValueOf } from "./deploy/variable_lines.ts";
 import { editedFields } from "./edited_fields.ts";
 
 export const emptyForm = {
@@ -67,7 +68,7 @@ export function parseVariables(text: string): Record<string, string | null> {
         const [, name, value] = /^(?:export\s+)?([\w.-]+?)(?:\s*=\s*(.*)|-)$/.exec(line) ?? [];
         if (name === undefined) throw new Error(`Line ${number} of the variables is not NAME=value.`);
         if (value === undefined) return [name, null];
-        return [name, /^(["'])(.*)\1(\s+#.*)?$/.exec(value)?.[2] ?? value.replace(/\s+#.*/, "")];
+        return [name, typedValueOf(value)];
       }),
   );
 }

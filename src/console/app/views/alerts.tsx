@@ -6,6 +6,7 @@ import { Card, Command, Failure } from "../components.tsx";
 import { usePolled } from "../hooks.ts";
 import { strings } from "../strings.ts";
 import { Empty, Field, Notice, PageHeader, useAction } from "../ui/index.ts";
+import { useUnsavedEdits } from "../unsaved_edits.ts";
 
 const fields = {
   ntfy: {
@@ -32,10 +33,11 @@ export function AlertsPage() {
   const [form, setForm] = useState(emptyForm);
   const [results, setResults] = useState<AlertTestResults>();
   const action = useAction();
+  const isEdited = names.some((name) => form[name].trim() !== "");
+  useUnsavedEdits(isEdited);
   if (failure?.status === 403) return <Empty icon="lock" title="Only an administrator can set up alerts" />;
   if (setup === undefined) return failure ? <Failure failure={failure} /> : <p class="loading">{strings.loading}</p>;
   const targets = [...setup.receivers, ...(setup.heartbeatHost ? [`heartbeat at ${setup.heartbeatHost}`] : [])];
-  const isEdited = names.some((name) => form[name].trim() !== "");
   const submit = async (event: Event) => {
     event.preventDefault();
     const [ntfy, webhook, heartbeat] = names.map((name) => form[name].trim() || undefined);

@@ -28,6 +28,8 @@ export function KindSelect({ route, kinds, groupVersion, plural }: KindSelectPro
       value={`${groupVersion} ${plural}`}
       onChange={({ currentTarget }) => {
         location.hash = linkTo(route, ...currentTarget.value.split(" "));
+        // The page stays if the user keeps their unsaved edits.
+        currentTarget.value = `${groupVersion} ${plural}`;
       }}
     >
       {!kinds.some((kind) => kind.groupVersion === groupVersion && kind.plural === plural) && (

@@ -9,6 +9,7 @@ import { conflictsOf, type Json, patchOf, withoutApplyMetadata, yamlOf } from ".
 import { pathOf, withStaleRead } from "../model/paths.ts";
 import { strings } from "../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader } from "../ui/index.ts";
+import { confirmDiscard, useUnsavedEdits } from "../unsaved_edits.ts";
 import { Editor, parseDraft } from "./lazy_editor.ts";
 import { KeysForm } from "./settings/keys_form.tsx";
 
@@ -37,6 +38,9 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
   const [draft, setDraft] = useState<Draft>();
   const [outcome, setOutcome] = useState<ApiFailure | string>();
   const yaml = useMemo(() => (value === undefined ? "" : yamlOf(withoutApplyMetadata(value))), [value]);
+  const hasEdits = draft !== undefined && draft.text !== yamlOf(draft.base);
+  useUnsavedEdits(hasEdits);
+  const cancel = async () => (!hasEdits || (await confirmDiscard())) && setDraft(undefined);
   const target = { name, namespace, uid: value?.metadata.uid };
 
   const sendPatch = (body: Json, isDryRun: boolean) =>
@@ -101,7 +105,7 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
             <button type="button" class="primary" disabled={!draft.isValid} onClick={() => save(draft)}>
               {strings.browse.save}
             </button>
-            <button type="button" onClick={() => setDraft(undefined)}>
+            <button type="button" onClick={cancel}>
               {strings.browse.cancel}
             </button>
           </>

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { editedRequest, sourceChangeOf } from "./app_edit.ts";
 import { changedPartsOf, settingChangesOf } from "./change_words.ts";
-import { settingsFormOf } from "./settings_form.ts";
+import { type SettingsForm, settingsFormOf } from "./settings_form.ts";
 
 const before = settingsFormOf({ host: "shop.example.com" });
 const settings = { before, after: { ...before, scale: { web: "2" } } };
@@ -14,6 +14,39 @@ test("an edit keeps what another deploy has changed meanwhile, and a variable th
     ...latest,
     variables: { EMPTY: "", NEW: "2" },
   });
+});
+
+const edited = (latest: SettingsForm, base: SettingsForm, after: SettingsForm) =>
+  editedRequest({ files: [{ path: "Dockerfile", text: "FROM x" }], ...latest }, { settings: { before: base, after } });
+
+test.each(["domains", "redirects", "passwords", "allowFrom", "volumes", "schedules", "memory", "buildArgs"] as const)(
+  "an edit of a row in %s keeps the rows that another deploy has added, changed or removed",
+  (list) => {
+    const base = { host: "a.test", [list]: { kept: "1", theirs: "1", gone: "1", mine: "1", dropped: "1" } };
+    const latest = { host: "a.test", [list]: { kept: "1", theirs: "2", mine: "1", dropped: "1", other: "1" } };
+    const after = { host: "a.test", [list]: { kept: "1", theirs: "1", gone: "1", mine: "2", added: "1" } };
+    expect(edited(latest, base, after)[list]).toEqual({ kept: "1", theirs: "2", mine: "2", other: "1", added: "1" });
+  },
+);
+
+test.each<[string, SettingsForm, SettingsForm, SettingsForm, SettingsForm]>([
+  ["both add a first", {}, { host: "b.test" }, { host: "c.test" }, { host: "b.test", domains: { "c.test": "" } }],
+  [
+    "the main one is renamed",
+    { host: "a.test" },
+    { host: "a.test", domains: { "b.test": "" } },
+    { host: "c.test" },
+    { host: "c.test", domains: { "b.test": "" } },
+  ],
+  [
+    "the only one is removed",
+    { host: "a.test", tls: "internal" },
+    { host: "a.test", tls: "internal", domains: { "b.test": "" } },
+    {},
+    { host: "b.test", tls: "internal" },
+  ],
+])("another user's domain stays if %s", (_, base, latest, after, expected) => {
+  expect(settingsFormOf(edited(latest, base, after))).toEqual(expected);
 });
 
 test("a Git source gets only the edited settings", () => {

@@ -1,10 +1,9 @@
 /** An edit on an app's page, and the requests that deploy it. Only what the user has changed is sent. Pure. */
 import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
 import type { SourceChange } from "../../../../apps/sources/definition/source.ts";
-import { editedFields } from "../edited_fields.ts";
 import { changedFieldsOf, emptyForm } from "../source_form.ts";
 import { formOf, requestOf } from "./file_form.ts";
-import type { SettingsForm } from "./settings_form.ts";
+import { type SettingsForm, withSettingEdits } from "./settings_form.ts";
 
 export interface AppEdit {
   readonly settings?: { readonly before: SettingsForm; readonly after: SettingsForm };
@@ -15,7 +14,8 @@ export interface AppEdit {
 }
 
 export function editedRequest(latest: DeployRequest, { settings, variables, files }: AppEdit): DeployRequest {
-  const edited = settings && requestOf({ ...formOf(latest), ...editedFields(settings.before, settings.after) });
+  const edited =
+    settings && requestOf({ ...formOf(latest), ...withSettingEdits(latest, settings.before, settings.after) });
   const entries = Object.entries({ ...latest.variables, ...variables });
   return {
     ...(edited ?? latest),

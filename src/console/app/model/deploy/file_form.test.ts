@@ -9,6 +9,7 @@ import {
   requestOf,
   revertsChanges,
   toRequestFile,
+  withDotEnvEdits,
   withFiles,
 } from "./file_form.ts";
 
@@ -114,4 +115,17 @@ test.each([
   const change = { action: "change", object: { kind: "Deployment", name: "web" }, fields };
   // Safe cast: only these fields are read.
   expect(revertsChanges({ changes: [change] } as unknown as Preview)).toBe(reverts);
+});
+
+test("a variable that was saved empty stays, and one whose field is cleared is unset", () => {
+  const form = formOf({ files: [{ path: "Dockerfile", text: "FROM x" }], variables: { EMPTY: "", CLEARED: "1" } });
+  expect(requestOf({ ...form, variables: { EMPTY: "", CLEARED: "" } })?.variables).toEqual({ EMPTY: "" });
+});
+
+test("an edit of .env replaces a saved variable, unless that was edited too", () => {
+  const formWith = (text: string, both: string) =>
+    formOf({ files: [{ path: "shop/.env", text }], variables: { A: "saved", AB: "saved", BOTH: both, GONE: "saved" } });
+  const base = formWith("A=1\nAB=1\nBOTH=1\nGONE=1", "saved");
+  const form = formWith("export A=2\nAB=1\nBOTH=2", "typed");
+  expect(withDotEnvEdits(form, base).variables).toEqual({ AB: "saved", BOTH: "typed", GONE: "saved" });
 });

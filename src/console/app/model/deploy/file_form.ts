@@ -9,7 +9,7 @@ import type { FieldChange } from "../../../../apps/model/objects/field_diff.ts";
 import { savedSettingsSecretName } from "../../../../apps/model/record/secret_names.ts";
 import { stoppedKey } from "../../../../wherry_api/deploy/compose_label.ts";
 import { withEdits } from "../edited_fields.ts";
-import { type SettingsForm, settingsFormOf, settingsOfForm } from "./settings_form.ts";
+import { type SettingsForm, settingsFormOf, settingsOfForm, withSettingEdits } from "./settings_form.ts";
 
 export interface FileForm extends SettingsForm {
   /**
@@ -18,6 +18,8 @@ export interface FileForm extends SettingsForm {
    */
   readonly files: readonly RequestFile[];
   readonly variables: Readonly<Record<string, string>>;
+  /** The variables that were saved with an empty value. Any other empty field stands for an unset variable. */
+  readonly emptyVariables?: readonly string[];
   readonly name: string;
   readonly namespace: string;
   /** The Compose profiles, separated by commas or spaces. */
@@ -114,7 +116,11 @@ export function requestOf(
     ...(keepsPaths ? { paths: form.paths } : {}),
     ...(form.saved ? { saved: form.saved } : {}),
     ...(form.noCache ? { noCache: true } : {}),
-    variables: Object.fromEntries(Object.entries(form.variables).filter(([name, value]) => value && shouldKeep(name))),
+    variables: Object.fromEntries(
+      Object.entries(form.variables).filter(
+        ([name, value]) => (value || form.emptyVariables?.includes(name)) && shouldKeep(name),
+      ),
+    ),
     profiles: form.profiles.split(/[\s,]+/).filter(Boolean),
     name: form.name.trim(),
     namespace: form.namespace.trim(),
@@ -145,7 +151,8 @@ export function formOf(request: DeployRequest): FileForm {
   const { files, variables = {}, name = "", namespace = "", profiles = [], buildsNamedImages = false } = request;
   const settings = { name, namespace, profiles: profiles.join(", "), buildsNamedImages, ...settingsFormOf(request) };
   const { saved, paths, rehearse } = request;
-  return { files, variables, ...settings, saved, paths, rehearse, prune: false, noCache: false };
+  const emptyVariables = Object.keys(variables).filter((name) => variables[name] === "");
+  return { files, variables, emptyVariables, ...settings, saved, paths, rehearse, prune: false, noCache: false };
 }
 
 /**
@@ -165,7 +172,7 @@ export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): Fi
     return versions[editedContent === baseContent ? 2 : 0] ?? [];
   });
   const variables = withEdits(latest.variables, base.variables, form.variables);
-  return { ...withEdits(latest, base, form), files, variables };
+  return { ...withEdits(latest, base, form), ...withSettingEdits(latest, base, form), files, variables };
 }
 
 /** A saved variable overrides .env. If the user has edited it only in .env, that edit replaces the saved value. */

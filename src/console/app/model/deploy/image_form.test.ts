@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { imageAppFiles } from "../../../../wherry_api/deploy/image_app.ts";
+import { parseVariables } from "../source_form.ts";
 import { emptyImageForm, imageFormErrors, requestOfImageForm } from "./image_form.ts";
 
 const image = "ghcr.io/acme/My_Shop:1.2";
@@ -34,4 +35,11 @@ test.each([
   ["environment", "A=1\nB"],
 ])("an invalid %s is reported at its field", (field, value) => {
   expect(Object.keys(imageFormErrors({ ...emptyImageForm, image, [field]: value }))).toEqual([field]);
+});
+
+test("the forms for an image and for a Git source read variables alike", () => {
+  const environment = "NOTE=hi # comment\nQUOTED='a # b' # c\nCOLOUR=#fff";
+  const expected = { NOTE: "hi", QUOTED: "a # b", COLOUR: "#fff" };
+  expect(requestOfImageForm({ ...emptyImageForm, image: "x", environment }).variables).toEqual(expected);
+  expect(parseVariables(environment)).toEqual(expected);
 });

@@ -3,6 +3,7 @@
 import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
 import { imageAppFiles, isImageReference } from "../../../../wherry_api/deploy/image_app.ts";
 import { hostnameOf, settingsOfForm } from "./settings_form.ts";
+import { typedValueOf } from "./variable_lines.ts";
 
 export const emptyImageForm = {
   image: "",
@@ -29,17 +30,14 @@ export function appNameOf({ name, image }: Pick<ImageForm, "name" | "image">): s
   return name.trim() || repository.toLowerCase().replaceAll(/[^a-z0-9]+/g, "-");
 }
 
-/**
- * Parses NAME=value lines. Values are literal, except that surrounding quotes are removed. A later line overrides an
- * earlier one.
- */
+/** Parses NAME=value lines. A later line overrides an earlier one. */
 function parseEnvironment(text: string): { readonly values: Map<string, string>; readonly badLine?: number } {
   const values = new Map<string, string>();
   for (const [index, line] of text.split(/\r\n?|\n/).entries()) {
     if (/^\s*(#|$)/.test(line)) continue;
     const [, name, value = ""] = /^(?:export\s+)?([A-Za-z_][\w.-]*)\s*=\s*(.*)$/.exec(line.trim()) ?? [];
     if (name === undefined) return { values, badLine: index + 1 };
-    values.set(name, /^(["'])(.*)\1$/.exec(value)?.[2] ?? value);
+    values.set(name, typedValueOf(value));
   }
   return { values };
 }

@@ -159,6 +159,24 @@ export const editedEntries = (before: SettingsForm, after: SettingsForm): Entry[
     })
     .filter((entry) => valueAt(before, entry) !== valueAt(after, entry));
 
+/** Puts the edits from `before` to `after` on top of `latest`. Every other row keeps what someone else has deployed. */
+export function withSettingEdits(latest: SettingsForm, before: SettingsForm, after: SettingsForm): SettingsForm {
+  if (editedEntries(before, latest).length === 0) return settingsFormOf(after);
+  let form = latest;
+  for (const entry of editedEntries(before, after))
+    form =
+      entry.length === 1
+        ? { ...form, [entry[0]]: after[entry[0]] }
+        : withEntry(form, entry[0], entry[1], listOf(after, entry[0]).get(entry[1]));
+  // Removing the last domain removes these too, but another one may have been added.
+  if (form.host && !after.host) form = { ...form, tls: latest.tls, port: after.port ?? latest.port };
+  if (before.host && mainDomainOf(before) !== mainDomainOf(after)) {
+    const domains = [...listOf(form, "domains")];
+    form = withList(form, "domains", [...domains.filter(([host]) => host === mainDomainOf(after)), ...domains]);
+  }
+  return settingsFormOf(form);
+}
+
 /** Takes back the edit of one entry. A removed domain comes back with what was removed with it. */
 export function withoutEdit(before: SettingsForm, form: SettingsForm, entry: Entry, isDockerfileApp: boolean) {
   if (entry.length === 1) return { ...form, [entry[0]]: before[entry[0]] };

@@ -40,8 +40,13 @@ async function editPassword({ values, onChange }: Editor, hosts: readonly string
     problemsOf: (draft) =>
       Object.fromEntries([
         ["host", draft.host !== host && all.has(draft.host ?? "") && texts.hasPassword],
-        ...usersIn(draft).flatMap(({ at, user, password, hash }) => [
-          [`user ${at}`, !/^[^\s:#]+$/.test(user) && texts.badUser],
+        ...usersIn(draft).flatMap(({ at, user, password, hash }, _, rows) => [
+          [
+            `user ${at}`,
+            /^[^\s:#]+$/.test(user)
+              ? rows.some((row) => row.at < at && row.user === user) && strings.isListed(user)
+              : texts.badUser,
+          ],
           [`password ${at}`, (password || !hash) && passwordProblem(password) && texts.badPassword(password)],
         ]),
       ]),

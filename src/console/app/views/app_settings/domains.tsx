@@ -52,7 +52,9 @@ async function editDomain(editor: Editor, host?: string): Promise<void> {
   const { usesPortSetting, ...route } = routeOf(editor, host, listOf(values, "domains").get(host ?? ""));
   const mustChoose = isMain && host === undefined && !isDockerfileApp && services.length > 1;
   const mainHasService = parseDomainText(values.host ?? "").service !== undefined;
-  const initial = { host: host ?? "", ...route, tls: values.tls ?? "auto", becomesMain: "" };
+  // Removing the only domain has removed this setting, and the next domain replaces that one.
+  const tls = (values.host ? values : editor.before)?.tls ?? "auto";
+  const initial = { host: host ?? "", ...route, tls, becomesMain: "" };
   const draft = await editRow<Record<keyof typeof initial, string>>({
     title: host ?? texts.add,
     isNew: host === undefined,
@@ -103,7 +105,9 @@ async function editDomain(editor: Editor, host?: string): Promise<void> {
   const changed = {
     ...withDomain(values, host ?? newHost, backend, newHost),
     ...(usesPortSetting && { port: Number(draft.port) || undefined }),
-    ...(draft.tls !== initial.tls && { tls: draft.tls === "internal" ? ("internal" as const) : ("auto" as const) }),
+    ...(draft.tls !== (values.tls ?? "auto") && {
+      tls: draft.tls === "internal" ? ("internal" as const) : ("auto" as const),
+    }),
   };
   onChange(draft.becomesMain ? withMainDomain(changed, newHost, isDockerfileApp) : changed);
 }

@@ -6,7 +6,13 @@ import { describeLive } from "../../../../wherry_api/deploy/service_description.
 import { ApiFailure } from "../../api.ts";
 import type { App } from "../../model/apps.ts";
 import { findRowProblem, type RefusedEdit, type RowProblem } from "../../model/deploy/row_problem.ts";
-import { type Entry, type SettingsForm, valueAt } from "../../model/deploy/settings_form.ts";
+import {
+  type Entry,
+  type SettingsForm,
+  settingsFormOf,
+  valueAt,
+  withSettingEdits,
+} from "../../model/deploy/settings_form.ts";
 import { strings } from "./strings.ts";
 
 export interface Service {
@@ -56,6 +62,17 @@ export const isUndeployed = ({ before = {}, inForce }: Editor, ...entries: reado
 
 export const problemAt = ({ problem }: Pick<Editor, "problem">, ...entries: readonly Entry[]) =>
   entries.some((entry) => entry.join() === problem?.entry.join()) ? problem?.text : undefined;
+
+/** Holds the user's edits of `saved`. A row that is not edited follows `saved` when that changes. */
+export function useSettingEdits(saved: SettingsForm) {
+  const [edit, setEdit] = useState<readonly [before: SettingsForm, after: SettingsForm]>();
+  const values = edit ? withSettingEdits(saved, ...edit) : settingsFormOf(saved);
+  return {
+    values,
+    onChange: (change: SettingsForm) => setEdit([saved, { ...values, ...change }]),
+    discard: () => setEdit(undefined),
+  };
+}
 
 /** The problem is shown until its row is edited. */
 export function useRowProblem(values: SettingsForm) {

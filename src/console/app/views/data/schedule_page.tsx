@@ -5,6 +5,7 @@ import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { withEdits } from "../../model/edited_fields.ts";
 import { confirmAction, Field, PageHeader, useAction } from "../../ui/index.ts";
+import { leaveTo, useUnsavedEdits } from "../../unsaved_edits.ts";
 import { strings as forkStrings } from "../forks/strings.ts";
 import { useBackups } from "./backups.tsx";
 import { Choice } from "./choice.tsx";
@@ -85,11 +86,12 @@ function ScheduleForm({ schedule: polled, hasLostBackups, hadSchedule }: Schedul
     onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) =>
       setValues((before) => ({ ...before, [name]: value })),
   });
+  useUnsavedEdits(JSON.stringify(values) !== JSON.stringify(initialValues(scheduleAtOpen)));
   const isBucket = values.type === "bucket";
   const hasEncryptionKey =
     newEncryptionKey === undefined ? scheduleAtOpen !== undefined : newEncryptionKey.isSavedByUser;
   const submitAndGoBack = async (request: () => Promise<unknown>) => {
-    if (await run(request)) location.hash = backupsLink;
+    if (await run(request)) leaveTo(backupsLink);
   };
   const save = async (event: SubmitEvent) => {
     event.preventDefault();

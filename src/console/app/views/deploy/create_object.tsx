@@ -6,6 +6,7 @@ import { templateOf } from "../../model/deploy/templates.ts";
 import type { ServedKind } from "../../model/discovery.ts";
 import { pathOf } from "../../model/paths.ts";
 import { Notice, PageHeader, useAction } from "../../ui/index.ts";
+import { leaveTo, useUnsavedEdits } from "../../unsaved_edits.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { KindSelect, useKinds } from "../kind_select.tsx";
 import { Editor, parseDraft } from "../lazy_editor.ts";
@@ -44,6 +45,7 @@ export function CreateObject({ routeParams, namespace = "default" }: ViewProps) 
 function DraftEditor({ kind, namespace }: { readonly kind: ServedKind; readonly namespace: string }) {
   const [draft, setDraft] = useState({ text: templateOf(kind, namespace), isValid: true });
   const { run, isBusy, failure } = useAction();
+  useUnsavedEdits(draft.text !== templateOf(kind, namespace));
   const postDraft = async (text: string, query = "") => {
     const object = await parseDraft<NewObject>(text);
     if (object.apiVersion !== kind.groupVersion || object.kind !== kind.kind)
@@ -64,7 +66,7 @@ function DraftEditor({ kind, namespace }: { readonly kind: ServedKind; readonly 
   const create = () =>
     run(async () => {
       const { metadata } = await postDraft(draft.text);
-      location.hash = linkTo("object", kind.groupVersion, kind.plural, metadata?.namespace ?? "", metadata?.name ?? "");
+      leaveTo(linkTo("object", kind.groupVersion, kind.plural, metadata?.namespace ?? "", metadata?.name ?? ""));
     });
   return (
     <>

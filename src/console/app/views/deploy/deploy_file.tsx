@@ -21,6 +21,7 @@ import { parseRecord } from "../../model/origins.ts";
 import { useRecordConfigMaps } from "../../origins.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
+import { useUnsavedEdits } from "../../unsaved_edits.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AllSettings } from "../app_settings/cards.tsx";
 import { useRowProblem } from "../app_settings/editor.ts";
@@ -95,6 +96,13 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
   const textarea = useRef<HTMLTextAreaElement>(null);
   /** The saved version on which the user's edits are based. */
   const base = useRef(initial);
+  const [deployed, setDeployed] = useState<FileForm>();
+  const isSameAs = (other: FileForm | undefined) =>
+    other &&
+    JSON.stringify(requestOf(form)) ===
+      JSON.stringify(requestOf({ ...other, pull: form.pull, skipRehearsal: form.skipRehearsal }));
+  const hasEdits = step !== "template" && !isSameAs(base.current) && !isSameAs(deployed);
+  useUnsavedEdits(hasEdits && plan === undefined);
   const update = (fields: Partial<FileForm>) => setForm((before) => ({ ...before, ...fields }));
   const [directory, setDirectory] = useState("");
   // As on the command line, the directory names an app whose files do not.
@@ -156,7 +164,16 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
     const revertsClusterChanges =
       plan.request.recreate && !plan.servicesToBuild?.length ? revertsChanges(plan.preview) : hasClusterDrifted;
     const onBack = () => (opensPreview && backLink ? location.assign(backLink) : setPlan(undefined));
-    return <Review {...plan} revertsClusterChanges={revertsClusterChanges} nowMs={nowMs} onBack={onBack} />;
+    return (
+      <Review
+        {...plan}
+        revertsClusterChanges={revertsClusterChanges}
+        hasEdits={hasEdits}
+        nowMs={nowMs}
+        onBack={onBack}
+        onDeployed={() => setDeployed(form)}
+      />
+    );
   }
   if (opensPreview && backLink && problems.length === 0 && !hasNewVariables && !action.failure) return <Loading />;
 

@@ -11,6 +11,7 @@ import {
   requestOfImageForm,
 } from "../../model/deploy/image_form.ts";
 import { Field, useAction } from "../../ui/index.ts";
+import { useUnsavedEdits } from "../../unsaved_edits.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { strings as appSettingsStrings } from "../app_settings/strings.ts";
 import { previewFiles } from "./deploy_api.ts";
@@ -40,6 +41,7 @@ export function DeployImage({ cluster, nowMs }: ViewProps) {
   const [plan, setPlan] = useState<Plan>();
   const [existingLink, setExistingLink] = useState<string>();
   const action = useAction();
+  useUnsavedEdits(form !== emptyImageForm && plan === undefined);
   if (plan !== undefined) return <Review {...plan} nowMs={nowMs} onBack={() => setPlan(undefined)} />;
 
   const submit = (event: TargetedEvent<HTMLFormElement>) => {

@@ -5,6 +5,7 @@ import type { RemovalRequest } from "../../../../apps/plan/facts/plan.ts";
 import type { Source } from "../../../../apps/sources/definition/source.ts";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
+import { leaveTo } from "../../unsaved_edits.ts";
 import { sendSourceRequest } from "../sources/source_api.ts";
 import { confirmationFieldsOf, previewRemoval } from "./deploy_api.ts";
 import { HazardCheckboxes } from "./hazards.tsx";
@@ -63,7 +64,7 @@ export async function confirmAndRemove(removal: Removal): Promise<void> {
   if (hasRunSucceeded(events)) {
     if (source !== undefined && chosen.request.volumes) await sendSourceRequest("DELETE", [source.name]);
     // Open the app list only if the user is still on the same page.
-    if (location.hash === hashAtStart) location.hash = linkTo("apps");
+    if (location.hash === hashAtStart) leaveTo(linkTo("apps"));
     return;
   }
   // Report the failure in a dialog, because the app's page may be gone by now.

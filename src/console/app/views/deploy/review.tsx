@@ -5,6 +5,7 @@ import type { FieldChange } from "../../../../apps/model/objects/field_diff.ts";
 import { Card, Failure } from "../../components.tsx";
 import { settingChangesOf } from "../../model/deploy/change_words.ts";
 import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
+import { useUnsavedEdits } from "../../unsaved_edits.ts";
 import { DiffLines } from "../diff_lines.tsx";
 import { applyFiles, confirmationFieldsOf, previewFiles } from "./deploy_api.ts";
 import { confirmHazards, HazardCheckboxes } from "./hazards.tsx";
@@ -27,6 +28,8 @@ interface ReviewProps extends Plan {
    * the saved files of an earlier deploy, and the app has been modified since.
    */
   readonly revertsClusterChanges?: boolean;
+  /** False if the request has nothing that the user has entered (default: true). */
+  readonly hasEdits?: boolean;
   readonly nowMs: number;
   readonly onBack: () => void;
   readonly onDeployed?: () => void;
@@ -50,7 +53,7 @@ const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 
 /** Shows a preview, and applies it if the user agrees. */
 export function Review(props: ReviewProps) {
-  const { revertsClusterChanges, nowMs, onBack, onDeployed } = props;
+  const { revertsClusterChanges, hasEdits = true, nowMs, onBack, onDeployed } = props;
   // Leaving a file out of a build changes the plan.
   const [changedPlan, setChangedPlan] = useState<Plan>();
   const { request, preview, servicesToBuild = [] } = changedPlan ?? props;
@@ -58,6 +61,8 @@ export function Review(props: ReviewProps) {
   const [remainingChanges, setRemainingChanges] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
   const topElement = useFocusAtTop(events === undefined);
+  // A deploy that runs goes on without the page. One that has failed may have saved nothing.
+  useUnsavedEdits(hasEdits && (events === undefined || hasRunSucceeded(events) === false));
   const leaveOut = (id: string) =>
     run(async () => {
       const changed = { ...request, allow: [...(request.allow ?? []), id] };

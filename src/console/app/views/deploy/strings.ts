@@ -190,6 +190,9 @@ export const strings = {
     title: (name: string) => `${name} was deleted`,
     hint: "Its volumes, variables, passwords and releases are kept.",
     bringBack: "Bring it back",
+    deploysNewestCommit:
+      "Bringing it back deploys the newest commit. If that does not work, bring back its last release.",
+    bringBackRelease: (number: number) => `Bring back release ${number}`,
     deleteVolumes: "Move to the trash",
   },
   create: {

@@ -6,6 +6,7 @@ import { useOrigins } from "../../origins.ts";
 import { Empty, useAction } from "../../ui/index.ts";
 import { confirmAndRemove } from "../deploy/removal.tsx";
 import { strings } from "../deploy/strings.ts";
+import { useReleases } from "../releases/use_releases.ts";
 import { sendSourceRequest } from "../sources/source_api.ts";
 import { usePermissions } from "./use_project.ts";
 
@@ -22,16 +23,25 @@ export function DeletedApp({ record: { id, owner } }: { readonly record: Deploym
     await sendSourceRequest("POST", [source.name, "resume"]);
     location.assign(linkTo("sources", source.name));
   };
+  // The source deploys its newest commit, which may not even build. A release needs no build.
+  const release = useReleases(namespace)(id).find(({ outcome, isSaved }) => outcome === "deployed" && isSaved);
   const request = { namespace, project: name };
   const remove = () => confirmAndRemove({ name, request, source, domains: [], isDeleted: true });
   return (
     <Empty icon="trash" title={texts.title(name)}>
-      <p>{texts.hint}</p>
+      <p>
+        {texts.hint} {source && texts.deploysNewestCommit}
+      </p>
       <div class="buttons">
         {loaded && (source ? may?.sync : may?.operate) && (
           <button type="button" class="primary" disabled={isBusy} onClick={() => run(bringBack)}>
             {texts.bringBack}
           </button>
+        )}
+        {source && release && may?.sync && (
+          <a class="button" href={linkTo("rollback", namespace, id.type, name, `${release.number}`)}>
+            {texts.bringBackRelease(release.number)}
+          </a>
         )}
         {/* The volumes of manifests are found only through their workloads. */}
         {loaded && may?.remove && id.type === "compose" && (

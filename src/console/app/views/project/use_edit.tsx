@@ -9,6 +9,7 @@ import { Failure } from "../../components.tsx";
 import { type AppEdit, editedRequest, sourceChangeOf } from "../../model/deploy/app_edit.ts";
 import { formOf } from "../../model/deploy/file_form.ts";
 import { Notice, useAction } from "../../ui/index.ts";
+import { leaveTo, useUnsavedEdits } from "../../unsaved_edits.ts";
 import { previewFiles, problemOf, readSavedRequest } from "../deploy/deploy_api.ts";
 import { useHasClusterDrifted } from "../deploy/deploy_file.tsx";
 import { HazardCheckboxes } from "../deploy/hazards.tsx";
@@ -49,7 +50,7 @@ export function useEdit(project: ProjectDetails, nowMs: number, onDeployed: () =
   const review: VNode | undefined =
     plan &&
     ("source" in plan ? (
-      <SourceReview {...plan} onBack={onBack} onSaved={() => location.assign(project.linkTo("releases"))} />
+      <SourceReview {...plan} onBack={onBack} onSaved={() => leaveTo(project.linkTo("releases"))} />
     ) : (
       <Review {...plan} revertsClusterChanges={hasDrifted} nowMs={nowMs} onBack={onBack} onDeployed={onDeployed} />
     ));
@@ -63,6 +64,7 @@ interface SourceReviewProps extends SourcePlan {
 
 function SourceReview({ source, change, preview, onBack, onSaved }: SourceReviewProps) {
   const { run, isBusy, failure } = useAction();
+  useUnsavedEdits(true);
   const save = async () => {
     const allow = preview.hazards.map(({ id }) => id);
     if (await saveSource("PATCH", [source.name], { ...change, allow })) onSaved();

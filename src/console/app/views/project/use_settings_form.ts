@@ -1,8 +1,6 @@
-import { useState } from "preact/hooks";
 import type { AppEdit } from "../../model/deploy/app_edit.ts";
 import { editedEntries, type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";
-import { editedFields } from "../../model/edited_fields.ts";
-import { type Editor, refusalOf, servicesOf, useRowProblem } from "../app_settings/editor.ts";
+import { type Editor, refusalOf, servicesOf, useRowProblem, useSettingEdits } from "../app_settings/editor.ts";
 import { strings } from "./strings.ts";
 import { useEdit } from "./use_edit.tsx";
 import type { ProjectDetails } from "./use_project.ts";
@@ -29,12 +27,12 @@ export const isDomainSetting = (name: string): boolean =>
  * `onDiscard` clears the tab's other fields.
  */
 export function useSettingsForm(project: ProjectDetails, nowMs: number, onDiscard?: () => void) {
-  const [edits, setEdits] = useState<SettingsForm>({});
   const before = settingsFormOf(project.editedSource?.spec ?? project.saved ?? {});
-  const after = { ...before, ...edits };
+  const edits = useSettingEdits(before);
+  const after = edits.values;
   const { problem, locate, clear } = useRowProblem(after);
   const discard = () => {
-    setEdits({});
+    edits.discard();
     onDiscard?.();
   };
   const { planOf, showPreview, review, action } = useEdit(project, nowMs, discard);
@@ -47,7 +45,7 @@ export function useSettingsForm(project: ProjectDetails, nowMs: number, onDiscar
     problem,
     isDockerfileApp,
     services: servicesOf(project.apps),
-    onChange: (change) => setEdits(editedFields(before, settingsFormOf({ ...after, ...change }))),
+    onChange: edits.onChange,
   };
   const save = async (files?: AppEdit["files"]) => {
     const editWith = (settings: SettingsForm) => ({ settings: { before, after: settingsFormOf(settings) }, files });

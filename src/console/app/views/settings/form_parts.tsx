@@ -1,8 +1,9 @@
 /** Components shared by the settings forms. */
 import type { ComponentChildren } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { Failure } from "../../components.tsx";
 import { Badge, Field, Icon, Notice, type useAction } from "../../ui/index.ts";
+import { useUnsavedEdits } from "../../unsaved_edits.ts";
 import { strings } from "./strings.ts";
 
 /** A line break at the end of a hidden value goes unnoticed, so it takes Shift+Enter. */
@@ -119,6 +120,7 @@ export function AddRow({ validateName, suggestsSecret, add }: AddRowProps) {
   }>({ name: "", value: "" });
   const update = (change: object) => setDraft((before) => ({ ...before, error: "", ...change }));
   const isSecret = secretChoice ?? suggestsSecret?.(name, value) ?? false;
+  useUnsavedEdits(name + value !== "");
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     const problem = validateName(name.trim());
@@ -186,12 +188,7 @@ export function SaveBar({
   children,
 }: SaveBarProps) {
   const hasChanges = unsavedCount > 0;
-  useEffect(() => {
-    if (!hasChanges) return undefined;
-    const warn = (event: Event) => event.preventDefault();
-    addEventListener("beforeunload", warn);
-    return () => removeEventListener("beforeunload", warn);
-  }, [hasChanges]);
+  useUnsavedEdits(hasChanges);
   if (!hasChanges && successMessage === undefined) return null;
   return (
     <div class="save-bar">

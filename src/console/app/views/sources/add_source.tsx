@@ -6,6 +6,7 @@ import { linkTo } from "../../hooks.ts";
 import { type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";
 import { emptyForm, newSourceOf, type SourceForm } from "../../model/source_form.ts";
 import { Field, Notice, useAction } from "../../ui/index.ts";
+import { leaveTo } from "../../unsaved_edits.ts";
 import { AllSettings } from "../app_settings/cards.tsx";
 import { refusalOf } from "../app_settings/editor.ts";
 import { lacksValue, placeholdersFor, Variables } from "../deploy/variables.tsx";
@@ -62,7 +63,7 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
         const message = problem && (await form.locate(edit, problem, problemWith));
         throw new Error(message && message !== problem ? message : refusal);
       });
-      if (source) location.hash = linkTo("sources", source.name);
+      if (source) leaveTo(linkTo("sources", source.name));
     });
   };
   return (

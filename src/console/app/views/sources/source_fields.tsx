@@ -3,12 +3,13 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { Source } from "../../../../apps/sources/definition/source.ts";
-import { type SettingsForm, settingsFormOf } from "../../model/deploy/settings_form.ts";
+import type { SettingsForm } from "../../model/deploy/settings_form.ts";
 import { editedFields } from "../../model/edited_fields.ts";
 import { credentialFieldsFor, type SourceForm } from "../../model/source_form.ts";
 import { Field } from "../../ui/index.ts";
+import { useUnsavedEdits } from "../../unsaved_edits.ts";
 import { AllSettings } from "../app_settings/cards.tsx";
-import { type Editor, type Service, useRowProblem } from "../app_settings/editor.ts";
+import { type Editor, type Service, useRowProblem, useSettingEdits } from "../app_settings/editor.ts";
 import { Choice } from "../data/choice.tsx";
 import { strings } from "./strings.ts";
 
@@ -19,7 +20,9 @@ type TextKey = Exclude<keyof SourceForm, (typeof checkboxKeys)[number] | "keepCr
 /** The form's state. A field that the user has not edited shows the current value from `stored`. */
 export function useSourceForm(stored: SourceForm) {
   const [edits, setEdits] = useState<Partial<SourceForm>>({});
-  const values = { ...stored, ...edits };
+  const settings = useSettingEdits(stored);
+  const values = { ...stored, ...edits, ...settings.values };
+  useUnsavedEdits(Object.keys(editedFields(stored, values)).length > 0);
   const set = (change: Partial<SourceForm>) => setEdits((before) => ({ ...before, ...change }));
   /** Returns the props for the input that edits `key`. */
   const inputProps = (key: TextKey) =>
@@ -37,9 +40,13 @@ export function useSourceForm(stored: SourceForm) {
     services,
     isDockerfileApp,
     problem,
-    onChange: (change) => set(editedFields(settingsFormOf(values), settingsFormOf({ ...values, ...change }))),
+    onChange: settings.onChange,
   });
-  return { values, set, inputProps, editorOf, locate, reset: () => setEdits({}) };
+  const reset = () => {
+    setEdits({});
+    settings.discard();
+  };
+  return { values, set, inputProps, editorOf, locate, reset };
 }
 
 interface SourceFieldsProps {

@@ -10,6 +10,7 @@ import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { isSensitiveVariableName } from "../../model/deploy/image_form.ts";
 import { Field, Notice, useAction } from "../../ui/index.ts";
+import { useUnsavedEdits } from "../../unsaved_edits.ts";
 import { inspectFiles, previewFiles } from "../deploy/deploy_api.ts";
 import { DomainHint, tlsOptionsOf } from "../deploy/domain_hint.tsx";
 import { findAppLink } from "../deploy/existing_app.ts";
@@ -55,6 +56,7 @@ export function TemplateForm({ template, apps, nowMs }: TemplateFormProps) {
       () => undefined,
     );
   }, []);
+  useUnsavedEdits(Object.values({ ...edits, ...values }).some(Boolean) && plan === undefined);
   if (plan !== undefined)
     return (
       <>
