@@ -1,0 +1,60 @@
+/** Tests what the server tells the console about the saved settings that do not run. */
+import { expect } from "bun:test";
+import { deployPath, type PreviewResponse, type SavedApp } from "../../../apps/deploy/protocol/protocol.ts";
+import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
+import { projectDir, type Shop, savedRequest, scenario } from "../shop.test_support.ts";
+
+const files = { Dockerfile: "FROM base\nENV PROJECT=shop SERVICE=web\nEXPOSE 80\n" };
+const crash = '["sim","exit","1"]';
+
+const inForceOfSource = async (shop: Shop): Promise<SavedApp["inForce"]> =>
+  JSON.parse(await shop.mustRun(`get --raw ${sourcesPath}/shop?inForce`)).inForce;
+
+scenario("a Git app's start command is not in force after its rollback", async (shop, cluster) => {
+  await shop.mustRun(`source add ${await cluster.push("shop", files)} -e LEVEL=1`);
+  expect(await inForceOfSource(shop)).toMatchObject({ undeployedVariables: [] });
+  await cluster.post(`${sourcesPath}/shop`, { variables: { LEVEL: "2" }, startCommand: "sim exit 1" }, "PATCH");
+  await cluster.sleep(70_000);
+  expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
+  const inForce = await inForceOfSource(shop);
+  expect([inForce?.settings.startCommand, inForce?.undeployedVariables]).toEqual([undefined, ["LEVEL"]]);
+});
+
+scenario(
+  "a new password for the same user differs from the one in force while the build fails",
+  async (shop, cluster) => {
+    const setPassword = (hash: string) => {
+      const body = { passwords: { "*": `ada:$2b$10$${hash.repeat(53)}` } };
+      return cluster.post(`${sourcesPath}/shop`, body, "PATCH");
+    };
+    await shop.mustRun(`source add ${await cluster.push("shop", files)} --host shop.example.com --tls internal`);
+    await setPassword("A");
+    await shop.mustRun("source sync shop");
+    const shown = (await shop.gitSource("shop")).spec.passwords;
+    expect((await inForceOfSource(shop))?.settings.passwords).toEqual(shown);
+    await cluster.push("shop", { Dockerfile: `${files.Dockerfile}RUN exit 1` });
+    await setPassword("B");
+    await cluster.sleep(30_000);
+    expect((await inForceOfSource(shop))?.settings.passwords).toEqual({ "*": expect.stringContaining("AAAA") });
+  },
+);
+
+scenario("the saved variables of a deploy whose release command has failed are not in force", async (shop, cluster) => {
+  const read = async (): Promise<SavedApp> =>
+    JSON.parse(await cluster.post(`${deployPath}/saved`, { namespace: "shop", name: "shop" }));
+  await cluster.writeProjectFiles(projectDir, files);
+  await shop.mustRun("deploy --name shop -e LEVEL=1");
+  expect((await read()).inForce).toBeUndefined();
+  await shop.run(`deploy --name shop -e LEVEL=2 --release-command ${crash}`);
+  const { request, inForce } = await read();
+  expect(await shop.levelEnvByService()).toMatchObject({ web: "1" });
+  expect([request?.variables?.LEVEL, inForce?.undeployedVariables]).toEqual(["2", ["LEVEL"]]);
+});
+
+scenario("removing a saved variable on purpose is no hazard", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, files);
+  await shop.mustRun("deploy --name shop -e LEVEL=1");
+  const request = { ...(await savedRequest(cluster)), variables: {} };
+  const { preview }: PreviewResponse = JSON.parse(await cluster.post(`${deployPath}/preview`, request));
+  expect(preview?.hazards).toEqual([]);
+});
