@@ -40,7 +40,8 @@ exec httpd -f -h /tmp/www
 const upload = (name: string, text: string) => ({ name, mimeType: "text/plain", buffer: Buffer.from(text) });
 const serves = (text: string) =>
   until(`the page "${text}"`, async () => {
-    const { stdout } = await ui.server.client("curl", ["-sm", "5", "http://192.0.2.11:8080/"]);
+    // The service has a database's image, so its port is served only on the server itself.
+    const { stdout } = await ui.server.client("curl", ["-sm", "5", "http://127.0.0.1:8080/"]);
     return stdout.trim() === text;
   });
 
@@ -232,6 +233,7 @@ ui.test("an image becomes an ordinary app, but not for a user without permission
   await ui.page.getByLabel("Image", { exact: true }).fill("nginx:1.28");
   await ui.page.keyboard.press("Enter");
   await shows(ui.page.getByRole("alert"), "The app nginx exists");
+  await ui.open("home");
   await ui.open("project/nginx/nginx", viewer);
   await shows(viewer.getByRole("status"), /has data and no backup.*administrator/);
   await ui.checkLayout("project viewer", viewer);
@@ -334,6 +336,7 @@ ui.test("a template's app shows its login, keeps its name, and opens for a user 
   await button("Preview").click();
   await shows(page.getByRole("alert"), "The app node-red exists");
   await page.getByRole("link", { name: "Open node-red" }).click();
+  await ui.confirm("Discard");
   await button("Show the login").click();
   expect(await card("Login").getByLabel("Password").inputValue()).toMatch(/^\w{16,}$/);
   await ui.checkLayout("login");

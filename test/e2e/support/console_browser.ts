@@ -145,8 +145,16 @@ export class ConsoleFixture {
     return page;
   };
 
-  /** `route` is the part of the URL after "#/". */
-  readonly open = (route: string, page = this.page) => page.goto(`${consoleUrl}#/${route}`);
+  /** `route` is the part of the URL after "#/". Unsaved edits are discarded. To test that question, follow a link. */
+  readonly open = async (route: string, page = this.page): Promise<void> => {
+    await page.goto(`${consoleUrl}#/${route}`);
+    // The page learns of the new URL in a task of its own.
+    await page.evaluate(() => new Promise((resolve) => setTimeout(resolve)));
+    const question = page.getByRole("dialog", { name: "Discard your changes?" });
+    if ((await question.count()) === 0) return;
+    await question.getByRole("button", { name: "Discard" }).click();
+    await question.waitFor({ state: "detached" });
+  };
 
   readonly card = (title: string, page = this.page) =>
     page.locator(".card", { has: page.getByRole("heading", { name: title }) });

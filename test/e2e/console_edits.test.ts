@@ -1,0 +1,215 @@
+/** An app's tabs show what is in force, and an edit changes only what was edited, in Chromium. */
+import { afterAll, expect } from "bun:test";
+import { mkdir, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { consoleUnderTest, shows, until } from "./support/console_browser.ts";
+import { GitServer } from "./support/git_server.ts";
+
+let git: GitServer;
+afterAll(() => git?.destroy());
+
+const ui = consoleUnderTest({
+  name: "wherry-ce",
+  images: ["busybox:1.36"],
+  setUp: async ({ server }) => {
+    git = await GitServer.start({ networkNamespace: server.name });
+  },
+});
+
+const site = `services:
+  web:
+    image: busybox:1.36
+    command: [sh, -c, "echo $$GREETING > /tmp/index.html; exec httpd -f -p 8080 -h /tmp"]
+    environment:
+      GREETING: \${GREETING}
+      SPARE: \${SPARE:-}
+    expose: [8080]
+    restart: always
+    stop_grace_period: 1s
+`;
+const main = () => ui.page.locator("main");
+const row = (text: string) => ui.page.locator(".setting-rows li, .value-row", { hasText: text });
+const tab = (name: string) => ui.page.locator(".tabs").getByRole("link", { name }).click();
+
+async function wherry(line: string): Promise<string> {
+  const result = await ui.server.wherry(...line.split(" "));
+  expect(result).toMatchObject({ code: 0 });
+  return result.stdout;
+}
+
+ui.test("what a paused source has only saved is marked, and a deleted app comes back without its commit", async () => {
+  const { page, button } = ui;
+  await git.push("gate", { "compose.yaml": site }, "Open the gate");
+  await wherry(`source add ${git.url("gate")} --host gate.example.com --tls internal -e GREETING=ahoy`);
+  await ui.open("project/gate/gate/releases");
+  await shows(ui.card("Releases"), "Deployed");
+  await wherry("source pause gate");
+  await tab("Domains");
+  await shows(row("gate.example.com"), "Ready");
+  expect(await main().textContent()).not.toMatch(/not deployed/i);
+  await ui.editRow("Add a password", { "User name": "ada", Password: "open-sesame" });
+  await button("Preview").click();
+  await button("Deploy").click();
+  await page.waitForURL(/releases$/);
+  await wherry("source set gate -e GREETING=moin --memory web=64M --no-request-log");
+  await tab("Domains");
+  await shows(row("Password for all domains"), /Not deployed\s*Saved, but not in force/);
+  await shows(main(), "saved, but not deployed, because the Git source is paused");
+  await shows(page.locator(".field", { hasText: "Request log" }), "Not deployed");
+  await ui.checkLayout("not deployed domains");
+  await tab("Settings");
+  await shows(row("64M"), /Not deployed\s*Still in force: 1 copy/);
+  await ui.checkLayout("not deployed settings");
+  await tab("Variables");
+  await shows(row("GREETING"), "Not deployed");
+  await ui.checkLayout("not deployed variables");
+
+  await wherry("source resume gate");
+  await page.getByText("Not deployed").first().waitFor({ state: "detached" });
+  await tab("Domains");
+  await row("Password for all domains").waitFor();
+  expect(await main().textContent()).not.toMatch(/not deployed/i);
+
+  await wherry("source pause gate");
+  await git.push("gate", { "compose.yaml": "services: [" }, "Break the file");
+  await tab("Settings");
+  await button("Delete").click();
+  await ui.confirm("Delete app", "gate");
+  await ui.card("Deleted apps").getByRole("link", { name: "gate" }).click();
+  await page.getByRole("link", { name: "Bring back release" }).waitFor();
+  await ui.checkLayout("deleted git app");
+  await page.getByRole("link", { name: "Bring back release" }).click();
+  await button("Roll back").click();
+  await shows(page.getByRole("status"), "Rolled back.");
+  expect(await ui.kubectl(["get", "-n", "gate", "deploy", "-o", "name"])).toBe("deployment.apps/web");
+});
+
+ui.test("an edit keeps another deploy's rows, and is not lost without a question", async () => {
+  const { page, button, confirm } = ui;
+  const directory = join(ui.server.directory, "till");
+  await mkdir(directory);
+  await writeFile(join(directory, "compose.yaml"), site);
+  await wherry(`deploy ${directory} --host a.example.com --tls internal -e GREETING=ahoy -e SPARE=`);
+  await ui.open("project/till/till/overview");
+  await tab("Domains");
+  await ui.editRow("Add a domain", { Domain: "b.example.com" });
+  await wherry(`deploy ${directory} --host +c.example.com`);
+  await row("c.example.com").waitFor();
+  await tab("Variables");
+  await shows(page.getByRole("dialog"), "Discard your changes?");
+  await ui.checkLayout("discard");
+  await confirm("Cancel");
+  await page.waitForURL(/domains$/);
+  await button("Preview").click();
+  await shows(ui.card("Your changes"), "b.example.com");
+  expect(await main().textContent()).not.toMatch(/Removed|differ from/);
+  await page.goBack();
+  await confirm("Cancel");
+  await button("Deploy").click();
+  await shows(page.getByRole("status"), "Deployed.");
+  const hosts = await ui.kubectl(["get", "-n", "till", "ingress", "-o", "jsonpath={..host}"]);
+  expect(hosts.split(" ").sort()).toEqual(["a.example.com", "b.example.com", "c.example.com"]);
+
+  await ui.open("create/v1/configmaps");
+  await page.locator(".cm-content").pressSequentially("# mine");
+  await page.getByLabel("Kind").selectOption("v1 secrets");
+  await confirm("Cancel");
+  await shows(page.locator(".cm-content"), "# mine");
+  expect(await page.getByLabel("Kind").inputValue()).toBe("v1 configmaps");
+  await page.locator("nav").getByRole("link", { name: "Apps" }).click();
+  await confirm("Discard");
+  await page.getByRole("link", { name: "till", exact: true }).waitFor();
+});
+
+ui.test("a fork shows its own domain and password, and a restored copy says what it is", async () => {
+  const { page } = ui;
+  await wherry("fork till till-test --no-data --host test.example.com");
+  await ui.open("project/till-test/till/domains");
+  await shows(row("test.example.com"), "Needs a password");
+  await page.getByText("Show the fork's password").click();
+  const password = await ui.kubectl([
+    "get",
+    "-n",
+    "till-test",
+    "secret/wherry-fork-password",
+    "-o",
+    "jsonpath={.data.password}",
+  ]);
+  await shows(main(), atob(password));
+  expect(await main().textContent()).not.toMatch(/a\.example\.com|Everyone/);
+  await ui.checkLayout("fork domains");
+
+  await ui.kubectl(["annotate", "namespace", "till", "wherry.io/copy-of=original"]);
+  await ui.open("project/till/till/settings");
+  await shows(page.getByRole("status"), "This is a restored copy of original");
+  await shows(page.getByRole("heading"), "Copy of original");
+  await ui.checkLayout("copy");
+  await ui.button("Delete").click();
+  await shows(page.getByRole("dialog"), "Type till/till to confirm");
+  await ui.confirm("Cancel");
+});
+
+ui.test("a server that is refused as too old is not called unreachable", async () => {
+  const { page } = ui;
+  const old = { id: "2", name: "n2", role: "voter", isLeader: false, connected: false, refusedVersion: "0.5.0" };
+  await page.route("**/wherry/v1/members*", (route) =>
+    route.fulfill({ json: { members: [old], tolerates: 0, hasQuorum: true } }),
+  );
+  await ui.open("servers");
+  await shows(page.locator(".notice"), "n2 is refused because its Wherry 0.5.0 is too old");
+  await ui.checkLayout("refused server");
+  await ui.open("home");
+  await shows(page.locator(".finding"), "refused because its Wherry 0.5.0 is too old");
+  await page.unrouteAll();
+});
+
+ui.test(
+  "a webhook that fails its test does not replace the saved one, and the overview reports a failed test",
+  async () => {
+    const { page, button } = ui;
+    // The app of an earlier test refuses every POST.
+    const address = await ui.kubectl(["get", "-n", "till", "pods", "-o", "jsonpath={.items[0].status.podIP}"]);
+    const save = async (path: string) => {
+      await page.getByLabel("Webhook").fill(`http://${address}:8080/${path}`);
+      await button("Save and send a test").click();
+    };
+    await ui.open("alerts");
+    await save("first");
+    await shows(main(), "Saved, but not sent");
+    await save("second");
+    await shows(page.getByRole("alert"), "Nothing was changed, because the test message was not delivered");
+    const saved = await ui.kubectl(["get", "-n", "kube-system", "secret/wherry-alerts", "-o", "jsonpath={.data.*}"]);
+    expect(atob(saved)).toContain("/first");
+    await ui.checkLayout("alerts");
+    await page.getByLabel("Webhook").fill("");
+    await button("Send a test").click();
+    await shows(main(), "Saved, but not sent: webhook at");
+    await ui.open("home");
+    await shows(page.locator(".facts"), /Alerts\s*Failing/);
+  },
+);
+
+ui.test("an edit of .env replaces a variable that was changed in the form, after a question", async () => {
+  const { page, button } = ui;
+  const deploy = async () => {
+    await button("Deploy").click();
+    await shows(page.getByRole("status"), "Deployed.");
+  };
+  await ui.open("deploy/file");
+  await page.getByLabel("Compose file").fill(`name: note\n${site}`);
+  const dotEnv = { name: ".env", mimeType: "text/plain", buffer: Buffer.from("GREETING=first\n") };
+  await page.getByLabel("Upload files").setInputFiles([dotEnv]);
+  await page.getByLabel("GREETING").fill("typed");
+  await shows(main(), "Overrides the value in .env");
+  await button("Preview").click();
+  await deploy();
+  await ui.open("project/note/note/settings/files");
+  await page.locator(".file-list").getByRole("button", { name: ".env" }).click();
+  await page.getByLabel("Contents of .env").fill("GREETING=second\n");
+  await button("Preview").click();
+  await shows(page.locator(".hazard"), "would be replaced by its value in .env");
+  await page.locator(".hazard input").check();
+  await deploy();
+  const greeting = () => ui.kubectl(["exec", "-n", "note", "deploy/web", "--", "cat", "/tmp/index.html"]);
+  await until("the new value", async () => (await greeting()) === "second");
+});
