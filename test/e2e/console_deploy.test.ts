@@ -228,7 +228,7 @@ ui.test("an image becomes an ordinary app, but not for a user without permission
   await ui.open("home");
   await shows(ui.page.locator(".fact"), "Apps running1/1");
   await shows(ui.page.locator(".finding"), "not backed up");
-  for (const route of ["home", "apps", "data/volumes", "data/trash"]) await checkOwnersPage(route, /nginx|data/);
+  for (const route of ["home", "apps", "data/volumes", "data/trash"]) await checkOwnersPage(route, /nginx|shop/);
   await ui.open("deploy/image");
   await ui.page.getByLabel("Image", { exact: true }).fill("nginx:1.28");
   await ui.page.keyboard.press("Enter");
