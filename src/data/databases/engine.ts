@@ -15,8 +15,11 @@ export interface DatabaseEngine {
   settle(loaded: string): Promise<Settled>;
 }
 
+export type SqlEngine = DatabaseFacts["engine"];
+
 export interface OpenDatabase {
   readonly target: DatabaseTarget;
+  readonly engineName: SqlEngine;
   /** The signal closes the commands. */
   exec(signal: AbortSignal): Exec;
   engine(signal: AbortSignal): DatabaseEngine;

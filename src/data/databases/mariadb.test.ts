@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { realRandom } from "../../env/real/random.ts";
 import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
 import { databaseCommand, shellScripts } from "../../wherry_api/deploy/database_clients.ts";
+import { readCatalog } from "./catalog.ts";
 import { execWith } from "./container.ts";
 import { startProcess, startShop } from "./databases.test_support.ts";
 import { loadedName } from "./engine.ts";
@@ -99,6 +100,21 @@ describe.skipIf(image === "")("dumps and imports (needs MARIADB_IMAGE) (slow)", 
     execFileSync("docker", ["rm", "--force", "--volumes", container]);
   });
   beforeEach(() => void reset("old"));
+
+  test("the catalog says which columns an INSERT must give", async () => {
+    sql(`CREATE TABLE t (ID int AUTO_INCREMENT PRIMARY KEY, sku varchar(9) NOT NULL, tax int NOT NULL DEFAULT 0,
+      kind enum('é', 'it''s') NOT NULL); CREATE VIEW v AS SELECT sku FROM t;`);
+    const { account, columns } = await readCatalog(exec, "mariadb");
+    const lines = columns.map((one) => `${one.database} ${one.table}.${one.name} ${one.type} ${one.isRequired}`);
+    expect(account).toBe("root");
+    expect(lines.filter((line) => /^app [tv]\./.test(line))).toEqual([
+      "app t.id int(11) false",
+      "app t.sku varchar(9) true",
+      "app t.tax int(11) false",
+      "app t.kind enum('é','it''s') false",
+      "app v.sku varchar(9) false",
+    ]);
+  });
 
   test("an import moves tables, sequences, views, routines, triggers and events, and keeps the old ones", async () => {
     const result = await shop.import(dump);

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { valueAt } from "../../api/registry/cluster.test_support.ts";
 import { databaseCommand, shellScripts } from "../../wherry_api/deploy/database_clients.ts";
+import { readCatalog } from "./catalog.ts";
 import { execWith, textOf } from "./container.ts";
 import { startProcess, startShop } from "./databases.test_support.ts";
 import { loadedName } from "./engine.ts";
@@ -84,6 +85,23 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
 
   /** As from a host whose role "elsewhere" has another name. */
   const foreign = (dump: Buffer) => Buffer.from(dump.toString("latin1").replaceAll("elsewhere", "u8f3k9d2m"), "latin1");
+
+  test("the catalog has the columns of every database, without partitions and the objects of extensions", async () => {
+    sql(`CREATE SCHEMA shop; CREATE EXTENSION pg_buffercache;
+      CREATE TABLE shop."a'b" (id int GENERATED ALWAYS AS IDENTITY, sku varchar(9) NOT NULL, tax int NOT NULL DEFAULT 0);
+      CREATE TABLE shop.events (day int) PARTITION BY LIST (day);
+      CREATE TABLE shop.events_1 PARTITION OF shop.events FOR VALUES IN (1);`);
+    const { account, columns } = await readCatalog(exec, "postgres");
+    const lines = columns.map((one) => `${one.database} ${one.table}.${one.name} ${one.type} ${one.isRequired}`);
+    expect(account).toBe("boss");
+    expect(lines).toContain("source recent.note text false");
+    expect(lines.filter((line) => /^app (shop|pg_)/.test(line))).toEqual([
+      "app shop.a'b.id integer false",
+      "app shop.a'b.sku character varying(9) true",
+      "app shop.a'b.tax integer false",
+      "app shop.events.day integer false",
+    ]);
+  });
 
   test("an import asks first, replaces the data while the app is stopped, and keeps the old", async () => {
     const dump = foreign(dumpOfSource());

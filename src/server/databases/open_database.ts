@@ -69,6 +69,7 @@ export async function openDatabase(
   };
   return {
     target,
+    engineName: engine,
     exec: (signal) => execWith(open, signal),
     engine: (signal) =>
       engine === "postgres"

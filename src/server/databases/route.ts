@@ -8,6 +8,7 @@ import { withEventLoopYield } from "../../apps/deploy/route/event_loop.ts";
 import { Run, RunRegistry } from "../../apps/deploy/route/runs.ts";
 import { fieldManagerForUser } from "../../apps/model/objects/change_author.ts";
 import { downloadFrames } from "../../cluster/rpc/handlers.ts";
+import { readCatalog } from "../../data/databases/catalog.ts";
 import { endOf } from "../../data/databases/container.ts";
 import { busyError, loadedName, type OpenDatabase } from "../../data/databases/engine.ts";
 import { inspectExisting, loadBeside, swapIn } from "../../data/databases/import.ts";
@@ -17,6 +18,7 @@ import { describeError } from "../../env/log.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
+import { catalogLimitMs } from "../../wherry_api/deploy/database_catalog.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import { parametersOf } from "../api/query_parameters.ts";
 import { eventStream } from "../forks/event_stream.ts";
@@ -63,12 +65,15 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
   const countGarbage = (bytes: number) => env.collectTransferGarbage?.(bytes / 8);
 
   const answer =
-    (work: (database: OpenDatabase, signal: AbortSignal, request: Request) => Promise<object>): CallerRoute["handle"] =>
+    (
+      work: (database: OpenDatabase, signal: AbortSignal, request: Request) => Promise<object>,
+      limitMs = answerMs,
+    ): CallerRoute["handle"] =>
     async (request, caller) => {
       const database = await open(request, caller);
       const { service } = database.target;
       const ended = childAbortController(stopSignal);
-      const timer = clock.schedule(answerMs, () => ended.abort(new Error("it has not answered in time")));
+      const timer = clock.schedule(limitMs, () => ended.abort(new Error("it has not answered in time")));
       try {
         return jsonResponse(200, await work(database, ended.signal, request));
       } catch (error) {
@@ -179,6 +184,7 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     ...(await engine(signal).inspect()),
     roomBytes: await roomBytes(),
   }));
+  const catalog = answer(({ exec, engineName }, signal) => readCatalog(exec(signal), engineName), catalogLimitMs);
   const settle = answer(({ engine }, signal, request) =>
     engine(signal).settle(loadedName(parametersOf(request, Import).id)),
   );
@@ -190,6 +196,7 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
 
   const actions = new Map([
     ["inspect", inspect],
+    ["catalog", catalog],
     ["dump", dump],
     ["import", load],
     ["upload", takePiece],

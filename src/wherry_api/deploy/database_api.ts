@@ -3,7 +3,7 @@ import * as z from "zod/mini";
 
 export const databasesPath = "/wherry/v1/databases";
 
-export type DatabaseAction = "inspect" | "dump" | "import" | "upload" | "swap" | "settle" | "flush";
+export type DatabaseAction = "inspect" | "catalog" | "dump" | "import" | "upload" | "swap" | "settle" | "flush";
 
 export interface DatabaseTarget {
   readonly namespace: string;

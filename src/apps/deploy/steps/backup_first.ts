@@ -29,6 +29,7 @@ import { readAppliedReleases } from "../../model/releases/ledger.ts";
 import { isInPlace } from "../../model/releases/release.ts";
 import { undoCommandOf } from "../../model/releases/undo_command.ts";
 import { hasData, keepsPaths } from "../../plan/facts/app_data.ts";
+import { keepsDatabaseElsewhere } from "../../plan/facts/sql_databases.ts";
 
 /** A shorter build would only have to wait for the first pass. */
 const firstPassDelayMs = 5000;
@@ -44,6 +45,16 @@ function writesVolume({ observed }: ApprovedPlan, { object, name }: Manifest): b
   );
 }
 
+/** Many apps migrate their database when they start, whatever their update order is. */
+function usesSqlDatabase({ inputs: { bundle } }: ApprovedPlan, { name }: Manifest): boolean {
+  const objects = bundle.manifests.map(({ object }) => object);
+  const services = bundle.services.map((one) => ({ ...one, updateOrder: undefined }));
+  return bundle.project !== undefined && keepsDatabaseElsewhere({ objects, services }, name);
+}
+
+const reachesData = (plan: ApprovedPlan, workload: Manifest) =>
+  writesVolume(plan, workload) || usesSqlDatabase(plan, workload);
+
 function hasNewImage({ observed, inputs }: ApprovedPlan, { object, kind, namespace, name }: Manifest): boolean {
   const live = findByKindAndName(observed.objects, kind.kind, namespace, name)?.object;
   const hasMovedTag = containersOf(object).some((one) => inputs.bundle.withMovedTag?.includes(one.name));
@@ -53,7 +64,7 @@ function hasNewImage({ observed, inputs }: ApprovedPlan, { object, kind, namespa
 const workloadsOf = ({ inputs, options }: ApprovedPlan) =>
   inputs.bundle.manifests.filter((one) => isTopLevelWorkload(one) && options.only?.(one) !== false);
 
-/** Whether the plan runs a release command or a one-shot step, or starts a new image on a writable volume. */
+/** Whether the plan runs a release command or a one-shot step, or gives a new image access to data. */
 function mayMigrateData(plan: ApprovedPlan): boolean {
   // A deploy that only repeats a step with the same inputs has nothing new to undo.
   if (plan.changesNothing && !plan.preview.changes.some(({ rerun }) => rerun === "hostFiles")) return false;
@@ -62,7 +73,7 @@ function mayMigrateData(plan: ApprovedPlan): boolean {
       object.kind === "Job" && (rerun !== undefined || ["create", "change", "replace"].includes(action)),
   );
   return (
-    runsJob || workloadsOf(plan).some((one) => !isKind(one, "Job") && writesVolume(plan, one) && hasNewImage(plan, one))
+    runsJob || workloadsOf(plan).some((one) => !isKind(one, "Job") && reachesData(plan, one) && hasNewImage(plan, one))
   );
 }
 

@@ -2,6 +2,7 @@
 
 import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { ApplyResult } from "../../apply/apply.ts";
 import type { ReleaseOrigin } from "../../apply/releases/recorder.ts";
 import { LockLostError } from "../../apply/workloads/lock.ts";
@@ -15,7 +16,8 @@ import type { Trial } from "../../model/releases/open_trial.ts";
 import { listWorkloads } from "../../model/releases/pods.ts";
 import type { Release } from "../../model/releases/release.ts";
 import { readDefinition } from "../../model/settings/stored_definition.ts";
-import { describePossibleMigration } from "../trial/evidence.ts";
+import { wayBackWithData } from "../schema/way_back.ts";
+import { describeMigrationSign, findSchemaChange } from "../trial/evidence.ts";
 import { findPendingOneShotStep } from "../trial/migration.ts";
 import { discardFilledCopies } from "./filled_copies.ts";
 import { applyRollback, prepareRollback, type Rollback } from "./rollback.ts";
@@ -24,8 +26,8 @@ import { listStopIds } from "./stops.ts";
 export type RollbackOutcome =
   | { readonly result: ApplyResult; readonly release: number }
   /**
-   * No rollback took place. `obstacle` is the reason, worded to follow "because". If the reason is a possible data
-   * migration, `migration` describes it.
+   * No rollback took place. `obstacle` is the reason, worded to follow "because". `migration` describes a sign of a
+   * migration, which lasts for the rest of the trial.
    */
   | { readonly obstacle: string; readonly migration?: string };
 
@@ -65,7 +67,14 @@ async function restoreFallback(
   };
   try {
     requireTrialIsCurrent(releases);
-    const migration = await describePossibleMigration(context, id, trial, releases);
+    const change = await findSchemaChange(context, id, trial, releases);
+    const migration = await describeMigrationSign(context, id, trial, releases);
+    if (change !== undefined) {
+      const damage = `${change.text}, so the data no longer fits release ${number}`;
+      const wayBack = wayBackWithData(id, fallback, releases);
+      if (change.forbidsRollback || migration !== undefined) return { obstacle: `${damage}. ${wayBack}`, migration };
+      await context.report(noteOf`SchemaChanged: ${damage}, which still runs. ${wayBack}`);
+    }
     if (migration !== undefined)
       return { obstacle: `${migration}, so the data may no longer fit release ${number}`, migration };
     const step = findPendingOneShotStep(trial, fallback, (await listWorkloads(context.api, id.namespace)).objects);

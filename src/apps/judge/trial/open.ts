@@ -22,8 +22,9 @@ import {
 import { kindAndName } from "../../model/releases/scope.ts";
 import { runningApp } from "../../plan/facts/sql_databases.ts";
 import { outdatedHostsAndPorts } from "../gate/outdated.ts";
+import { keepCatalogs } from "../schema/look.ts";
 import { advanceCurrentTrial } from "./driver.ts";
-import { describePossibleMigration } from "./evidence.ts";
+import { describeMigrationSign } from "./evidence.ts";
 import { describeNewImageWithVolume, servingWorkloads } from "./migration.ts";
 import { includesRef, openTrial, trialOfRelease, watchedObjects } from "./rules.ts";
 
@@ -38,7 +39,7 @@ export async function interruptTrial(context: Context, id: DeploymentId): Promis
   const releases = appliedReleases(await readReleases(context.api, id));
   const [current] = releases;
   if (current?.trial !== undefined && current.trial.migration === undefined) {
-    const migration = await describePossibleMigration(context, id, trialOfRelease(id.namespace, current), releases);
+    const migration = await describeMigrationSign(context, id, trialOfRelease(id.namespace, current), releases);
     if (migration) await updateRelease(context.api, id, current.number, { trial: { ...current.trial, migration } });
   }
   return judgement === undefined || (judgement.own.length === 0 && judgement.stillDown === undefined);
@@ -111,6 +112,9 @@ export async function planTrial(
   const trial = openTrial(previous, fresh, { isPreviousServing, changesPods: changed.length > 0 });
   // If a tag has moved, a pod may already run a newer image than the fallback did, and may have migrated its data.
   const fallback = releases.find(({ number }) => number === trial.fallback);
+  // A trial that continues has its catalogs already, and the database may have been migrated since.
+  if (fallback !== undefined && trial.startedAt === "" && workloads.length > 0)
+    await keepCatalogs(context, id, fallback.number, observed.record?.services ?? []);
   const versions = { old: runningApp(observed, id.namespace, id.name), next: [] };
   const migration =
     trial.migration ?? (fallback && describeNewImageWithVolume(workloads, fallback, versions, observed.objects));

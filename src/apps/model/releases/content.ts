@@ -31,6 +31,7 @@ const logKey = "log";
 const buildLogKey = "build.log.gz";
 const pendingKey = "pending.json";
 const containersKey = "containers.json.gz";
+const catalogsKey = "catalogs.json.gz";
 const maxSecretBytes = 1024 * 1024;
 /** The maximum size of the compressed content. It leaves room for the log within a Secret's limit of 1 MiB. */
 const maxStoredBytes = 1_000_000;
@@ -135,7 +136,7 @@ export const addContainerLogs = (api: RestClient, id: DeploymentId, number: numb
 
 interface SecretChange {
   readonly content?: ReleaseContent | undefined;
-  /** Replaces everything but the containers' logs. */
+  /** Replaces everything but the containers' logs and the catalogs. */
   readonly data?: object;
   readonly containerLogs: readonly ContainerLog[];
 }
@@ -151,7 +152,9 @@ async function writeSecret(api: RestClient, id: DeploymentId, number: number, ch
   const uid = (await findObject(api, recordPath(id)))?.metadata?.uid;
   if (uid === undefined) throw new Error("the app was removed in the meantime");
   const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name: recordName(id), uid }];
-  const otherData = Object.assign({}, change.data ?? existingSecret?.data, { [containersKey]: "" });
+  const catalogs = fieldOf(existingSecret, "data", catalogsKey);
+  const keptData = typeof catalogs === "string" ? { [catalogsKey]: catalogs } : {};
+  const otherData = Object.assign(keptData, change.data ?? existingSecret?.data, { [containersKey]: "" });
   const usedBytes = Object.values(otherData).reduce((sum, value) => sum + Buffer.byteLength(value, "base64"), 0);
   const logs = [...unpackLogs(decodeSecretValue(existingSecret, containersKey)), ...change.containerLogs];
   const body = {
@@ -236,6 +239,17 @@ export const writePendingSettings = (api: RestClient, id: DeploymentId, number: 
 export async function readPendingSettings(api: RestClient, id: DeploymentId, number: number): Promise<unknown> {
   const json = decodeSecretValue(await findObject(api, pathOf(id, number)), pendingKey).toString();
   return tryParseJson(json);
+}
+
+/** Adds the catalogs of the databases on which the release has last run. Throws if it has no Secret, or no room. */
+export async function writeCatalogs(api: RestClient, id: DeploymentId, number: number, bytes: Buffer): Promise<void> {
+  const body = { data: { [catalogsKey]: bytes.toString("base64") } };
+  await api.json({ method: "PATCH", path: pathOf(id, number), contentType: "application/merge-patch+json", body });
+}
+
+/** Empty if the release has none. */
+export async function readCatalogs(api: RestClient, id: DeploymentId, number: number): Promise<Buffer> {
+  return decodeSecretValue(await findObject(api, pathOf(id, number)), catalogsKey);
 }
 
 export async function readLogs(api: RestClient, id: DeploymentId, number: number) {
