@@ -41,7 +41,9 @@ import { withLock } from "./workloads/lock.ts";
 import { isLoadBalancerService, reportHostAndPortConflicts, reportOutcomes } from "./workloads/outcome.ts";
 import { waitForOldPodsToStop } from "./workloads/rollout.ts";
 
-export interface ApplyBundleOptions extends PreviewOptions, Omit<ExecuteOptions, "beforePodsGo" | "releaseNumber"> {
+export interface ApplyBundleOptions
+  extends PreviewOptions,
+    Omit<ExecuteOptions, "beforePodsGo" | "beforeCommand" | "releaseNumber"> {
   /**
    * Where the deploy came from. If set, the deploy is recorded in the release history. Unnamed sets of manifests have
    * no release history.
@@ -248,8 +250,14 @@ async function executePlan(
   const report: DeployContext["report"] = (event) =>
     event.type === "object" && createdKeys.includes(keyOf(event.object)) ? undefined : context.report(event);
   const beforePodsGo = async (workload: Target) => recorder?.keepLogsOf(checked, workload);
+  const beforeCommand = async (job: Target) => recorder?.markCommandStarted(job);
   const releaseNumber = () => recorder?.trial?.release;
-  const execution = new Execution({ ...context, report }, checked, judge, { ...options, beforePodsGo, releaseNumber });
+  const execution = new Execution({ ...context, report }, checked, judge, {
+    ...options,
+    beforePodsGo,
+    beforeCommand,
+    releaseNumber,
+  });
   const startRelease = async () => (await recorder?.start(checked, judge)) && listener?.start(recorder?.trial?.release);
 
   for (const note of preview.codedNotes ?? []) await context.report(note);

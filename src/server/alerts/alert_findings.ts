@@ -187,7 +187,8 @@ async function readReleaseFindings(client: Client, namespaces: Namespaces, nowMs
   // Most clusters never have such a release, and need not load the code.
   const records = items.filter(
     ({ data }) =>
-      /"(isAutomatic|notRolledBack)"/.test(data?.[releasesKey] ?? "") || data?.[marksKey]?.includes('"dataRollback"'),
+      /"(isAutomatic|notRolledBack|startedCommand)"/.test(data?.[releasesKey] ?? "") ||
+      data?.[marksKey]?.includes('"dataRollback"'),
   );
   if (records.length === 0) return [];
   const { releaseFindings } = await import("../../apps/judge/trial/findings.ts");

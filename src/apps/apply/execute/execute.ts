@@ -61,6 +61,8 @@ export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds">, Up
   readonly readyTimeoutMs?: number | undefined;
   /** The number of the release that the steps belong to. */
   readonly releaseNumber?: (() => number | undefined) | undefined;
+  /** Called before the Job of a release command is created. */
+  readonly beforeCommand?: ((job: Target) => Promise<void>) | undefined;
   /** Called before a workload's pods are stopped, replaced or deleted. */
   readonly beforePodsGo?: ((workload: Target) => Promise<void>) | undefined;
 }
@@ -310,6 +312,7 @@ export class Execution {
     if (live !== undefined) await flushBeforeOtherData(context, { ...manifest, object: live }, manifest.object);
     if (replacesPods || action === "replace") await this.#options.beforePodsGo?.(manifest);
     if (hasPods && action !== "unchanged") await this.#oldWriters.stopToFill(manifest, this.#options.releaseNumber?.());
+    if (isReleaseCommand(manifest.object) && action !== "unchanged") await this.#options.beforeCommand?.(manifest);
     if (hasPods && action !== "unchanged") await this.#oldWriters.stopFor(manifest);
     if (action === "replace" && live !== undefined && !this.#deletedKeys.has(keyOfStep(step))) {
       const old = { ...manifest, object: live };

@@ -3,6 +3,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
+import { imageOfApp } from "../../../wherry_api/deploy/image_app.ts";
 import { noteOf } from "../../../wherry_api/deploy/note.ts";
 import type { CheckedPlan } from "../../check/dry_run.ts";
 import { liveObject } from "../../check/dry_run.ts";
@@ -108,6 +109,15 @@ export class ReleaseRecorder {
     if (!object || !this.#currentRelease || workload.namespace !== this.#currentRelease.id.namespace) return;
     const pods = podsOf(observed.objects, { ...workload, object });
     this.#containerLogs.push(...(await readContainerLogs(this.#context, pods, false)));
+  }
+
+  /** Stores what `status` needs to say how the deploy is finished, in case it is interrupted. */
+  async markCommandStarted({ name: service }: Target): Promise<void> {
+    if (this.#currentRelease === undefined) return;
+    const { id, number } = this.#currentRelease;
+    const { files, origin } = this.#bundle.definition ?? {};
+    const startedCommand = { service, directory: origin?.directory, image: imageOfApp(files) };
+    await updateRelease(this.#context.api, id, number, { startedCommand }).catch(() => undefined);
   }
 
   /** Call this under the lock, after the last change. From then on the release needs no client to become deployed. */

@@ -85,6 +85,14 @@ export function baselineOfTrial(trial: Pick<StoredTrial, "baseline" | "domains">
   return trial?.baseline ?? { domains: Object.fromEntries(entries), ports: {} };
 }
 
+/** A release command that a deploy has started, and what that deploy was made from. The patterns keep flags out. */
+export const StartedCommand = z.object({
+  service: boundedString(253).check(z.regex(/^[a-z0-9][a-z0-9.-]*$/)),
+  directory: z.catch(z.optional(boundedString(1000).check(z.regex(/^[^\p{Cc}-]\P{Cc}*$/u))), undefined),
+  image: z.catch(z.optional(boundedString(600).check(z.regex(/^\w[\w.:/@-]*$/))), undefined),
+});
+export type StartedCommand = z.infer<typeof StartedCommand>;
+
 export const Release = z.object({
   number: z.int().check(z.minimum(1), z.maximum(1e9)),
   /** When the deploy started, as RFC 3339. */
@@ -111,6 +119,8 @@ export const Release = z.object({
   outcome: z.enum(["unfinished", "deployed", "failed"]),
   /** True from the deploy's last change until it stores its outcome, which an interrupted client never does. */
   isApplied: z.optional(z.boolean()),
+  /** Stored before the release command starts, because the client may be gone when it ends. */
+  startedCommand: z.optional(StartedCommand),
   /** True if an image build failed. Nothing was applied in that case. */
   isFailedBuild: z.optional(z.boolean()),
   /** True if the release's Secret holds settings for the next `wherry deploy`. See ../settings/pending.ts. */

@@ -59,6 +59,7 @@ const apps = {
   SourceRolledBack: entry("medium", "A source's commit failed, and [was rolled back](../guides/releases.md#automatic-rollback)", "Push a fix"),
   ReleaseRolledBack: entry("medium", "In the last day, an app's newest release failed, and [was rolled back](../guides/releases.md#automatic-rollback). Only in `status` and alerts", "Deploy a fix"),
   ReleaseFailed: entry("medium", "In the last day, an app's newest release failed, and could not be rolled back. Only in `status` and alerts", "Deploy a fix, or `wherry rollback APP`"),
+  ReleaseInterrupted: entry("medium", "A deploy was interrupted during or after its release command, so the previous version may run on migrated data. Only in `status` and alerts", "Run the deploy again"),
   UpdateFailed: entry("medium", "An [automatic update](../guides/updates.md) has failed. High if it still runs in production. Only in `status` and alerts", "Wait for a newer image, or pin the tag. In production, `wherry rollback APP --with-data`"),
   UpdateSkipped: entry("medium", "An automatic update could not be rehearsed or deployed. Only in `status` and alerts", "Remove the cause that it names"),
   UpdateCheckFails: entry("medium", "A registry has failed an app's checks for updates for 20 hours. Only in `status` and alerts", "Check the tag and the registry's login"),

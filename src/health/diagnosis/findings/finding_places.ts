@@ -59,7 +59,7 @@ export const findingPlaces = {
   // Deploys
   releases: {
     shownIn: ["status", "appStatus", "alerts"],
-    ids: ["ReleaseRolledBack", "ReleaseFailed", "RollbackUnfinished"],
+    ids: ["ReleaseRolledBack", "ReleaseFailed", "ReleaseInterrupted", "RollbackUnfinished"],
   },
   unfinishedRollbacks: { shownIn: ["doctor"], ids: ["RollbackUnfinished"] },
   updates: { shownIn: ["status", "appStatus", "alerts"], ids: ["UpdateFailed", "UpdateSkipped", "UpdateCheckFails"] },
