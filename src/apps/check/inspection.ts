@@ -4,6 +4,7 @@ import { withinTime } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { DatabaseFacts, databaseRequest, type InstalledExtension } from "../../wherry_api/deploy/database_api.ts";
+import { LoginAnswer, type LoginOutcome } from "../../wherry_api/deploy/database_logins.ts";
 import type { DeployContext } from "../model/api/context.ts";
 import type { Bundle } from "../model/bundle.ts";
 import { continuousBackupRefusal } from "../plan/databases/continuous_backup.ts";
@@ -26,6 +27,22 @@ export async function readExtensions(context: DeployContext, bundle: Bundle, ser
     if (extensions !== undefined) found.set(service, extensions);
   }
   return found;
+}
+
+const loginTimeoutMs = 15_000;
+
+/** Tries the plan's new passwords. Undefined if it has none. A database that cannot be asked is left out. */
+export async function tryChangedLogins(context: DeployContext, bundle: Bundle, { changedLogins = [] }: Plan) {
+  if (changedLogins.length === 0) return undefined;
+  const { namespace, project: app = "" } = bundle;
+  const outcomes = new Map<string, LoginOutcome>();
+  for (const { service, logins } of changedLogins) {
+    const request = { ...databaseRequest("login", { namespace, app, service }), body: { logins } };
+    const answer = context.api.json(request).catch(() => undefined);
+    const { outcome } = LoginAnswer.safeParse(await withinTime(context.clock, loginTimeoutMs, answer)).data ?? {};
+    if (outcome !== undefined) outcomes.set(service, outcome);
+  }
+  return outcomes;
 }
 
 /** The added arguments would hide an archiver in the configuration files, and `minimal` there would stop the server. */

@@ -21,7 +21,7 @@ import type { Preview, PreviewOptions } from "../plan/facts/preview_types.ts";
 import { requestConversion } from "./conversion_request.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
 import { editsOf, keptDomainNotes } from "./edits.ts";
-import { archiverProblems, readExtensions } from "./inspection.ts";
+import { archiverProblems, readExtensions, tryChangedLogins } from "./inspection.ts";
 import { observe } from "./observe/observe.ts";
 import { appOf, askForData, withDataNotes } from "./outside_data/notes.ts";
 import { areSameInputs, inputsOf, type PlanInputs } from "./plan_inputs.ts";
@@ -90,10 +90,11 @@ export async function checkBundle(
   const recreatedJobs = inputs.recreated.flatMap(({ kind, name }) => (kind === "Job" ? name : []));
   const first = planDeploy(observed, bundle, { ...options, recreatedJobs });
   const extensions = first.inspected?.length ? await readExtensions(context, bundle, first.inspected) : undefined;
+  const loginOutcomes = await tryChangedLogins(context, bundle, first);
   const isInvited = first.hazards.some(({ id }) => id === closingHazardId) && (await isInvitedUser(context.api));
   const planned =
-    extensions || isInvited
-      ? planDeploy(observed, bundle, { ...options, recreatedJobs, extensions, isInvited })
+    extensions || loginOutcomes || isInvited
+      ? planDeploy(observed, bundle, { ...options, recreatedJobs, extensions, loginOutcomes, isInvited })
       : first;
   const { problems = [], notes = [] } =
     (planned.failover && (await requestConversion(context, bundle.namespace, planned.failover, true))) ?? {};

@@ -20,6 +20,7 @@ import { withKeptRestrictions } from "./facts/restricted_routes.ts";
 import { addedDatabaseHazards, droppedWorkloads } from "./hazards/added_services.ts";
 import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
 import { volumeOnOtherNodeHazards } from "./hazards/data_node.ts";
+import { changedLogins } from "./hazards/database_passwords.ts";
 import { droppedTableHazards } from "./hazards/dropped_tables.ts";
 import { emptiedValueHazards } from "./hazards/emptied_values.ts";
 import { endedForkHazards } from "./hazards/ended_fork.ts";
@@ -164,6 +165,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     unfinishedSetups: unfinished,
     keepsDatabase: versions.some(({ isKept }) => isKept),
     inspected: versions.flatMap(({ inspected }) => inspected ?? []),
+    changedLogins: changedLogins(comparison),
     archived: archiving.turnedOn,
     kept,
     record: record && {

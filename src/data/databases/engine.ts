@@ -20,6 +20,8 @@ export type SqlEngine = DatabaseFacts["engine"];
 export interface OpenDatabase {
   readonly target: DatabaseTarget;
   readonly engineName: SqlEngine;
+  /** The pod's own address. */
+  readonly address: string | undefined;
   /** The signal closes the commands. */
   exec(signal: AbortSignal): Exec;
   engine(signal: AbortSignal): DatabaseEngine;

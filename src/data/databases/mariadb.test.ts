@@ -8,6 +8,7 @@ import { readCatalog } from "./catalog.ts";
 import { execWith } from "./container.ts";
 import { startProcess, startShop } from "./databases.test_support.ts";
 import { loadedName } from "./engine.ts";
+import { tryLogins } from "./login.ts";
 import { MariaDb } from "./mariadb.ts";
 
 const image = process.env.MARIADB_IMAGE ?? "";
@@ -100,6 +101,12 @@ describe.skipIf(image === "")("dumps and imports (needs MARIADB_IMAGE) (slow)", 
     execFileSync("docker", ["rm", "--force", "--volumes", container]);
   });
   beforeEach(() => void reset("old"));
+
+  test("only the right password logs in, also for a root that has only the socket", async () => {
+    const login = (user: string, password: string) => tryLogins(exec, "mariadb", "127.0.0.1", [{ user, password }]);
+    expect([await login("app", "app"), await login("app", "new")]).toEqual(["accepted", "refused"]);
+    expect([await login("root", "root"), await login("root", "new")]).toEqual(["accepted", "refused"]);
+  });
 
   test("the catalog says which columns an INSERT must give", async () => {
     sql(`CREATE TABLE t (ID int AUTO_INCREMENT PRIMARY KEY, sku varchar(9) NOT NULL, tax int NOT NULL DEFAULT 0,

@@ -1,6 +1,15 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
-import { chmodSync, existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync, zstdCompressSync } from "node:zlib";
@@ -10,6 +19,7 @@ import { readCatalog } from "./catalog.ts";
 import { execWith, textOf } from "./container.ts";
 import { startProcess, startShop } from "./databases.test_support.ts";
 import { loadedName } from "./engine.ts";
+import { tryLogins } from "./login.ts";
 import { Postgres } from "./postgres.ts";
 
 const debian = "/usr/lib/postgresql";
@@ -85,6 +95,26 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
 
   /** As from a host whose role "elsewhere" has another name. */
   const foreign = (dump: Buffer) => Buffer.from(dump.toString("latin1").replaceAll("elsewhere", "u8f3k9d2m"), "latin1");
+
+  test("a login is tried at the given address, with any characters in its password", async () => {
+    const password = `it's "new" $HOME \\`;
+    const rules = readFileSync(`${root}/data/pg_hba.conf`, "utf8");
+    const login = (address: string, word: string) =>
+      tryLogins(exec, "postgres", address, [{ user: "reader", password: word }]);
+    sql(`ALTER ROLE reader PASSWORD $word$${password}$word$`);
+    // This server has no TCP port, so its socket stands in for the pod's address.
+    writeFileSync(`${root}/data/pg_hba.conf`, `local all reader scram-sha-256\n${rules}`);
+    pgCtl("reload");
+    try {
+      while ((await login(root, "wrong")) === "accepted");
+      expect(await login(root, "wrong")).toBe("refused");
+      expect(await login(root, password)).toBe("accepted");
+      expect(await login(`${root}/absent`, password)).toBe("unknown");
+    } finally {
+      writeFileSync(`${root}/data/pg_hba.conf`, rules);
+      pgCtl("reload");
+    }
+  });
 
   test("the catalog has the columns of every database, without partitions and the objects of extensions", async () => {
     sql(`CREATE SCHEMA shop; CREATE EXTENSION pg_buffercache;

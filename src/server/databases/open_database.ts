@@ -70,6 +70,7 @@ export async function openDatabase(
   return {
     target,
     engineName: engine,
+    address: pod.status.podIP,
     exec: (signal) => execWith(open, signal),
     engine: (signal) =>
       engine === "postgres"

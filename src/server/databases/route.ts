@@ -3,6 +3,7 @@ import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
+import { readJson } from "../../api/http/wherry/json_body.ts";
 import type { ApplyEvent } from "../../apps/deploy/protocol/protocol.ts";
 import { withEventLoopYield } from "../../apps/deploy/route/event_loop.ts";
 import { Run, RunRegistry } from "../../apps/deploy/route/runs.ts";
@@ -12,6 +13,7 @@ import { readCatalog } from "../../data/databases/catalog.ts";
 import { endOf } from "../../data/databases/container.ts";
 import { busyError, loadedName, type OpenDatabase } from "../../data/databases/engine.ts";
 import { inspectExisting, loadBeside, swapIn } from "../../data/databases/import.ts";
+import { tryLogins } from "../../data/databases/login.ts";
 import { Upload } from "../../data/databases/upload.ts";
 import { flushCommand } from "../../data/volumes/wal/scripts.ts";
 import { describeError } from "../../env/log.ts";
@@ -19,6 +21,7 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
 import { catalogLimitMs } from "../../wherry_api/deploy/database_catalog.ts";
+import { LoginRequest } from "../../wherry_api/deploy/database_logins.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import { parametersOf } from "../api/query_parameters.ts";
 import { eventStream } from "../forks/event_stream.ts";
@@ -185,6 +188,10 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     roomBytes: await roomBytes(),
   }));
   const catalog = answer(({ exec, engineName }, signal) => readCatalog(exec(signal), engineName), catalogLimitMs);
+  const login = answer(async ({ exec, engineName, address }, signal, request) => {
+    const { logins } = await readJson(request, z.unknown().pipe(LoginRequest));
+    return { outcome: await tryLogins(exec(signal), engineName, address, logins) };
+  });
   const settle = answer(({ engine }, signal, request) =>
     engine(signal).settle(loadedName(parametersOf(request, Import).id)),
   );
@@ -197,6 +204,7 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
   const actions = new Map([
     ["inspect", inspect],
     ["catalog", catalog],
+    ["login", login],
     ["dump", dump],
     ["import", load],
     ["upload", takePiece],

@@ -3,7 +3,8 @@ import * as z from "zod/mini";
 
 export const databasesPath = "/wherry/v1/databases";
 
-export type DatabaseAction = "inspect" | "catalog" | "dump" | "import" | "upload" | "swap" | "settle" | "flush";
+export type DatabaseAction =
+  "inspect" | "catalog" | "login" | "dump" | "import" | "upload" | "swap" | "settle" | "flush";
 
 export interface DatabaseTarget {
   readonly namespace: string;

@@ -6,6 +6,7 @@
  */
 
 import type { InstalledExtension } from "../../../wherry_api/deploy/database_api.ts";
+import type { Login, LoginOutcome } from "../../../wherry_api/deploy/database_logins.ts";
 import type { ClaimToConvert } from "../../../wherry_api/deploy/failover.ts";
 import type { Note } from "../../../wherry_api/deploy/note.ts";
 import type { ServiceDescription } from "../../../wherry_api/deploy/service_description.ts";
@@ -124,6 +125,12 @@ export interface Upgrade {
   readonly extensions: readonly InstalledExtension[];
 }
 
+/** The accounts of a running database that get another password. Never stored or shown. */
+export interface ChangedLogins {
+  readonly service: string;
+  readonly logins: readonly Login[];
+}
+
 export interface Plan {
   /** The steps, in execution order. */
   readonly steps: readonly Step[];
@@ -141,6 +148,8 @@ export interface Plan {
   readonly keepsDatabase?: boolean | undefined;
   /** The databases whose extensions decide the plan. It must be made again with `PlanOptions.extensions`. */
   readonly inspected?: readonly string[] | undefined;
+  /** If there are any, the plan must be made again with `PlanOptions.loginOutcomes`. */
+  readonly changedLogins?: readonly ChangedLogins[] | undefined;
   /** The marked data that the hazards' confirmation accepts. Undefined for a rollback or a copy, which ignore marks. */
   readonly unfinishedSetups?: readonly Record<"claims" | "pods", readonly LiveObject[]>[] | undefined;
   /** The running databases that get continuous backups with this deploy. */
@@ -171,6 +180,8 @@ export interface PlanOptions {
   readonly imageVolumes?: ReadonlyMap<string, readonly string[]> | undefined;
   /** The extensions of the databases in `Plan.inspected`, by service. One that has not answered is absent. */
   readonly extensions?: ReadonlyMap<string, readonly InstalledExtension[]> | undefined;
+  /** How each database of `Plan.changedLogins` has answered, by service. */
+  readonly loginOutcomes?: ReadonlyMap<string, LoginOutcome> | undefined;
   /** True in a rollback that restores the data too, so that the current data's extensions do not matter. */
   readonly replacesData?: boolean | undefined;
   /** The names of the Jobs that run again even if they have not changed. */

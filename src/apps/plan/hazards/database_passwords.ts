@@ -1,29 +1,103 @@
-import { hasVersionedData } from "../../../wherry_api/deploy/service_description.ts";
+/** A database's image reads its passwords only for an empty volume, so a new value alone locks the app out. */
+
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { namespaceToName, wherryCommand } from "../../../health/diagnosis/command_text.ts";
+import { fieldOf, listAt } from "../../../lib/record.ts";
+import type { Login } from "../../../wherry_api/deploy/database_logins.ts";
+import { hasServerScript, hasVersionedData } from "../../../wherry_api/deploy/service_description.ts";
+import { podVolumesOf } from "../../model/objects/fields.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
-import { containersOf } from "../../model/objects/workloads.ts";
-import { variablesOf } from "../../model/record/variables.ts";
+import type { LiveObject } from "../../model/objects/manifest.ts";
+import { podTemplateOf } from "../../model/objects/usage.ts";
+import { type Container, containersOf, findByKindAndName } from "../../model/objects/workloads.ts";
+import type { RecordedService } from "../../model/record/record.ts";
+import { decodedDataOf, variablesOf } from "../../model/record/variables.ts";
 import { type Comparison, hazard } from "../facts/comparison.ts";
+import type { ChangedLogins } from "../facts/plan.ts";
 
-const passwordVariable = /^(POSTGRES|(MARIADB|MYSQL)(_ROOT)?)_PASSWORD$/;
+/** The variables of each account, in the order in which the images read them. */
+const accounts = [
+  { passwords: ["POSTGRES_PASSWORD"], users: ["POSTGRES_USER"], defaultUser: "postgres" },
+  { passwords: ["MARIADB_PASSWORD", "MYSQL_PASSWORD"], users: ["MARIADB_USER", "MYSQL_USER"] },
+  { passwords: ["MARIADB_ROOT_PASSWORD", "MYSQL_ROOT_PASSWORD"], users: [], defaultUser: "root" },
+];
 
-/**
- * Finds a new value for a database's generated password. The images read it only for an empty volume, so the app would
- * be locked out. A password that the files choose is their author's to change, as under Compose.
- */
-export function databasePasswordHazards({ bundle, changes, liveOf, manifestsToApply, observed }: Comparison): Hazard[] {
-  if (bundle.copyOf === "release") return [];
+/** Finds the running databases whose accounts get another password in the variables. */
+export function changedLogins({ bundle, changes, liveOf, manifestsToApply, observed }: Comparison): ChangedLogins[] {
+  if (bundle.project === undefined || bundle.copyOf === "deploy") return [];
   return changes.flatMap(({ manifest, before, next }) => {
-    const isGenerated = before?.interpolated?.some((name) => name.startsWith("SERVICE_PASSWORD_"));
-    if (!isGenerated || !before?.mounts.length || !hasVersionedData(before)) return [];
-    const [old, current] = [liveOf(manifest)?.object ?? {}, manifest.object].map((object) =>
-      containersOf(object).find(({ name }) => name === next.name),
-    );
-    if (old === undefined || current === undefined) return [];
-    const values = variablesOf(current, next.namespace, [...manifestsToApply, ...observed.objects]);
-    const isChanged = [...variablesOf(old, before.namespace, observed.objects)].some(
-      ([name, value]) => passwordVariable.test(name) && value && values.get(name) && values.get(name) !== value,
-    );
-    const message = `${next.name} keeps the password that it was created with, so the app could not log in with the new one`;
-    return isChanged ? hazard("blank", [next.name, "password"], message, "Change it in the database first") : [];
+    const live = liveOf(manifest)?.object;
+    const old = live && containerOf(live, next);
+    const current = containerOf(manifest.object, next);
+    if (!before || !live || !old || !current || !keepsAccounts(before, live, old)) return [];
+    const oldValue = valueReader(live, old, before.namespace, observed.objects);
+    const newValue = valueReader(manifest.object, current, next.namespace, [...manifestsToApply, ...observed.objects]);
+    const logins = accounts.flatMap(({ passwords, users, defaultUser }): Login[] => {
+      // One env_file can have the variables of both engines.
+      if ((defaultUser === "postgres") !== (before.description.engine === "postgres")) return [];
+      const user = newValue(users) ?? defaultUser;
+      const password = newValue(passwords);
+      const oldPassword = oldValue(passwords);
+      return user && password && oldPassword && password !== oldPassword ? [{ user, password }] : [];
+    });
+    return logins.length === 0 ? [] : [{ service: next.name, logins }];
   });
+}
+
+/** The services in `askedAbout` have a hazard already. */
+export function databasePasswordHazards(comparison: Comparison, askedAbout: readonly string[]): Hazard[] {
+  const { bundle, options } = comparison;
+  const isRollback = bundle.copyOf === "release";
+  if (isRollback && options.replacesData) return [];
+  return changedLogins(comparison).flatMap(({ service, logins }) => {
+    if (askedAbout.includes(service)) return [];
+    const outcome = options.loginOutcomes?.get(service) ?? "unknown";
+    // A rollback may be the repair of a database that does not answer.
+    if (outcome === "accepted" || (isRollback && outcome === "unknown")) return [];
+    const users = logins.map(({ user }) => user).join(" and ");
+    const password = isRollback ? "that release's password" : "the new password";
+    const result = outcome === "refused" ? "refuses" : "could not be shown to accept";
+    const message = `${service} ${result} ${password} of ${users}. A database reads that variable only when it is created, so the app could not log in`;
+    const app = { name: bundle.projectName ?? `${bundle.project}`, namespace: bundle.namespace };
+    const shell = wherryCommand(["db", "shell", `${app.name}/${service}`], namespaceToName(app));
+    const remedy = `Change it in the database first, with ALTER USER in "${shell}"`;
+    return hazard("blank", [service, "password"], message, remedy);
+  });
+}
+
+const containerOf = (workload: AnyObject, service: RecordedService) =>
+  containersOf(workload).find(({ name }) => name === service.name);
+
+/** False for a client of the database, and for a database that keeps its data in memory. */
+function keepsAccounts(service: RecordedService, workload: AnyObject, container: Container): boolean {
+  const { engine, isServer } = service.description;
+  if (!hasVersionedData(service) || (engine !== undefined && !isServer && !hasServerScript(container))) return false;
+  const dataMounts = container.volumeMounts?.filter(({ mountPath }) =>
+    /^\/var\/lib\/(mysql|postgresql(\/data)?)\/?$/.test(mountPath),
+  );
+  return !dataMounts?.some(({ name }) => fieldOf(volumeOf(workload, name), "emptyDir") !== undefined);
+}
+
+const volumeOf = (workload: AnyObject, name: string | undefined) =>
+  podVolumesOf(podTemplateOf(workload)?.spec).find((one) => one.name === name);
+
+/** Returns a function that reads the first of the variables that is set, itself or by its _FILE form. */
+function valueReader(
+  workload: AnyObject,
+  container: Container,
+  namespace: string | undefined,
+  objects: readonly LiveObject[],
+) {
+  const variables = variablesOf(container, namespace, objects);
+  const readSecretFile = (path: string | undefined) => {
+    const mount = container.volumeMounts?.find(({ mountPath }) => mountPath === path);
+    const secret = fieldOf(volumeOf(workload, mount?.name), "secret");
+    const stored = findByKindAndName(objects, "Secret", namespace, String(fieldOf(secret, "secretName")));
+    const subPath = fieldOf(mount, "subPath");
+    const item = listAt(secret, "items").find((one) => fieldOf(one, "path") === subPath);
+    const text = decodedDataOf(stored?.object ?? {}).get(String(fieldOf(item, "key") ?? subPath));
+    return text?.replace(/\n+$/, "");
+  };
+  return (names: readonly string[]) =>
+    names.map((name) => variables.get(name) || readSecretFile(variables.get(`${name}_FILE`))).find(Boolean);
 }

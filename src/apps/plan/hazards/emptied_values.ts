@@ -45,7 +45,11 @@ export function emptiedValueHazards(comparison: Comparison): Hazard[] {
     ...emptiedSecretKeyHazards(comparison),
     ...dotEnvOverrideHazards(comparison),
     ...ofFramework,
-    ...(lost.length === 0 ? databasePasswordHazards(comparison) : []),
+    // A lost variable of the database is the likely cause of its new password.
+    ...databasePasswordHazards(
+      comparison,
+      lost.map(({ service }) => service),
+    ),
   ];
 }
 
