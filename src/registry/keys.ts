@@ -178,6 +178,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/deployed-files", "namespace", "Marks files that earlier versions saved", "{name}"],
     ["wherry.io/release-of", "namespace", "Marks the stored objects and the log of a release", "{name}"],
     ["wherry.io/generated-values", "namespace", "Marks the generated variables of a project", "{name}"],
+    ["wherry.io/database-passwords", "namespace", "Marks the Secret with the passwords that an app's databases have had", "true"],
     ["wherry.io/settings", "namespace", "Marks the saved flags and variables of `wherry deploy`", "true"],
     ["wherry.io/environment-of", "namespace", "Marks the variables that the console created for an app", "{name}"],
     ["compose.wherry.io/environment", "namespace", "Marks the environment of a Compose service", "{name}"],

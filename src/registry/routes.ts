@@ -106,6 +106,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/databases/inspect", "users", execInPods, "Returns a database's name, size and settings for archiving"],
     ["POST /wherry/v1/databases/catalog", "users", execInPods, "Returns the tables and columns of a service's databases"],
     ["POST /wherry/v1/databases/login", "users", execInPods, "Tries a password at the address of a database's pod"],
+    ["POST /wherry/v1/databases/password", "users", `${execInPods}, and the rights to the app's Secrets`, "Sets the passwords of a database's accounts to the app's"],
     ["POST /wherry/v1/databases/dump", "users", execInPods, "Streams a dump of a database"],
     ["POST /wherry/v1/databases/import", "users", `${execInPods}, and the rights to stop the app`, "Loads a dump beside a database"],
     ["POST /wherry/v1/databases/upload", "users", "The user who started the import", "Takes a piece of that dump"],

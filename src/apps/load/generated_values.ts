@@ -9,6 +9,7 @@ import type { Random } from "../../env/random.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
+import { passwordHistoryKey } from "../../wherry_api/deploy/database_logins.ts";
 import { addressDomainOf } from "../../wherry_api/networking/apps_domain.ts";
 import { canonicalVariableName, domainOf } from "../compose/project/coolify.ts";
 import { objectName } from "../compose/project/names.ts";
@@ -47,7 +48,9 @@ async function findSecret(api: RestClient, project: ProjectRef): Promise<AnyObje
 }
 
 function valuesOf(secret: AnyObject | undefined): Values {
-  const entries = Object.entries(isRecord(secret?.data) ? secret.data : {});
+  const entries = Object.entries(isRecord(secret?.data) ? secret.data : {}).filter(
+    ([name]) => name !== passwordHistoryKey,
+  );
   return Object.fromEntries(entries.map(([name, value]) => [name, Buffer.from(String(value), "base64").toString()]));
 }
 
@@ -141,7 +144,7 @@ export async function storeValues(api: RestClient, project: ProjectRef, values: 
     throw new DeployError({ because: "another deploy has generated the variables first. Try again" });
   const { namespace, name } = secretTargetOf(project);
   const metadata = existingSecret?.metadata ?? { name, labels: { [generatedValuesLabel]: objectName(project.name) } };
-  const body = { apiVersion: "v1", kind: "Secret", metadata, stringData: { ...stored, ...values } };
+  const body = { apiVersion: "v1", kind: "Secret", metadata, data: existingSecret?.data, stringData: values };
   const path = existingSecret ? resourcePath(secretKind, namespace, name) : resourcePath(secretKind, namespace);
   await api.json({ method: existingSecret ? "PUT" : "POST", path, body }).catch(rethrowAsDeployError);
 }

@@ -102,7 +102,7 @@ async function readPassphrase(
 }
 
 /** Reads lines from a terminal in raw mode, without echoing them. */
-async function* readHiddenLines({ env }: Cli): AsyncGenerator<string> {
+export async function* readHiddenLines({ env }: Cli): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let line = "";
   for await (const chunk of env.terminal.input())

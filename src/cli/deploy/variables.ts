@@ -83,7 +83,7 @@ export async function listVariables(baseCli: Cli, selection: Selection, withValu
 
 /** Null removes a variable. */
 type Change = Readonly<Record<string, string | null>>;
-type Options = Pick<DeployRequest, "allow" | "timeoutMs" | "waitsForVerdict">;
+type Options = Pick<DeployRequest, "allow" | "timeoutMs" | "waitsForVerdict" | "policy">;
 
 /** Names the services whose Compose file has a value of its own for a variable that was just set. */
 export async function overriddenNotes(cli: Cli, selection: Selection, variables: Change): Promise<Notice[]> {

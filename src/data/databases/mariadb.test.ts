@@ -10,6 +10,7 @@ import { startProcess, startShop } from "./databases.test_support.ts";
 import { loadedName } from "./engine.ts";
 import { tryLogins } from "./login.ts";
 import { MariaDb } from "./mariadb.ts";
+import { readLogins, setPassword } from "./passwords.ts";
 
 const image = process.env.MARIADB_IMAGE ?? "";
 const container = `wherry-test-mariadb-${process.pid}`;
@@ -101,6 +102,19 @@ describe.skipIf(image === "")("dumps and imports (needs MARIADB_IMAGE) (slow)", 
     execFileSync("docker", ["rm", "--force", "--volumes", container]);
   });
   beforeEach(() => void reset("old"));
+
+  test("an earlier password of root opens the data for a change", async () => {
+    const logins = await readLogins(exec, "mariadb");
+    const set = (user: string, password: string, earlier: string[]) =>
+      setPassword(exec, "mariadb", realRandom, logins, { users: [user], password, earlier });
+    const login = (user: string, password: string) => tryLogins(exec, "mariadb", "127.0.0.1", [{ user, password }]);
+    expect(await set("root", "it's \\ é", [])).toEqual(["root"]);
+    expect(await set("app", "new", [])).toEqual(["app"]);
+    expect([await login("root", "it's \\ é"), await login("app", "new")]).toEqual(["accepted", "accepted"]);
+    await set("root", "root", ["it's \\ é"]);
+    await set("app", "app", []);
+    expect([await login("root", "root"), await login("app", "app")]).toEqual(["accepted", "accepted"]);
+  });
 
   test("only the right password logs in, also for a root that has only the socket", async () => {
     const login = (user: string, password: string) => tryLogins(exec, "mariadb", "127.0.0.1", [{ user, password }]);

@@ -14,12 +14,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { valueAt } from "../../api/registry/cluster.test_support.ts";
+import { realRandom } from "../../env/real/random.ts";
 import { databaseCommand, shellScripts } from "../../wherry_api/deploy/database_clients.ts";
 import { readCatalog } from "./catalog.ts";
 import { execWith, textOf } from "./container.ts";
 import { startProcess, startShop } from "./databases.test_support.ts";
 import { loadedName } from "./engine.ts";
 import { tryLogins } from "./login.ts";
+import { isHashOf } from "./password_hashes.ts";
+import { readLogins, setPassword } from "./passwords.ts";
 import { Postgres } from "./postgres.ts";
 
 const debian = "/usr/lib/postgresql";
@@ -95,6 +98,19 @@ describe.skipIf(!existsSync(`${bin}/initdb`))("dumps and imports (needs PostgreS
 
   /** As from a host whose role "elsewhere" has another name. */
   const foreign = (dump: Buffer) => Buffer.from(dump.toString("latin1").replaceAll("elsewhere", "u8f3k9d2m"), "latin1");
+
+  test("a new password reaches the named role and those with an earlier one, in the form that each has", async () => {
+    sql(`ALTER ROLE app PASSWORD 'old é'; ALTER ROLE reader PASSWORD 'its own';
+      SET password_encryption = md5; CREATE ROLE legacy LOGIN PASSWORD 'older';`);
+    const change = { users: ["boss"], password: "new", earlier: ["old é", "older"] };
+    const changed = await setPassword(exec, "postgres", realRandom, await readLogins(exec, "postgres"), change);
+    const hashOf = (role: string) => sql(`SELECT rolpassword FROM pg_authid WHERE rolname = '${role}'`);
+    expect(changed.sort()).toEqual(["app", "boss", "legacy"]);
+    expect(hashOf("legacy")).toBe(sql("SELECT 'md5' || md5('newlegacy')"));
+    expect(await isHashOf(hashOf("app"), "new", "app")).toBe(true);
+    expect(await isHashOf(hashOf("reader"), "its own", "reader")).toBe(true);
+    sql("DROP ROLE legacy");
+  });
 
   test("a login is tried at the given address, with any characters in its password", async () => {
     const password = `it's "new" $HOME \\`;

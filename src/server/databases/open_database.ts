@@ -45,7 +45,7 @@ export async function openDatabase(
   authorize(core.authorizer, { ...connection, verb: "create", group: "", resource: "pods" });
   const pods = await readList(api, podKind, namespace, { labelSelector: `${composeProjectLabel}=${objectName(app)}` });
   const { pod, engine } = runningDatabases(pods).find(({ service }) => service === container) ?? {};
-  if (pod === undefined) {
+  if (pod === undefined || engine === undefined) {
     const why = serviceCommand("why", { name: app, namespace }, container);
     throw new StatusError(409, "Conflict", `${app} runs no database named ${container}. To see why, run: ${why}`);
   }

@@ -21,11 +21,12 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
 import { catalogLimitMs } from "../../wherry_api/deploy/database_catalog.ts";
-import { LoginRequest } from "../../wherry_api/deploy/database_logins.ts";
+import { LoginRequest, passwordGoals } from "../../wherry_api/deploy/database_logins.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import { parametersOf } from "../api/query_parameters.ts";
 import { eventStream } from "../forks/event_stream.ts";
 import { type DatabaseRouteOptions, openDatabase } from "./open_database.ts";
+import { applyPasswords } from "./passwords.ts";
 import { replicatePod } from "./replicate.ts";
 
 const Name = z.string().regex(/^[a-z0-9][a-z0-9_.-]{0,252}$/i);
@@ -41,6 +42,7 @@ const Target = z.object({
 const OfPod = z.object({ namespace: Name, pod: Name });
 const Import = z.object({ id: z.string().regex(/^[0-9a-f]{12}$/) });
 const Piece = Import.extend({ piece: z.coerce.number().int(), bytes: z.coerce.number().int() });
+const Password = z.object({ goal: z.enum(passwordGoals) });
 const Dump = z.object({ format: z.enum(["plain", "custom"]).default("plain") });
 
 /** Below a request's time limit. */
@@ -192,6 +194,11 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     const { logins } = await readJson(request, z.unknown().pipe(LoginRequest));
     return { outcome: await tryLogins(exec(signal), engineName, address, logins) };
   });
+  const password: CallerRoute["handle"] = (request, caller) =>
+    answer(async (database, signal) => {
+      const { goal } = parametersOf(request, Password);
+      return { users: await applyPasswords({ api: caller.api, random: env.random, signal }, database, goal) };
+    })(request, caller);
   const settle = answer(({ engine }, signal, request) =>
     engine(signal).settle(loadedName(parametersOf(request, Import).id)),
   );
@@ -205,6 +212,7 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     ["inspect", inspect],
     ["catalog", catalog],
     ["login", login],
+    ["password", password],
     ["dump", dump],
     ["import", load],
     ["upload", takePiece],

@@ -4,7 +4,7 @@ import * as z from "zod/mini";
 export const databasesPath = "/wherry/v1/databases";
 
 export type DatabaseAction =
-  "inspect" | "catalog" | "login" | "dump" | "import" | "upload" | "swap" | "settle" | "flush";
+  "inspect" | "catalog" | "login" | "password" | "dump" | "import" | "upload" | "swap" | "settle" | "flush";
 
 export interface DatabaseTarget {
   readonly namespace: string;

@@ -29,7 +29,7 @@ export type RollbackOutcome =
    * No rollback took place. `obstacle` is the reason, worded to follow "because". `migration` describes a sign of a
    * migration, which lasts for the rest of the trial.
    */
-  | { readonly obstacle: string; readonly migration?: string };
+  | { readonly obstacle: string; readonly migration?: string | undefined };
 
 export const noFallback = { obstacle: "no earlier release is known to work" } as const;
 

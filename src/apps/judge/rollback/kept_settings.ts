@@ -108,7 +108,8 @@ export async function withSettings(
   change: Pick<
     SavedSettings,
     "failover" | "syncWrites" | "updateOrder" | "continuousBackup" | "passwords" | "allowFrom"
-  >,
+  > &
+    Partial<Pick<SavedSettings, "variables">>,
 ): Promise<Bundle> {
   const { definition } = bundle;
   const stored = bundle.manifests.find(({ object }) => object.metadata?.labels?.[settingsLabel] !== undefined);

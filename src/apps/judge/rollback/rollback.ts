@@ -33,6 +33,7 @@ import { applyBundle } from "../trial/apply_bundle.ts";
 import { withKeptBackups } from "./backup_limit.ts";
 import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
 import { withReleaseImages } from "./images.ts";
+import { withKeptPasswords } from "./kept_passwords.ts";
 import { withKeptProtections } from "./kept_protections.ts";
 import { withKeptSettings } from "./kept_settings.ts";
 import { changedServerFileNotes } from "./server_files.ts";
@@ -149,7 +150,7 @@ export async function prepareRollback(
   };
   const opensDomains = request.allow?.some((one) => one.startsWith("restriction:ingress:")) === true;
   const protectedBundle = opensDomains ? restored : await withKeptProtections(api, id, restored);
-  const kept = await withKeptSettings(api, id, protectedBundle, live.objects);
+  const kept = await withKeptSettings(api, id, await withKeptPasswords(api, id, protectedBundle), live.objects);
   const { bundle, unrestored } = (await isInvitedUser(api))
     ? await withKeptBackups(context, kept, live.objects, allExcept(skippedJobs, storedBundle))
     : { bundle: kept, unrestored: [] };

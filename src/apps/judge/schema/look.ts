@@ -63,7 +63,7 @@ async function readKept({ api }: Context, id: DeploymentId, fallback: number): P
   }
 }
 
-const maxClauseLength = 130;
+const maxClauseLength = 100;
 
 /** Names the first change that `fallback` cannot bear. Undefined if there is none, or if a catalog is missing. */
 export async function describeBreakingChange(
@@ -81,7 +81,7 @@ export async function describeBreakingChange(
     return before && hasSameData ? breakingChanges(now.service, before.catalog, now.catalog) : [];
   });
   if (first === undefined) return undefined;
-  // The app chooses its names, and the way back must still fit in the release's entry.
+  // The app chooses its names, and the advice must still fit in the release's entry.
   const printable = first.replace(/\p{Cc}/gu, " ");
   const clause = printable.length > maxClauseLength ? `${printable.slice(0, maxClauseLength)}...` : printable;
   return others.length === 0 ? clause : `${clause} (1 of ${others.length + 1} such changes)`;

@@ -1,4 +1,4 @@
-/** Tells the owner how to get the data back that an earlier release fits. Pure. */
+/** Tells the owner how to get the data back that the fallback fits. Pure. */
 
 import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import type { DeploymentId } from "../../model/record/record.ts";

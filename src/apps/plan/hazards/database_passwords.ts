@@ -27,20 +27,34 @@ export function changedLogins({ bundle, changes, liveOf, manifestsToApply, obser
   if (bundle.project === undefined || bundle.copyOf === "deploy") return [];
   return changes.flatMap(({ manifest, before, next }) => {
     const live = liveOf(manifest)?.object;
-    const old = live && containerOf(live, next);
-    const current = containerOf(manifest.object, next);
-    if (!before || !live || !old || !current || !keepsAccounts(before, live, old)) return [];
-    const oldValue = valueReader(live, old, before.namespace, observed.objects);
-    const newValue = valueReader(manifest.object, current, next.namespace, [...manifestsToApply, ...observed.objects]);
-    const logins = accounts.flatMap(({ passwords, users, defaultUser }): Login[] => {
-      // One env_file can have the variables of both engines.
-      if ((defaultUser === "postgres") !== (before.description.engine === "postgres")) return [];
-      const user = newValue(users) ?? defaultUser;
-      const password = newValue(passwords);
-      const oldPassword = oldValue(passwords);
-      return user && password && oldPassword && password !== oldPassword ? [{ user, password }] : [];
-    });
+    if (before === undefined || live === undefined) return [];
+    const old = accountsOf({ ...before, name: next.name }, live, observed.objects);
+    const planned = accountsOf({ ...before, name: next.name }, manifest.object, [
+      ...manifestsToApply,
+      ...observed.objects,
+    ]);
+    const logins = planned.flatMap((login, at) =>
+      login && old[at] && login.password !== old[at].password ? login : [],
+    );
     return logins.length === 0 ? [] : [{ service: next.name, logins }];
+  });
+}
+
+/** Returns the accounts that the service's image creates with a password. `objects` has the workload's Secrets. */
+export const loginsOf = (service: RecordedService, workload: AnyObject, objects: readonly LiveObject[]): Login[] =>
+  accountsOf(service, workload, objects).flatMap((login) => login ?? []);
+
+/** Returns one entry for each of `accounts`, or none if the service keeps no accounts. */
+function accountsOf(service: RecordedService, workload: AnyObject, objects: readonly LiveObject[]) {
+  const container = containerOf(workload, service);
+  if (container === undefined || !keepsAccounts(service, workload, container)) return [];
+  const valueOfFirst = valueReader(workload, container, service.namespace, objects);
+  return accounts.map(({ passwords, users, defaultUser }): Login | undefined => {
+    // One env_file can have the variables of both engines.
+    if ((defaultUser === "postgres") !== (service.description.engine === "postgres")) return undefined;
+    const user = valueOfFirst(users) ?? defaultUser;
+    const password = valueOfFirst(passwords);
+    return user && password ? { user, password } : undefined;
   });
 }
 
@@ -59,8 +73,8 @@ export function databasePasswordHazards(comparison: Comparison, askedAbout: read
     const result = outcome === "refused" ? "refuses" : "could not be shown to accept";
     const message = `${service} ${result} ${password} of ${users}. A database reads that variable only when it is created, so the app could not log in`;
     const app = { name: bundle.projectName ?? `${bundle.project}`, namespace: bundle.namespace };
-    const shell = wherryCommand(["db", "shell", `${app.name}/${service}`], namespaceToName(app));
-    const remedy = `Change it in the database first, with ALTER USER in "${shell}"`;
+    const command = wherryCommand(["db", "password", `${app.name}/${service}`], namespaceToName(app));
+    const remedy = isRollback ? "Change it in the database first" : `To change it in both, run "${command}"`;
     return hazard("blank", [service, "password"], message, remedy);
   });
 }
