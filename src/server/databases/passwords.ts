@@ -44,8 +44,10 @@ export async function applyPasswords(
       if (own !== pending && own !== passwords.at(-1))
         await updateHistory(api, app, variable, (entry) => withPasswordInForce(entry, own));
       // In this order, a command that changes the accounts meanwhile is not undone.
-      if ((await outcomeOf(own)) === "accepted") continue;
+      const outcome = await outcomeOf(own);
+      if (outcome === "accepted") continue;
       const isChanging = pending !== undefined && own === passwords.at(-1);
+      if (isChanging && outcome === "unknown") throw new Error("it does not answer at its pod's address");
       if (isChanging && (await outcomeOf(pending)) === "accepted") continue;
     }
     const earlier = [pending ?? [], passwords.toReversed()].flat().filter((one) => one !== password);

@@ -16,6 +16,7 @@ import type { NetworkPolicy } from "../../../kinds/networking/network_policy.ts"
 import { fieldOf } from "../../../lib/record.ts";
 import { isAccessObject } from "../../../wherry_api/access/names.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { passwordHistoryKey } from "../../../wherry_api/deploy/database_logins.ts";
 import { withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import { isQuarantinePolicy } from "../../../wherry_api/storage/quarantine.ts";
@@ -396,6 +397,10 @@ async function restoreImages(
   return isComplete;
 }
 
+/** A history of passwords opens older data too, so its Secret must not be replaced by the backup's. */
+export const fitsSavedData = (existing: RestorableObject["object"], saved: RestorableObject["object"]): boolean =>
+  fieldOf(existing, "data", passwordHistoryKey) !== undefined || isDeepStrictEqual(existing.data, saved.data);
+
 /** An app's Secrets are changed by deploying it, not by hand. Those of its releases are only history. */
 export function changedSecretText(secret: RestorableObject, hasReleaseAdvice = false): string | undefined {
   const labelOf = (name: string) => fieldOf(secret.object, "metadata", "labels", name);
@@ -435,9 +440,7 @@ class ObjectCreator {
       if (isCreated) this.#created.push(each);
       else if (each.plural === "secrets" && each.object.data !== undefined && hasRestoredData) {
         const existing: RestorableObject["object"] = { ...(await client.get(kindOf(each), metadataOf(each.object))) };
-        const text = isDeepStrictEqual(existing.data, each.object.data)
-          ? undefined
-          : changedSecretText(each, hasReleaseAdvice);
+        const text = fitsSavedData(existing, each.object) ? undefined : changedSecretText(each, hasReleaseAdvice);
         if (text !== undefined && !this.#warnings.has(text)) await warn(text);
         if (text !== undefined) this.#warnings.add(text);
       }
