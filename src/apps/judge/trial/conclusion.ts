@@ -67,7 +67,7 @@ export function failureDetails(failure: Extract<Conclusion, { outcome: "failed" 
     ...(unreplaced.length === 0
       ? []
       : [`The previous version of ${unreplaced.join(", ")} ${state}. Changes to its data were not undone.`]),
-    ...(undoCommand === undefined || rolledBackTo !== undefined
+    ...(undoCommand === undefined || rolledBackTo !== undefined || noRollbackReason?.includes(undoCommand)
       ? []
       : [`To go back to the previous release and the data that it had, run: ${undoCommand}`]),
     ...(rolledBackTo === undefined

@@ -165,6 +165,9 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
         body: { namespace, deployment: "project", services: [] },
       }));
     case "databases/inspect":
+    case "databases/catalog":
+    case "databases/login":
+    case "databases/password":
     case "databases/dump":
     case "databases/import":
     case "databases/swap":
