@@ -267,6 +267,10 @@ class TrialRun {
   async #fail(trial: Trial, releases: readonly Release[], issue: RolloutIssue | undefined): Promise<TrialResult> {
     const failure = await this.#describe(trial, issue);
     const { id, rollsBack } = this.#request;
+    if (!rollsBack && this.#wasKilled && !issue && id !== undefined && trial.release !== undefined) {
+      const change = { outcome: "failed", failureCode: failure.code } as const;
+      await updateRelease(this.#context.api, id, trial.release, change).catch(ignoreForbiddenOrNotFound);
+    }
     if (!rollsBack) return { conclusion: failure };
     if (id === undefined) return { conclusion: { ...failure, noRollbackReason: noFallback.obstacle } };
     // Remove what the failed releases have added, and nothing else.

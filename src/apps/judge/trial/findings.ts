@@ -11,13 +11,18 @@ import { parseMarks } from "../../model/record/marks.ts";
 import { parseRecord } from "../../model/record/store.ts";
 import { appliedReleases, ownerTextOf, parseReleases } from "../../model/releases/release.ts";
 import { failedApplyText, interruptedApplyText } from "./conclusion.ts";
+import { findInterruptedRelease, interruptedFinding } from "./interrupted.ts";
 
 const reportedForMs = 24 * 3_600_000;
 
 /** `records` are the ConfigMaps of the deployment records. Git sources and automatic updates report their own. */
 function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding[] {
   return records.flatMap((record): Finding[] => {
-    const [current, previous] = appliedReleases(parseReleases(fieldOf(record, "data", releasesKey)));
+    const releases = appliedReleases(parseReleases(fieldOf(record, "data", releasesKey)));
+    const [current, previous] = releases;
+    const interrupted = findInterruptedRelease(releases, nowMs);
+    const app = interrupted && parseRecord(record)?.id;
+    if (interrupted && app) return [interruptedFinding(app, interrupted, interrupted !== current)];
     const isRolledBack = current?.isAutomatic === true && current.outcome === "deployed";
     const failed = isRolledBack ? previous : current?.notRolledBack === undefined ? undefined : current;
     const hasOwnReport = failed?.source !== undefined || failed?.via === "auto-update";

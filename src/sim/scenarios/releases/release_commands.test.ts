@@ -59,3 +59,22 @@ scenario("a release keeps the masked logs of what it has replaced and of what ha
   expect([previous.hasFailed, previous.lines.length, previous.lines[0]]).toEqual([false, 200, "10"]);
   expect([failed.hasFailed, ...failed.lines.slice(-2)]).toEqual([true, "denied", "***"]);
 });
+
+for (const flags of ["-v data:/data", "--with postgres", "--no-auto-rollback"])
+  scenario(`a deploy with ${flags} that is killed in its release command can be finished`, async (shop, cluster) => {
+    cluster.node.docker.addRegistryImage("postgres:17-trixie");
+    cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
+    await cluster.writeProjectFiles(projectDir, dockerfile(1));
+    await shop.mustRun(`deploy ${flags} ${runs("sleep 40000 exit 0")}`);
+    await cluster.writeProjectFiles(projectDir, dockerfile(2));
+    await cluster.wherry(projectDir, ["deploy", ...flags.split(" ")], 30_000);
+    await cluster.sleep(180_000);
+    expect(await shop.levelEnvByService()).toEqual({ web: "1" });
+    const advice = /interrupted after its release command had started.*? wherry (deploy --name shop \S+)/;
+    const adviceOf = async (line: string) => advice.exec((await shop.run(line)).stdout.replace(/\s+/g, " "))?.[1];
+    const command = await adviceOf("why shop");
+    expect([await adviceOf("status shop"), await adviceOf("status")]).toEqual([command, command]);
+    await shop.mustRun(command ?? "no advice");
+    expect(await shop.levelEnvByService()).toEqual({ web: "2" });
+    expect(await adviceOf("status shop")).toBeUndefined();
+  });
