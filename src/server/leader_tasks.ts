@@ -1,5 +1,6 @@
 /** The tasks that run only on the leader. */
 
+import { followPasswords } from "../apps/apply/databases/follow_passwords.ts";
 import { endAbandonedStops } from "../apps/apply/execute/abandoned_stops.ts";
 import { createRecordInformer, publishKeptImages } from "../apps/apply/releases/publish_images.ts";
 import { keepGates } from "../apps/judge/gate/keeper.ts";
@@ -180,6 +181,7 @@ export function startReleaseTasks(
       endMarkedBindings({ ...options, api }, clientAs(identity, { signal }), signal),
       monitorTrials({ ...options, records, api: clientAs(identity, { signal }) }, signal),
       endAbandonedStops({ ...options, records, api: clientAs(identity, { signal }) }, signal),
+      followPasswords({ ...options, api: clientAs(identity, { signal }) }, signal),
       keepImages({ ...options, nodeRpc, serverNames, api: clientAs(identity, { signal }) }, records, signal),
       keepGates(
         { ...options, traffic: tryoutTraffic({ client, nodeRpc, clock }, signal), api: clientAs(identity, { signal }) },

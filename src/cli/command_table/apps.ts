@@ -35,6 +35,12 @@ export const appsCommands: readonly CommandEntry[] = [
         completesApps: "services",
         load: () => import("../commands/db/import.ts"),
       },
+      {
+        name: "password",
+        summary: "Change the password in the database and the app",
+        completesApps: "services",
+        load: () => import("../commands/db/password.ts"),
+      },
     ],
   },
   {

@@ -1,0 +1,103 @@
+/** Tests `wherry db password`, and what follows it. */
+import { expect } from "bun:test";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+import { Accounts } from "./sql_server.test_support.ts";
+
+const change = "db password shop --generate";
+
+function files({ word = "$WORD", url = "mysql://app:$WORD@db/app", command = "sim sleep 99999999" } = {}) {
+  const accounts = { MARIADB_USER: "app", MARIADB_PASSWORD: word, MARIADB_ROOT_PASSWORD: word };
+  const web = { PROJECT: "shop", SERVICE: "web", URL: url, DB_NAME: "$NAME", DB_AUTH: word };
+  return composeFile(
+    service("web", { environment: web, command, depends_on: ["db"] }),
+    service("db", { image: "mariadb:11", environment: accounts }),
+  );
+}
+
+/** The password is also the name of the user and of the database. */
+async function start(shop: Shop, texts = files()): Promise<Accounts> {
+  const accounts = new Accounts(shop.cluster, "app");
+  await shop.cluster.writeProjectFiles(projectDir, { ...texts, ".env": "WORD=app\nNAME=app" });
+  await shop.mustRun("deploy");
+  return accounts;
+}
+
+/** Checks that the app can log in, and returns its password. */
+async function passwordInUse(shop: Shop, accounts: Accounts): Promise<string> {
+  await shop.cluster.sleep(5000);
+  const [web] = await shop.cluster.containers("shop");
+  const { DB_AUTH: password = "", URL: url, DB_NAME: name } = web?.environment ?? {};
+  expect([url, name]).toEqual([`mysql://app:${password}@db/app`, "app"]);
+  expect(accounts.accepts(password)).toBe(true);
+  return password;
+}
+
+scenario("a new password outlasts rollbacks, deploys of the directory and older data", async (shop) => {
+  const accounts = await start(shop);
+  await shop.mustRun(change);
+  const first = await passwordInUse(shop, accounts);
+  const output = await shop.mustRun(change);
+  const second = await passwordInUse(shop, accounts);
+  expect(new Set(["app", first, second]).size).toBe(3);
+  expect([output, ...accounts.visible].join()).not.toContain(second);
+  for (const line of ["rollback shop 2", "rollback shop 1", "env shop MORE=1", "deploy"]) {
+    await shop.mustRun(line);
+    expect(await passwordInUse(shop, accounts), line).toBe(second);
+  }
+  accounts.restore("app");
+  await shop.mustRun("restart shop/db");
+  expect(await passwordInUse(shop, accounts)).toBe(second);
+});
+
+scenario("a second run finishes a change that was interrupted at any moment", async (shop, cluster) => {
+  const accounts = await start(shop);
+  let previous = "app";
+  let resumed = 0;
+  for (const afterMs of [250, 500, 900, 2500]) {
+    await cluster.wherry(projectDir, change.split(" "), afterMs);
+    await cluster.sleep(afterMs === 900 ? 120_000 : 10_000);
+    if ((await shop.mustRun(change)).includes("Finishing the interrupted change")) resumed++;
+    const password = await passwordInUse(shop, accounts);
+    expect(password).not.toBe(previous);
+    previous = password;
+  }
+  expect(resumed).toBeGreaterThan(1);
+});
+
+scenario("the automatic rollback of the change keeps the new password", async (shop, cluster) => {
+  const accounts = await start(shop);
+  await cluster.sleep(100_000);
+  const { docker } = cluster.node;
+  let failingPod: string | undefined;
+  cluster.onStart(({ id, environment }) => {
+    if (environment.SERVICE !== "web") return;
+    const pod = docker.containers.get(id)?.config.pod.uid;
+    failingPod ??= pod;
+    if (pod === failingPod) void cluster.sleep(500).then(() => docker.kill(id, 1));
+  });
+  expect((await shop.run(`${change} --wait`)).stderr).toContain("Rolled back");
+  expect(await passwordInUse(shop, accounts)).not.toBe("app");
+});
+
+scenario("a Git source keeps the new password for its next commit", async (shop, cluster) => {
+  const accounts = new Accounts(cluster, "app");
+  await shop.mustRun(`source add ${await cluster.push("shop", files())} -e WORD=app -e NAME=app`);
+  await shop.mustRun(change);
+  const password = await passwordInUse(shop, accounts);
+  await cluster.push("shop", files({ command: "sim sleep 88888888" }));
+  await shop.mustRun("source sync shop");
+  expect(await passwordInUse(shop, accounts)).toBe(password);
+  expect(password).not.toBe("app");
+});
+
+scenario("a password that is written in the files is refused", async (shop, cluster) => {
+  const accounts = await start(shop, files({ word: "app" }));
+  expect((await shop.run(change)).stderr).toContain("the password of db is written in the app's files");
+  await cluster.writeProjectFiles(projectDir, {
+    ...files({ url: "mysql://app:app@db/app" }),
+    ".env": "WORD=app\nNAME=app",
+  });
+  await shop.mustRun("deploy");
+  expect((await shop.run(change)).stderr).toContain("the current password is also written in URL of web");
+  expect(await passwordInUse(shop, accounts)).toBe("app");
+});
