@@ -173,3 +173,15 @@ scenario("a practice cluster deploys no commit until its quarantine ends", async
   await cluster.sleep(90_000);
   expect(await shop.levelEnvByService()).toEqual({ web: "after" });
 });
+
+scenario("no copy is restored into a quarantine that a node of 0.6.0 would ignore", async (shop, cluster) => {
+  await deployAndBackUp(shop, cluster);
+  const status = { nodeInfo: { kubeletVersion: "v1.37.0+wherry.0.6.0" } };
+  await cluster.post("/api/v1/nodes", { apiVersion: "v1", kind: "Node", metadata: { name: "old" }, status });
+  expect(await shop.run(copyTo("copy"))).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('node "old" runs 0.6.0, which would ignore that setting'),
+  });
+  expect(await shop.mustRun("get namespaces")).not.toContain("copy");
+  await shop.mustRun(`${copyTo("copy")} --no-quarantine`);
+});

@@ -1,10 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
 import { objectName } from "../../../apps/compose/project/names.ts";
 import type { DeploymentId } from "../../../apps/model/record/record.ts";
+import { requireNodesToEnforce } from "../../../client/node_versions.ts";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
 import { findObject, readList, readObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
@@ -21,7 +23,6 @@ import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts
 import { linkLocalDecision } from "../../../wherry_api/networking/link_local.ts";
 import { findApp } from "../../apps/find_app.ts";
 import type { Cli } from "../../cli.ts";
-import { requireNodesToEnforce } from "../../client/node_versions.ts";
 import { UsageError } from "../../errors.ts";
 import { commaSeparated } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
@@ -56,7 +57,8 @@ export function define(cli: Cli) {
       const { name, namespace } = id;
       if (linkLocal === false && id.type !== "compose")
         throw new Error(`${app} consists of Kubernetes manifests, whose connections only a NetworkPolicy can limit`);
-      if (linkLocal === false) await requireNodesToEnforce(api, "close link-local addresses");
+      if (linkLocal === false)
+        await requireNodesToEnforce(readList(api, nodeKind, undefined), "close link-local addresses");
       const inAnyNamespace = { ...cli, flags: { ...cli.flags, namespace: undefined } };
       const added = [...new Set([...access, ...(linkLocal ? [linkLocalAccess] : [])])];
       for (const other of connectTo) added.push(await connectionAccess(inAnyNamespace, other));

@@ -1,7 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
+import { requireNodesToEnforce } from "../../../client/node_versions.ts";
+import { readList } from "../../../client/rest/object.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { localPortsAnnotation } from "../../../wherry_api/networking/local_ports.ts";
 import type { Cli } from "../../cli.ts";
-import { requireNodesToEnforce } from "../../client/node_versions.ts";
 import {
   allNamespacesOption,
   collect,
@@ -36,7 +38,7 @@ export function metadataCommand(cli: Cli, verb: string, field: "labels" | "annot
         flags.filename === undefined ? splitChanges(args) : { targets: [], changes: [...args] };
       const parsed = parseMetadataChanges(changes);
       if (field === "annotations" && changes.some((change) => change.startsWith(`${localPortsAnnotation}=`)))
-        await requireNodesToEnforce((await cli.session()).api, "close a port");
+        await requireNodesToEnforce(readList((await cli.session()).api, nodeKind, undefined), "close a port");
       await patchEach(cli, targets, verb, flags, `kubectl-${verb}`, (object) =>
         buildMetadataPatch(object, field, parsed, flags.overwrite === true),
       );

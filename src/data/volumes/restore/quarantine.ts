@@ -1,6 +1,8 @@
 /** Begins and ends the quarantine of a copy, or of a cluster that was restored for practice. See DESIGN.md. */
 import type { Client } from "../../../client/client.ts";
+import { requireNodesToEnforce } from "../../../client/node_versions.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { ignoreNotFound, isAlreadyExists } from "../../../kinds/meta/status_error.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
@@ -72,9 +74,14 @@ export async function planQuarantine(client: Client, request: QuarantineRequest)
   const { namespace } = request;
   const [practice] = await listQuarantines(client, "practice", "kube-system");
   const serverCidr = practice?.spec?.egress?.[0]?.to?.find(({ ipBlock }) => ipBlock)?.ipBlock?.cidr;
+  const isQuarantinedCopy = await needsCopyQuarantine(client, request);
+  if (isQuarantinedCopy) {
+    const nodes = client.list(nodeKind).then(({ items }) => items);
+    await requireNodesToEnforce(nodes, "put the copy in quarantine (--no-quarantine restores it without one)");
+  }
   return [
     ...(serverCidr === undefined ? [] : [practiceQuarantine(namespace, serverCidr.replace(/\/\d+$/, ""))]),
-    ...((await needsCopyQuarantine(client, request)) ? [copyQuarantine(namespace)] : []),
+    ...(isQuarantinedCopy ? [copyQuarantine(namespace)] : []),
   ];
 }
 
