@@ -50,8 +50,9 @@ test("nothing is said about another Kubernetes, or if the version cannot be read
     expect((await list({ "audit-id": "1" }, version)).err).toBe("");
 });
 
-test("a server's executable does not check, because versions differ during an upgrade", async () => {
-  expect(await list({ "audit-id": "1", "wherry-version": "0.2.0" }, undefined, /* isClient */ false)).toEqual(quiet);
+test("the server's executable checks too, because it also serves as a laptop's client", async () => {
+  const { err } = await list({ "audit-id": "1", "wherry-version": "0.0.1" }, undefined, /* isClient */ false);
+  expect(err).toContain("too old");
 });
 
 test("login reports a mismatch, although the response to a login has no version", async () => {

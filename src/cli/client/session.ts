@@ -130,7 +130,7 @@ async function connect(env: CliEnv, flags: GlobalFlags, warn: (text: string) => 
 function connectionTo(access: ClusterAccess, env: CliEnv, flags: GlobalFlags, warn: (text: string) => void) {
   return httpConnection({
     access: flags.insecureSkipTlsVerify ? { ...access, tls: { ...access.tls, insecureSkipVerify: true } } : access,
-    httpClient: env.isClient ? withVersionCheck(env, access.server, warn) : env.httpClient,
+    httpClient: withVersionCheck(env, access.server, warn),
     webSocketClient: env.webSocketClient,
     httpRelay: env.httpRelay,
     userAgent: `wherry/${env.version}`,
