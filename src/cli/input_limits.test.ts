@@ -82,8 +82,11 @@ test("YAML whose bytes are no text is refused, and a written replacement charact
 test("a Compose file in Latin-1 is refused for a value, but not for a comment", async () => {
   const diskWith = (text: string) => ({ readFile: async () => Buffer.from(text, "latin1") });
   expect(await readUserText(diskWith("# Grüße\na: b # é\n"), "compose.yaml")).toContain("a: b");
-  const damaged = readUserText(diskWith("a:\n  b: Grüße\n"), "compose.yaml");
-  await expect(damaged).rejects.toThrow("compose.yaml, line 2: the text is not UTF-8");
+  expect(await readUserText(diskWith('a: "b" # "é"\n'), "compose.yaml")).toContain('a: "b"');
+  for (const value of ["Grüße", '"Room #3 café"', "'Room #3 café'"]) {
+    const damaged = readUserText(diskWith(`a:\n  b: ${value}\n`), "compose.yaml");
+    await expect(damaged).rejects.toThrow("compose.yaml, line 2: the text is not UTF-8");
+  }
 });
 
 test.each([

@@ -27,7 +27,7 @@ export function decodeUserFile(path: string, bytes: Uint8Array): string {
   return decodeFile(bytes);
 }
 
-const withoutYamlComment = (line: string): string => line.replace(/(^|\s)#.*/, "");
+const withoutYamlComment = (line: string): string => line.replace(/("[^"]*"|'[^']*')|(?:^|\s)#.*/g, "$1");
 
 export function requireConfigurationSize(path: string, bytes: Uint8Array): void {
   if (bytes.length > maxTextBytes)

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { lowerWorkFactorOnSmallHost } from "./keys.ts";
+import { lowerWorkFactorOnSmallHost, readDecryptionKey, readEncryptionKey } from "./keys.ts";
 
 test("lowers the scrypt work factor only if a passphrase is used and the host has little memory", async () => {
   const passphrase = { passphrase: "correct horse" };
@@ -12,4 +12,15 @@ test("lowers the scrypt work factor only if a passphrase is used and the host ha
   expect(warnings).toEqual([]);
   expect(await lowerWorkFactorOnSmallHost(passphrase, 1e9, warn)).toEqual({ ...passphrase, workFactor: 15 });
   expect(warnings).toEqual([expect.stringContaining("lighter key derivation")]);
+});
+
+test.each([
+  ["UTF-16", Buffer.from("\uFEFFcorrect horse\r\n", "utf16le")],
+  ["UTF-16 without a mark", Buffer.from("correct horse", "utf16le")],
+  ["big-endian UTF-16", Buffer.from("\uFEFFcorrect horse", "utf16le").swap16()],
+])("a passphrase file in %s makes no new backup, and still opens an earlier one", async (_, bytes) => {
+  const cli = { env: { workingDirectory: "/", disk: { readFile: async () => bytes } } } as never;
+  const flags = { passphraseFile: "words.txt" };
+  await expect(readEncryptionKey(cli, flags)).rejects.toThrow("words.txt is UTF-16 or binary");
+  expect(await readDecryptionKey(cli, flags, "s3://bucket")).toEqual({ passphrase: new TextDecoder().decode(bytes) });
 });

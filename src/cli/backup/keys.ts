@@ -30,6 +30,11 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
     throw new UsageError("--recipient and --passphrase-file cannot be used together: choose one encryption method");
   if (recipient !== undefined) return { recipients: recipient };
   const passphrase = await readPassphrase(cli, passphraseFile, { confirm: true });
+  // Earlier backups open with such a file's bytes, so decoding it now would give one file two passphrases.
+  if (passphraseFile !== undefined && passphrase.includes("\0"))
+    throw new UsageError(
+      `--passphrase-file ${passphraseFile} is UTF-16 or binary, so its words would not open the backup: save it as UTF-8. Keep this file for the backups that were made with it`,
+    );
   if (passphrase.length < minPassphraseLength)
     throw new UsageError(
       `the passphrase is too short: it has ${passphrase.length} characters, and at least ${minPassphraseLength} are required`,

@@ -236,8 +236,9 @@ function backupNameToRelease(cli: Cli, to: string, state: BackupState | undefine
 async function printSchedule(cli: Cli, client: Client): Promise<void> {
   const schedule = await findSchedule(client);
   if (schedule === undefined) {
-    await cli.print("No backups are scheduled: see wherry backup schedule --help");
     const builtIn = await findBuiltInState(client);
+    const exception = builtIn === undefined || builtIn.obstacle !== undefined ? "" : " besides the built-in ones";
+    await cli.print(`No backups are scheduled${exception}: see wherry backup schedule --help`);
     return builtIn && cli.print(`Backups: ${builtInLines(builtIn).join("\n")}`);
   }
   const state = await findBackupState(client);
