@@ -2,6 +2,7 @@
  * Wraps the API handler to also serve the web console's page and sign-in routes. DESIGN.md lists the security
  * guarantees.
  */
+
 import { sessionLifetimeMs } from "../cluster/access/accounts.ts";
 import { AttemptLimiter } from "../cluster/access/attempts.ts";
 import type { HttpHandler, Peer } from "../env/http.ts";
@@ -13,6 +14,7 @@ import type { EndedSessions } from "./ended_sessions.ts";
 import type { Issuer, OidcSignIn } from "./oidc_sign_in.ts";
 import { pageHeaders, renderPage } from "./page.ts";
 import type { PasskeysOptions } from "./passkeys.ts";
+import { withPlainErrors } from "./plain_errors.ts";
 import {
   isConsolePath,
   jsonResponse,
@@ -64,7 +66,7 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
       if (isConsolePath(path)) return routes.serve(request, path, peer).catch(errorResponse);
       if (!request.headers.has("cookie")) return api.fetch(request, peer);
       applySession(request, sessionKeyOfRequest(request));
-      return api.fetch(request, peer).then(withoutProxyBuffering);
+      return api.fetch(request, peer).then(withPlainErrors).then(withoutProxyBuffering);
     },
     upgrade(request, peer) {
       if (request.headers.has("cookie")) applySession(request, sessionKeyOfWebSocket(request));

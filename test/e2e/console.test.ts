@@ -497,7 +497,7 @@ test("a user without permissions gets an explanation, and no data", async () => 
   await page.getByText("You do not have permission to view the servers' health.").waitFor();
   for (const view of ["servers", "browse/v1/secrets", "object/v1/secrets/default/web-settings"]) {
     await open(view, page);
-    await shows(page.getByRole("alert"), "forbidden");
+    await shows(page.getByRole("alert"), "permission");
     expect(await page.textContent("body")).not.toMatch(/wherry-c\d|web-keys/);
   }
   for (const path of ["forecast", "timeseries?namespace=default", "outlook", "course?namespace=default"])
@@ -517,7 +517,7 @@ test("a viewer of one namespace sees its apps and their metrics, and cannot chan
   await open("app/default/deployment/web/settings", viewer);
   await button("Restart", viewer).click();
   await confirm("Restart", undefined, viewer);
-  await shows(viewer.getByRole("alert"), 'cannot patch resource "deployments"');
+  await shows(viewer.getByRole("alert"), "You do not have permission to change deployments in default");
 });
 
 test("a user signs in with OpenID Connect, and has the permissions of their group", async () => {
@@ -540,7 +540,7 @@ test("a user signs in with OpenID Connect, and has the permissions of their grou
     await open("apps", ada);
     await ada.getByRole("link", { name: "web", exact: true }).waitFor();
     await open("browse/v1/secrets", ada);
-    await shows(ada.getByRole("alert"), 'User "ada@example.com" cannot list');
+    await shows(ada.getByRole("alert"), "You do not have permission to view secrets");
   } finally {
     await localBrowser.close();
   }

@@ -4,6 +4,7 @@ import { posix } from "node:path";
 import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../wherry_api/deploy/compose_label.ts";
 import { imageOfDockerfile } from "../../wherry_api/deploy/image_app.ts";
 import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
+import { either, settingName, worded } from "../../wherry_api/deploy/wording.ts";
 import { schedulesKey } from "./pods/schedules.ts";
 import { normalisedProjectName } from "./project/namespace.ts";
 import { type Project, readProject, type Source } from "./project/project.ts";
@@ -114,7 +115,7 @@ export function dockerfileComposeFile(app: DockerfileApp) {
   const hidesCode = mounts.some(({ type, target }) => type === "volume" && posix.resolve(target) === "/app");
   if (hidesCode && isGeneratedPath(app.dockerfile.path))
     throw new ComposeError(
-      "a volume at /app would hide the code of every later release. Keep the data in a directory of its own, as with --volume data:/data",
+      worded`a volume at /app would hide the code of every later release. Keep the data in a directory of its own${either(", as with --volume data:/data", ", such as /data")}`,
     );
   const volumes = mounts.length > 0 && { volumes: escaped(mounts) };
   const added = databases.map(([service, database, key]) => {
@@ -194,7 +195,8 @@ function processesOf(app: DockerfileApp): Map<string, string> {
     );
   const processes = parseProcfile((usesProcfile(app.dockerfile.path, app) && app.procfileText) || "");
   const taken = databasesOf(app.databases).find(([service]) => processes.has(service))?.[0];
-  if (taken !== undefined) throw new ComposeError(`the Procfile and --with both define ${taken}. Rename the line`);
+  if (taken !== undefined)
+    throw new ComposeError(worded`the Procfile and ${settingName("--with")} both define ${taken}. Rename the line`);
   return processes;
 }
 
@@ -253,7 +255,7 @@ function checkImageSettings({ buildArgs = {}, buildContext, target, volumes = {}
   for (const [path, source] of Object.entries(volumes))
     if (source.startsWith("."))
       throw new ComposeError(
-        `${path} cannot be mounted from ${source}, because an app that runs an image has no directory. Use --volume NAME:${path}, or an absolute path on the server`,
+        worded`${path} cannot be mounted from ${source}, because an app that runs an image has no directory. Use ${either(`--volume NAME:${path}`, "a named volume")}, or an absolute path on the server`,
       );
 }
 
@@ -312,27 +314,27 @@ function notesOn(app: DockerfileApp): Note[] {
     ...frameworkNotes(app),
     app.procfileText !== undefined &&
       !usesProcfile(app.dockerfile.path, app) &&
-      noteOf`UnusedProcfile: the Procfile is not used, because there is a Dockerfile. To run its lines as services, add --procfile`,
+      noteOf`UnusedProcfile: the Procfile is not used, because there is a Dockerfile. To run its lines as services, ${either("add --procfile", "turn on Procfile under Settings")}`,
     isDevelopmentServer(webCommandOf(app, processesOf(app)) ?? "") && developmentServerNote(),
     app.hasArtisan === true &&
       viewVolume !== undefined &&
       !(variables.VIEW_COMPILED_PATH || app.dockerfile.text.includes("VIEW_COMPILED_PATH")) &&
       noteOf`CompiledViewsInVolume: Laravel compiles views into the volume at ${viewVolume}, so a failed release can break the one that serves. Add -e VIEW_COMPILED_PATH=/tmp`,
     ports.length > 1 &&
-      noteOf`ChosenPort: the image exposes ${ports.join(", ")}. The app uses ${portOf(app)}; choose another with --port`,
+      noteOf`ChosenPort: the image exposes ${ports.join(", ")}. The app uses ${portOf(app)}; choose another${either(" with --port", " in the field Port")}`,
     !app.host &&
-      noteOf`NoDomain: the app has no domain, so visitors cannot reach it. Add one with --host, in "wherry deploy" or "wherry source set"`,
+      noteOf`NoDomain: the app has no domain, so visitors cannot reach it. Add one${either(' with --host, in "wherry deploy" or "wherry source set"', " under Domains")}`,
     app.hasEnvFile === true &&
       !app.notes?.some(({ code, values }) => code === "UnsetBuildVariables" && values?.[0] === ".env") &&
       recipesOf(app.dockerfile.text).join() !== "static" &&
       frameworkOf(app.dockerfile.text).name !== "symfony" &&
       Object.keys(variables).every(isGeneratedVariable) &&
-      noteOf`UnreadDotEnv: .env is not read without a Compose file. Unless the app reads that file in its image, give it its variables with --env-file .env`,
+      noteOf`UnreadDotEnv: .env is not read without a Compose file. Unless the app reads that file in its image, give it its variables${either(" with --env-file .env", " under Variables")}`,
     unsetArgs.length > 0 &&
-      noteOf`UnsetBuildArguments: variables do not reach the build. To set ARG ${unsetArgs.join(", ")} too, use --build-arg ${unsetArgs[0]}=VALUE`,
+      noteOf`UnsetBuildArguments: variables do not reach the build. To set ARG ${unsetArgs.join(", ")} too, ${either(`use --build-arg ${unsetArgs[0]}=VALUE`, "use Build arguments under Settings")}`,
     unshared !== undefined &&
       Boolean(app.releaseCommand || app.schedules) &&
-      noteOf`ImageVolumesNotShared: release and scheduled commands do not see the data in the image's VOLUME ${unshared}. To share it, add --volume ${unshared}`,
+      noteOf`ImageVolumesNotShared: release and scheduled commands do not see the data in the image's VOLUME ${unshared}. To share it, add ${either(`--volume ${unshared}`, "a volume at that path")}`,
   ].filter((note) => note !== false);
 }
 

@@ -2,6 +2,7 @@
 
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import type { Random } from "../../env/random.ts";
+import { either } from "../../wherry_api/deploy/wording.ts";
 import { objectName } from "../compose/project/names.ts";
 import type { BuiltImages } from "../compose/service/context.ts";
 import { DeployError } from "../model/api/context.ts";
@@ -143,7 +144,8 @@ async function bundleOf<Read extends ReadResult>(
 ): Promise<Bundle> {
   const { namespace, manifests, owner } = source;
   const required = read.project === undefined && manifests?.maySpanNamespaces ? undefined : namespace;
-  if (read.problem !== undefined) throw new DeployError(read.problem);
+  if (read.problem !== undefined)
+    throw new DeployError(read.consoleProblem ? either(read.problem, read.consoleProblem) : read.problem);
   const { definition, settings } = await source.stored(read, images);
   const secured = await withLoginsOverHttps(api, read, definition);
   let bundle = await resolveBundle(api, secured, required, namespace || manifests?.defaultNamespace);

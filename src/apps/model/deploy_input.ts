@@ -110,6 +110,8 @@ export interface Variable {
 export interface ReadResult {
   /** Why the files cannot be deployed. If set, `objects` is empty. */
   readonly problem?: string | undefined;
+  /** Set if the console words `problem` differently. */
+  readonly consoleProblem?: string | undefined;
   readonly objects: readonly ParsedObject[];
   /** The Compose project's name, before it is normalized to a label value. */
   readonly project?: string | undefined;
@@ -161,8 +163,9 @@ export interface Reader {
   prepare?(signal: AbortSignal): void;
 }
 
-export const failedRead = (problem: string): ReadResult => ({
+export const failedRead = (problem: string, consoleProblem?: string): ReadResult => ({
   problem,
+  ...(consoleProblem !== undefined && { consoleProblem }),
   objects: [],
   notes: [],
   variables: [],

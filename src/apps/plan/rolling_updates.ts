@@ -14,6 +14,7 @@ import { fieldOf, isRecord } from "../../lib/record.ts";
 import { lookUpImage } from "../../wherry_api/deploy/database_table.ts";
 import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
 import { isDatabaseService } from "../../wherry_api/deploy/service_description.ts";
+import { either } from "../../wherry_api/deploy/wording.ts";
 import { builtImagePrefix } from "../builds/image_name.ts";
 import { objectName } from "../compose/project/names.ts";
 import { type Mount, type ServiceInfo, startFirstOnVolumes } from "../compose/service/mounts.ts";
@@ -113,7 +114,7 @@ export function sharedVolumeNotes({ manifests, services }: Bundle): Note[] {
     const volumes = volumesText(services, name);
     return volumes === undefined
       ? []
-      : noteOf`SharedVolume: during an update, two versions of ${name} share ${volumes}. If it locks or caches files there, see --update-order`;
+      : noteOf`SharedVolume: during an update, two versions of ${name} share ${volumes}. If it locks or caches files there, see ${either("--update-order", '"During an update" under Settings')}`;
   });
 }
 
@@ -143,7 +144,7 @@ export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): Not
   return bundle.manifests.flatMap((manifest) => {
     const { name, object } = manifest;
     if (databaseNamedToStartFirst(observed, bundle, manifest))
-      return noteOf`DatabaseStopsFirst: ${name} is a database, so it stops before its new version starts, despite the saved order. Remove that with --update-order ${name}-`;
+      return noteOf`DatabaseStopsFirst: ${name} is a database, so it stops before its new version starts, despite the saved order. Remove that ${either(`with --update-order ${name}-`, "under Settings")}`;
     const isKept =
       isKind(manifest, "Deployment") &&
       !overlapsOnVolumesByDefault(observed, bundle) &&
@@ -152,7 +153,7 @@ export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): Not
       hasVolumes(observed, bundle, manifest) &&
       targetPorts(bundle, object).length > 0;
     return isKept
-      ? noteOf`StillStopsFirst: ${name} still stops before its new version starts, so visitors can get a bad version. If its volumes hold no database, deploy once with --update-order start-first`
+      ? noteOf`StillStopsFirst: ${name} still stops before its new version starts, so visitors can get a bad version. If its volumes hold no database, ${either("deploy once with --update-order start-first", 'set "During an update" under Settings')}`
       : [];
   });
 }

@@ -2,9 +2,11 @@
  * Merges a change request into the definition of a Git source (a repository that Wherry deploys from), and validates
  * its credentials. Does no I/O.
  */
+
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
+import { consoleTextOf } from "../../wherry_api/deploy/wording.ts";
 import {
   appKindOf,
   checkSettings,
@@ -31,7 +33,7 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
   try {
     if (before.isDockerfileApp && path === spec.path) checkSettings(settings, "dockerfile");
   } catch (error) {
-    throw invalid(describeError(error));
+    throw new SourceError("Invalid", describeError(error), consoleTextOf(error));
   }
   const { variables = {}, profiles = [], ...otherSettings } = settings;
   const optionalSettings = {

@@ -31,7 +31,7 @@ export async function inspectRepository(
   );
   const empty = { name, services: [], objects: [], variables: [], notes: [] };
   return "error" in result
-    ? { ...empty, commit: result.commit, problem: result.error.message }
+    ? { ...empty, commit: result.commit, problem: result.error.message, consoleProblem: result.error.consoleText }
     : { ...empty, ...result };
 }
 
@@ -50,6 +50,6 @@ async function describeCommit({ fetched: { commit }, readResult, convert }: Open
     };
   } catch (error) {
     if (!(error instanceof DeployError)) throw error;
-    return { ...detection, problem: error.message };
+    return { ...detection, problem: error.message, consoleProblem: error.consoleText };
   }
 }

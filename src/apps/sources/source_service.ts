@@ -11,6 +11,7 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { ignoreNotFound, isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
+import { consoleTextOf } from "../../wherry_api/deploy/wording.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
 import { editsOf } from "../check/edits.ts";
 import { type Preview, preview } from "../check/preview.ts";
@@ -461,7 +462,8 @@ export class SourceService {
     } catch (error) {
       if (error instanceof NeedsApproval || (error instanceof StatusError && error.code >= 500)) throw error;
       const { reason, message } = failureOf(error, draft);
-      throw new SourceError(reason, message);
+      const consoleText = consoleTextOf(error);
+      throw new SourceError(reason, message, consoleText && failureOf(new Error(consoleText), draft).message);
     }
   }
 

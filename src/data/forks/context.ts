@@ -2,6 +2,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import { describeError } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { type Message, worded } from "../../wherry_api/deploy/wording.ts";
 import type { ForkEvent, ForkRequest } from "../../wherry_api/storage/fork_api.ts";
 import { BackupError } from "../backup/backup_error.ts";
 import type { Destination } from "../backup/destination.ts";
@@ -37,10 +38,10 @@ export class NotInBackup extends BackupError {}
 /** The cluster cannot make the fork now, whatever the backup has. */
 export class ForkObstacle extends BackupError {}
 
-type Advice = Partial<Record<ForkRequest["purpose"], string>>;
+type Advice = Partial<Record<ForkRequest["purpose"], Message>>;
 
 /** Adds the rest of the message for each purpose, because only `wherry fork` has the flags that advice may name. */
 export const withAdvice = (error: BackupError, advice: Advice): BackupError => Object.assign(error, { advice });
 
-export const describeForkError = (error: unknown, purpose: keyof Advice): string =>
-  `${describeError(error)}${fieldOf(error, "advice", purpose) ?? ""}`;
+export const describeForkError = (error: unknown, purpose: keyof Advice): Message =>
+  worded`${describeError(error)}${fieldOf(error, "advice", purpose) ?? ""}`;

@@ -7,6 +7,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { fieldOf, listAt } from "../../lib/record.ts";
+import { either, onlyCli, worded } from "../../wherry_api/deploy/wording.ts";
 import { forecastPath } from "../../wherry_api/metrics/forecast.ts";
 import { volumeSizesOperation } from "../volumes/listing/volume_sizes.ts";
 import { readyNodes } from "../volumes/restore/group_node.ts";
@@ -64,7 +65,7 @@ export async function checkDiskSpace(context: ForkContext, needs: readonly { nod
           `the fork needs ${formatBytes(needed)} of disk space on node ${name}, which has ${formatBytes(freeBytes)} free, and must keep ${formatBytes(reserved)} for what runs there`,
         ),
         {
-          fork: ". Free some space, leave a large mount out of the backups, or fork with --no-data",
+          fork: worded`. Free some space, leave a large mount out of the backups, or ${either("fork with --no-data", 'clear "Copy the data"')}`,
           rehearsal: ". Free some space, or leave a large mount out of the backups",
         },
       );
@@ -134,7 +135,7 @@ export async function checkMemory(
             `the fork needs about ${formatBytes(needed)} of memory, as the original has ${measured}, and only ${formatBytes(free)} is left on ${names.join(", ")}`,
           ),
           {
-            fork: ". Stop an app or delete a fork. To try it anyway, add --ignore-memory",
+            fork: worded`. Stop an app or delete a fork${onlyCli(". To try it anyway, add --ignore-memory")}`,
             rehearsal: ". Stop an app or delete a fork",
           },
         );

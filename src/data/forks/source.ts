@@ -3,6 +3,7 @@
 import type { Item } from "../../cluster/inventory/item.ts";
 import type { Timer } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { either, onlyCli } from "../../wherry_api/deploy/wording.ts";
 import type { ForkRequest } from "../../wherry_api/storage/fork_api.ts";
 import type { Backup } from "../backup/archive.ts";
 import { BackupError } from "../backup/backup_error.ts";
@@ -54,7 +55,9 @@ export async function requireDestination({ client }: ForkContext): Promise<Backu
   if (schedule !== undefined) return schedule;
   const message =
     'a fork gets its data from a backup, and the cluster has no backup destination. Set one with "wherry backup schedule --to DIRECTORY" or "--to s3://BUCKET"';
-  throw withAdvice(new BackupError(message), { fork: ", or fork with --no-data" });
+  throw withAdvice(new BackupError(message), {
+    fork: either(", or fork with --no-data", ', or clear "Copy the data"'),
+  });
 }
 
 const clusterTagOf = async ({ client }: ForkContext) =>
@@ -101,7 +104,7 @@ export async function backUpForFork(
   return context.withDestination(schedule, work, backupTimeoutMs).catch((cause: unknown) => {
     signal.throwIfAborted();
     throw withAdvice(new BackupError(`the backup failed: ${describeError(cause)}`, { cause }), {
-      fork: ". To fork the newest existing backup instead, add --at 0s",
+      fork: onlyCli(". To fork the newest existing backup instead, add --at 0s"),
     });
   });
 }

@@ -6,6 +6,7 @@ import { anyObject } from "../../client/rest/object.ts";
 import { groupsOf, takeInventory } from "../../cluster/inventory/inventory.ts";
 import type { Item } from "../../cluster/inventory/item.ts";
 import { maxReadOnlyBytes } from "../../cluster/inventory/read_only_items.ts";
+import { onlyCli } from "../../wherry_api/deploy/wording.ts";
 import type { ForkMount } from "../../wherry_api/storage/fork.ts";
 import { isBelow, isWithin } from "../../wherry_api/storage/host_paths.ts";
 import { BackupError } from "../backup/backup_error.ts";
@@ -180,7 +181,7 @@ function chooseData({ objects, items, kept, sizes, source }: VolumeInput): Plann
     if (isNewer(item) && expected.includes(item)) return empty("it is newer than the backup");
     if (missing?.isIntentional) return empty(missing.reason);
     throw withAdvice(new BackupError(`${source.path} has no data for the ${item.title}, because ${missing?.reason}`), {
-      fork: ". Use another backup with --at",
+      fork: onlyCli(". Use another backup with --at"),
     });
   });
 }

@@ -1,4 +1,5 @@
 /** Serves the route that creates a fork, with the caller's rights. */
+
 import { z } from "zod";
 import type { Authorizer } from "../../api/authorization.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
@@ -7,6 +8,7 @@ import { createFork, removeFork } from "../../data/forks/create.ts";
 import { keepForkAlive, leaseMs } from "../../data/forks/lease.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { worded } from "../../wherry_api/deploy/wording.ts";
 import { type ForkEvent, ForkRequest } from "../../wherry_api/storage/fork_api.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import { Destinations } from "../console/data/destinations.ts";
@@ -35,11 +37,13 @@ export function forkService(env: Env, authorizer: Authorizer, stopSignal: AbortS
       send({ type: "created", fork });
     } catch (error) {
       const outcome = uid === undefined ? "" : ". The unfinished fork is deleted, and the original is unchanged";
+      const { text, consoleText } = worded`${describeForkError(error, purpose)}${outcome}`;
       // A server that stops cannot delete the fork, and its client says what happens then.
       if (!signal.aborted)
         send({
           type: "error",
-          text: describeForkError(error, purpose) + outcome,
+          text,
+          ...(consoleText !== text && { consoleText }),
           isNoRoom: error instanceof NoRoomForFork,
         });
       return;

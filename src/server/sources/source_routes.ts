@@ -27,6 +27,7 @@ import { withPreviewLogin } from "../../apps/sources/previews/preview_login.ts";
 import { withPreviewStates } from "../../apps/sources/previews/preview_settings.ts";
 import { readSourceInForce } from "../../apps/sources/settings_in_force.ts";
 import { SourceService } from "../../apps/sources/source_service.ts";
+import { sessionKeyHeader } from "../../console/app/model/session_key.ts";
 import type { Env } from "../../env/env.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
@@ -102,7 +103,8 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     // A hazard is a risky change that a user must approve before it is deployed.
     const hazards = error instanceof NeedsApproval ? error.hazards : undefined;
     const causes = hazards?.map((hazard) => ({ field: hazard.id, reason: hazard.kind, message: hazardText(hazard) }));
-    throw new StatusError(error.reason === "Forbidden" ? 403 : 422, error.reason, error.message, causes && { causes });
+    const message = (request.headers.has(sessionKeyHeader) && error.consoleText) || error.message;
+    throw new StatusError(error.reason === "Forbidden" ? 403 : 422, error.reason, message, causes && { causes });
   }
 }
 

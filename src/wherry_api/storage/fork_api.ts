@@ -80,4 +80,9 @@ export type ForkEvent =
   | { readonly type: "line"; readonly text: string }
   | { readonly type: "progress"; readonly text: string; readonly fraction?: number | undefined }
   | { readonly type: "created"; readonly fork: CreatedFork }
-  | { readonly type: "error"; readonly text: string; readonly isNoRoom?: boolean | undefined };
+  | {
+      readonly type: "error";
+      readonly text: string;
+      readonly consoleText?: string;
+      readonly isNoRoom?: boolean | undefined;
+    };

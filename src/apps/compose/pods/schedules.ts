@@ -1,7 +1,9 @@
 /** Converts a service's scheduled commands to CronJobs, whose pods are copies of the service's container. */
+
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { scheduledForLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { composeSettingsAnnotation, composeSettingsOf } from "../../../wherry_api/deploy/compose_settings.ts";
+import { onlyCli, settingName, worded } from "../../../wherry_api/deploy/wording.ts";
 import type { Project } from "../project/project.ts";
 import type { ServiceSpec } from "../project/service_spec.ts";
 import { type ComposedObject, type ConversionContext, dependsOnAnnotation } from "../service/context.ts";
@@ -25,7 +27,7 @@ export function withSchedules(project: Project, schedules: Readonly<Record<strin
     if (name === undefined || Object.hasOwn(project.inactiveServices ?? {}, service)) continue;
     if (!Object.hasOwn(services, service))
       throw new ComposeError(
-        `--schedule ${key} is for a service that the project does not have. Use one of ${Object.keys(services).join(", ")}, or remove it with --schedule ${key}-`,
+        worded`${settingName("--schedule")} ${key} is for a service that the project does not have. Use one of ${Object.keys(services).join(", ")}, or remove it${onlyCli(` with --schedule ${key}-`)}`,
       );
     services[service] = {
       ...services[service],

@@ -6,6 +6,7 @@ import {
 } from "../../../wherry_api/deploy/compose_settings.ts";
 import { imageOfDockerfile } from "../../../wherry_api/deploy/image_app.ts";
 import { describeService } from "../../../wherry_api/deploy/service_description.ts";
+import { either } from "../../../wherry_api/deploy/wording.ts";
 import { publicPortsAnnotation } from "../../../wherry_api/networking/local_ports.ts";
 import type { ProjectFiles } from "../project/project.ts";
 import { isRunToCompletionDependency, type ServiceSpec } from "../project/service_spec.ts";
@@ -206,7 +207,7 @@ export async function workloadOf(
   // replacement.
   const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
   if (mustNotOverlap && spec.deploy?.update_config?.order === "start-first")
-    context.note`StopsFirst: services.${service}.deploy.update_config: the old container stops first, because it has a volume or a host port. If two versions can share the volume, deploy with --update-order ${service}=start-first`;
+    context.note`StopsFirst: services.${service}.deploy.update_config: the old container stops first, because it has a volume or a host port. If two versions can share the volume, ${either(`deploy with --update-order ${service}=start-first`, `set "During an update" for ${service} under Settings`)}`;
   const strategy = mustNotOverlap || order === "stop-first" ? { strategy: { type: "Recreate" } } : {};
   return workload("apps/v1", "Deployment", { replicas, selector, ...strategy });
 }
@@ -250,11 +251,11 @@ function noteLostFiles({ note, project }: ConversionContext, service: ServiceInf
       ? "the app has no volume, so SQLite files and uploads"
       : `only the ${volumes} kept. SQLite files, uploads and other files in any other directory`;
   if (recipe !== undefined)
-    return note`KeptVolumes: ${lost} are lost at each deploy. To keep a directory, add --volume PATH`;
+    return note`KeptVolumes: ${lost} are lost at each deploy. To keep a directory, add ${either("--volume PATH", "a volume at its path")}`;
   if (kept.length > 0) return;
   // Only a built image's VOLUME paths are known here.
   const where = imageOfDockerfile(project.dockerfile.text) ? " outside the image's VOLUME paths" : "";
-  note`NoVolume: the app has no volume, so the files that it writes${where} are lost at each deploy. To keep a directory, add --volume PATH`;
+  note`NoVolume: the app has no volume, so the files that it writes${where} are lost at each deploy. To keep a directory, add ${either("--volume PATH", "a volume at its path")}`;
 }
 
 /** Decides whether a container of a Deployment or a DaemonSet is restarted after it exits. */

@@ -5,6 +5,7 @@
 
 import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { mayServeHttp } from "../../../wherry_api/deploy/image_ports.ts";
+import { either, type Message, worded } from "../../../wherry_api/deploy/wording.ts";
 import { addressInHost } from "../../../wherry_api/networking/apps_domain.ts";
 import type { TlsMode } from "../../../wherry_api/networking/tls_annotation.ts";
 import { isHostname } from "../labels/route.ts";
@@ -48,14 +49,20 @@ export function resolveDomains(context: DomainContext, options: DomainOptions): 
     const spec = context.specs.get(service);
     if (spec === undefined)
       throw new ComposeError(
-        `the domain ${host} is for the service ${JSON.stringify(service)}, which the project does not have. Use --host SERVICE=${host} with one of: ${[...context.specs.keys()].join(", ")}`,
+        worded`the domain ${host} is for the service ${JSON.stringify(service)}, which the project does not have. ${either(`Use --host SERVICE=${host} with`, "Choose")} one of: ${[...context.specs.keys()].join(", ")}`,
       );
     const choosePort = () => {
       if (portText !== undefined) return Number(portText);
       if (main === undefined && options.port !== undefined) return options.port;
       if (main?.service === service) return main.port;
       if (ofTemplate?.service === service && ofTemplate.port !== undefined) return ofTemplate.port;
-      return defaultPort(context, service, spec, host, main ? `use --host ${service}:PORT=${host}` : "use --port");
+      return defaultPort(
+        context,
+        service,
+        spec,
+        host,
+        either(main ? `use --host ${service}:PORT=${host}` : "use --port", "enter the domain's port"),
+      );
     };
     const tls = options.tls ?? (addressInHost(host) === undefined ? "auto" : undefined);
     domains.push({ service, host, tls, port: choosePort() });
@@ -92,7 +99,7 @@ function defaultPort(
   service: string,
   spec: ServiceSpec,
   host: string,
-  howToChoose: string,
+  howToChoose: Message,
 ): number | undefined {
   const { specs, builtImages, objectNames, earlier } = context;
   const imagePorts = builtImages.get(service)?.ports?.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
@@ -101,6 +108,6 @@ function defaultPort(
   const port = chooseRoutePort(context, { service, spec, imagePorts }, deployed, howToChoose);
   if (port !== undefined || imagePorts === undefined || imagePorts.some(mayServeHttp)) return port;
   throw new ComposeError(
-    `the domain needs a port, but the image of ${service} exposes ${imagePorts.length === 0 ? "none" : `only ${imagePorts.join(", ")}`}. Add EXPOSE to the Dockerfile, or ${howToChoose}`,
+    worded`the domain needs a port, but the image of ${service} exposes ${imagePorts.length === 0 ? "none" : `only ${imagePorts.join(", ")}`}. Add EXPOSE to the Dockerfile, or ${howToChoose}`,
   );
 }

@@ -1,6 +1,7 @@
 /** Chooses the container port for a route that names none, whether it comes from `--host` or from labels. */
 
 import { mayServeHttp } from "../../../wherry_api/deploy/image_ports.ts";
+import type { Message } from "../../../wherry_api/deploy/wording.ts";
 import type { ServiceSpec } from "../project/service_spec.ts";
 import type { ConversionContext } from "../service/context.ts";
 import type { RoutePort } from "../service/deployed_route.ts";
@@ -31,7 +32,7 @@ export function chooseRoutePort(
     imagePorts = [],
   }: { service: string; spec: ServiceSpec; imagePorts?: readonly number[] | undefined },
   deployed: RoutePort | undefined,
-  howToChoose: string,
+  howToChoose: Message,
 ): number | undefined {
   const declared = declaredTcpPorts(spec);
   // A port that is published only on loopback is often a debugger's.

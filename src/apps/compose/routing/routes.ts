@@ -1,5 +1,6 @@
 /** Turns the routing labels of Traefik and caddy-docker-proxy, and Coolify's domain variables, into Ingresses. */
 
+import { either } from "../../../wherry_api/deploy/wording.ts";
 import { addressInHost } from "../../../wherry_api/networking/apps_domain.ts";
 import { httpsRedirectAnnotation, httpsRedirectValue } from "../../../wherry_api/networking/https_redirect.ts";
 import { requestLogAnnotation } from "../../../wherry_api/networking/request_log.ts";
@@ -135,7 +136,7 @@ export function routesOf(context: ConversionContext, service: string, spec: Serv
   // other services' images.
   const canUseImagePort = mainServiceOf(specs, service) === service;
   if (parsedRoutes.length === 0 && labelsOf(spec).get("traefik.enable") === "true" && !hasStreamRouter(labelsOf(spec)))
-    note`NoRouterRule: services.${service}.labels: no router has a rule, so the service gets no domain. Add a rule, or use --host`;
+    note`NoRouterRule: services.${service}.labels: no router has a rule, so the service gets no domain. Add a rule, or ${either("use --host", "add a domain under Domains")}`;
   const isCoolify = context.project.mainDomain !== undefined || coolifyRoutes(context, service, spec).length > 0;
   const routes = withServiceMiddlewares(context, { service, spec, isCoolify }, parsedRoutes).map((route) => {
     const deployed = context.earlier.routes.find(

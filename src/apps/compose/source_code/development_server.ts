@@ -1,5 +1,7 @@
 /** Recognises the command of a development server. */
+
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { either } from "../../../wherry_api/deploy/wording.ts";
 
 /** Each matches one command without its flags, wrappers and variables. */
 const servers = [
@@ -27,4 +29,4 @@ export const isDevelopmentServer = (command: string): boolean =>
   watchers.test(command) || programsOf(command).some((program) => servers.some((one) => one.test(program)));
 
 export const developmentServerNote = (subject = "the start command"): Note =>
-  noteOf`DevelopmentServer: ${subject} runs a development server, which is slow, and may show your code to visitors or let them run their own. Give a production server with --start-command`;
+  noteOf`DevelopmentServer: ${subject} runs a development server, which is slow, and may show your code to visitors or let them run their own. Give a production server ${either("with --start-command", "in the field Start command")}`;

@@ -5,6 +5,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { isEverDue, parseSchedule } from "../../../kinds/batch/cron_schedule.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { onlyCli } from "../../../wherry_api/deploy/wording.ts";
 import { egressProblem } from "../../../wherry_api/storage/fork_egress.ts";
 import { type DeployContext, DeployError } from "../../model/api/context.ts";
 import type { Bundle } from "../../model/bundle.ts";
@@ -104,7 +105,7 @@ async function resolveFor(
   const isOptional = isEdit && (await isAdministrator(api));
   const rehearses = isRequired || isOptional;
   const note = rehearses
-    ? noteOf`Rehearsed: changes to ${id.name} are tried on a copy first. To skip that once, use --skip-rehearsal`
+    ? noteOf`Rehearsed: changes to ${id.name} are tried on a copy first${onlyCli(". To skip that once, use --skip-rehearsal")}`
     : isOn
       ? noteOf`RehearsalSkipped: this deploy of ${id.name} is not rehearsed. The next one is`
       : isEdit

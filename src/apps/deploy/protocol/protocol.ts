@@ -126,6 +126,8 @@ export interface RollbackPreview {
 /** The response to `inspect`, which only reads the files. */
 export interface Inspection {
   readonly problem?: string | undefined;
+  /** Set if the console words `problem` differently. */
+  readonly consoleProblem?: string | undefined;
   readonly project?: string | undefined;
   readonly variables: readonly Variable[];
   readonly missingFiles: readonly string[];

@@ -130,7 +130,7 @@ export class DeployService {
         };
       } catch (error) {
         if (!(error instanceof DeployError)) throw error;
-        return { ...inspection, problem: error.message };
+        return { ...inspection, problem: error.message, consoleProblem: error.consoleText };
       }
     });
   }
@@ -325,7 +325,17 @@ export class DeployService {
 }
 
 function inspectionOf(read: ReadResult): Inspection {
-  const { problem, project, variables, missingFiles, unusedFiles, isDockerfileApp, readsDotEnv } = read;
+  const { problem, consoleProblem, project, variables, missingFiles, unusedFiles, isDockerfileApp, readsDotEnv } = read;
   const services = read.services?.map(({ name }) => name);
-  return { problem, project, variables, missingFiles, unusedFiles, isDockerfileApp, readsDotEnv, services };
+  return {
+    problem,
+    consoleProblem,
+    project,
+    variables,
+    missingFiles,
+    unusedFiles,
+    isDockerfileApp,
+    readsDotEnv,
+    services,
+  };
 }

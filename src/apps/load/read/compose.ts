@@ -43,7 +43,10 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
     if (!(error instanceof ComposeError || error instanceof DeployError)) throw error;
     if (error instanceof MissingFileError) missingRequiredFiles.push(posix.relative(files.root, error.path));
     const field = error instanceof ComposeError ? error.field : undefined;
-    return failedRead(withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), field, texts));
+    return failedRead(
+      withFileLocation(withRelativePaths(error.message).replace(/:$/, ""), field, texts),
+      error.consoleText,
+    );
   });
   const includedYamlTexts = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
   return {
@@ -87,7 +90,7 @@ export async function readDockerfileApp(input: DeployInput, path: string, code?:
     return { ...result, ...known(), generated, notes, requestedPaths: [...files.requestedPaths, ...procfile] };
   } catch (error) {
     if (error instanceof ComposeError || error instanceof DeployError)
-      return { ...failedRead(error.message), ...known() };
+      return { ...failedRead(error.message, error.consoleText), ...known() };
     throw error;
   }
 }

@@ -2,6 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { either, onlyCli, settingName, worded } from "../../../wherry_api/deploy/wording.ts";
 import {
   httpsRedirectAnnotation,
   httpsRedirectOf,
@@ -44,17 +45,17 @@ export function withDomainSettings(
         .map((fields): Rule => ({ host: String(fieldOf(fields, "host")), ingress, fields })),
     );
   const hosts = [...new Set(served.map(({ host }) => host))];
-  const choices = hosts.length === 0 ? "Add it with --host" : `Use one of ${hosts.join(", ")}`;
+  const choices = hosts.length === 0 ? worded`Add it${onlyCli(" with --host")}` : `Use one of ${hosts.join(", ")}`;
   const redirecting = Object.entries(redirects).flatMap(([from, to]): Rule[] => {
     if (hosts.includes(from))
       throw new ComposeError(
-        `${from} cannot both serve the app and redirect to ${to}. Remove one, with --host ${from}- or --redirect ${from}-`,
+        worded`${from} cannot both serve the app and redirect to ${to}. Remove one${onlyCli(`, with --host ${from}- or --redirect ${from}-`)}`,
       );
     const target = served.find(({ host }) => host === to);
     if (target === undefined && isInactive(to)) return [];
     if (target === undefined)
       throw new ComposeError(
-        `${from} redirects to ${to}, which is not a domain of the app. ${choices}, or remove the redirect with --redirect ${from}-`,
+        worded`${from} redirects to ${to}, which is not a domain of the app. ${choices}, or remove the redirect${onlyCli(` with --redirect ${from}-`)}`,
       );
     const path = { ...rulePathsOf(target.fields).find(isRecord), path: "/" };
     return [{ host: from, ingress: target.ingress, fields: { host: from, http: { paths: [path] } } }];
@@ -68,7 +69,7 @@ export function withDomainSettings(
     for (const host of Object.keys(map ?? {}).filter((one) => one !== everyDomain && !hosts.includes(one)))
       if (!isInactive(host))
         throw new ComposeError(
-          `${flag} is set for ${host}, at which the app is not served. ${advice}, and remove this one with ${flag} ${host}-`,
+          worded`${settingName(flag)} is set for ${host}, at which the app is not served. ${either(`${advice}, and remove this one with ${flag} ${host}-`, "Remove it, or add that domain")}`,
         );
   }
   const hasOwnSettings = (host: string) => [redirects, passwords, allowFrom].some((map) => entryOf(map, host));

@@ -36,7 +36,7 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
       notes: [...notes, ...result.notes].slice(0, limits.objects),
     };
   } catch (error) {
-    if (error instanceof DeployError) return failedRead(error.message);
+    if (error instanceof DeployError) return failedRead(error.message, error.consoleText);
     if (error instanceof RangeError)
       return failedRead("the files are nested too deeply, refer to each other in a cycle, or expand to too much text");
     throw error;

@@ -1,6 +1,7 @@
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { Note } from "../../../wherry_api/deploy/note.ts";
+import { consoleTextOf, type Message } from "../../../wherry_api/deploy/wording.ts";
 import type { FailureCode } from "../objects/failure_code.ts";
 import type { Hazard } from "../objects/hazard.ts";
 import type { ObjectRef } from "../objects/manifest.ts";
@@ -75,10 +76,12 @@ export class DeployError extends Error {
   readonly code: FailureCode;
   /** The message as a clause that can follow "because". */
   readonly clause: string;
+  readonly consoleText: string | undefined;
 
   constructor(message: ErrorMessage, code: FailureCode = "Invalid") {
-    super(typeof message === "string" ? message : refusalText(message));
-    this.clause = typeof message === "string" ? message : message.because;
+    super(isRefusal(message) ? refusalText(message) : `${message}`);
+    this.clause = isRefusal(message) ? message.because : `${message}`;
+    this.consoleText = consoleTextOf(message);
     this.code = code;
   }
 }
@@ -97,10 +100,18 @@ export class HazardError extends DeployError {
   }
 }
 
-/** An object is a refusal before the first change. Several causes have one indented line each. */
-export type ErrorMessage = string | { readonly because: string; readonly outcome?: string; readonly isList?: boolean };
+/** A refusal before the first change. Several causes have one indented line each. */
+interface Refusal {
+  readonly because: string;
+  readonly outcome?: string;
+  readonly isList?: boolean;
+}
 
-const refusalText = ({ because, outcome = "nothing was changed", isList }: Exclude<ErrorMessage, string>) =>
+export type ErrorMessage = Message | Refusal;
+
+const isRefusal = (message: ErrorMessage): message is Refusal => typeof message !== "string" && "because" in message;
+
+const refusalText = ({ because, outcome = "nothing was changed", isList }: Refusal) =>
   `${outcome}, because${isList ? ":\n  " : " "}${because}`;
 
 /** The owner's rules in a node's chain DOCKER-USER, as `iptables-save` prints them. */

@@ -35,6 +35,8 @@ export interface Hazard {
    * anyway.
    */
   readonly remedy: string;
+  /** Set if the console words the remedy differently. */
+  readonly consoleRemedy?: string;
   /** For a question with two answers: the ID to give in place of `id`, which leaves the file out of the build. */
   readonly alternativeId?: string;
   /** The path of data outside volumes. A confirmation dismisses it, so that nobody is asked again. */

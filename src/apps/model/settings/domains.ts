@@ -1,5 +1,7 @@
 /** The merge rule and the check for the settings of an app's domains. The web console imports this file. */
+
 import { ipFamily } from "../../../lib/ip.ts";
+import { either, type Message, onlyCli, settingName, worded } from "../../../wherry_api/deploy/wording.ts";
 import { hostnameProblem } from "../../../wherry_api/networking/host_ingress.ts";
 import { backendText, domainTexts, entryText, everyDomain, parseDomainText } from "../../compose/syntax/domain_text.ts";
 
@@ -89,31 +91,33 @@ export function withDomainEdits(before: DomainFields, change: DomainChange, isDo
 }
 
 /** Whether a hostname is among the app's domains is checked in the conversion, because labels declare domains too. */
-export function domainSettingsProblem(settings: DomainFields): string | undefined {
+export function domainSettingsProblem(settings: DomainFields): Message | undefined {
   const { redirects = {}, passwords = {}, allowFrom = {} } = settings;
   if (hostsOf(settings).length + Object.keys(redirects).length > maxDomains)
     return `an app can have at most ${maxDomains} domains, because a certificate holds no more. Use a wildcard domain`;
   const [circular] = Object.entries(redirects).find(([from, to]) => from === to) ?? [];
   if (circular !== undefined)
-    return `--redirect ${circular}=${circular} could loop, because it redirects a domain to itself. Write FROM=TO, as in www.example.com=example.com`;
+    return worded`${either(`--redirect ${circular}=${circular}`, `the redirect of ${circular}`)} could loop, because it redirects a domain to itself${onlyCli(". Write FROM=TO, as in www.example.com=example.com")}`;
   for (const [from, to] of Object.entries(redirects)) {
     const invalid = [from, to].find(hostnameProblem);
-    if (invalid !== undefined) return `--redirect ${JSON.stringify(invalid)} ${hostnameProblem(invalid)}`;
+    if (invalid !== undefined)
+      return worded`${settingName("--redirect")} ${JSON.stringify(invalid)} ${hostnameProblem(invalid)}`;
     if (Object.hasOwn(redirects, to))
-      return `--redirect ${from}=${to} could loop, because ${to} redirects too. Redirect to a domain that serves the app, or remove that redirect with --redirect ${to}-`;
+      return worded`${either(`--redirect ${from}=${to}`, `the redirect of ${from}`)} could loop, because ${to} redirects too. Redirect to a domain that serves the app, or remove that redirect${onlyCli(` with --redirect ${to}-`)}`;
   }
   const titleOf = (host: string) => (host === everyDomain ? "" : ` for ${host}`);
   for (const [host, lines] of Object.entries(passwords))
     for (const line of lines.split("\n")) {
       const [, user, hash = ""] = /^([^\s:#]+):(\S*)$/.exec(line) ?? [];
-      if (user === undefined) return `--password${titleOf(host)} needs a user name without spaces, ":" or "#"`;
+      if (user === undefined)
+        return worded`${settingName("--password")}${titleOf(host)} needs a user name without spaces, ":" or "#"`;
       if (!bcryptHash.test(hash))
-        return `--password of ${user}${titleOf(host)} is not a bcrypt hash. Enter the password again`;
+        return worded`${settingName("--password")} of ${user}${titleOf(host)} is not a bcrypt hash. Enter the password again`;
     }
   for (const [host, ranges] of Object.entries(allowFrom)) {
     const invalid = ranges.split(",").find((range) => !isAddressOrRange(range));
     if (invalid !== undefined)
-      return `--allow-from ${JSON.stringify(invalid)}${titleOf(host)} is not an IP address or a range. Use a value such as 203.0.113.0/24`;
+      return worded`${settingName("--allow-from")} ${JSON.stringify(invalid)}${titleOf(host)} is not an IP address or a range. Use a value such as 203.0.113.0/24`;
   }
   return undefined;
 }

@@ -13,6 +13,7 @@ import {
 import { memorySettingAnnotation } from "../../../wherry_api/deploy/memory_setting.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { isDatabaseService, looksLikePostgres } from "../../../wherry_api/deploy/service_description.ts";
+import { type Message, onlyCli, settingName, worded } from "../../../wherry_api/deploy/wording.ts";
 import type { ConvertedProject } from "../../compose/objects.ts";
 import { objectName } from "../../compose/project/names.ts";
 import type { ComposedObject, EarlierChoices } from "../../compose/service/context.ts";
@@ -54,11 +55,11 @@ export const limitKinds = [
 ] as const;
 type LimitKind = (typeof limitKinds)[number];
 
-export function limitsProblem(settings: LimitSettings): string | undefined {
+export function limitsProblem(settings: LimitSettings): Message | undefined {
   for (const { setting, isValid, expected } of limitKinds) {
     const invalid = Object.entries(settings[setting] ?? {}).find(([, value]) => !isValid(value));
     if (invalid)
-      return `--${setting} ${JSON.stringify(serviceEntryText(invalid))} needs ${expected}. To remove all limits, use --no-${setting}`;
+      return worded`${settingName(`--${setting}`)} ${JSON.stringify(serviceEntryText(invalid))} needs ${expected}${onlyCli(`. To remove all limits, use --no-${setting}`)}`;
   }
   return undefined;
 }

@@ -6,13 +6,14 @@
 import { z } from "zod";
 import { checkValueProblem } from "../../../kinds/networking/check_annotation.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
+import { either, type Message, onlyCli, settingName, worded } from "../../../wherry_api/deploy/wording.ts";
 import { DeployError } from "../api/context.ts";
 import { commandsProblem, databasesProblem } from "./added_services.ts";
 import { domainSettingsProblem, withDomainEdits } from "./domains.ts";
 import { hasEntry } from "./entry_keys.ts";
 import { limitsProblem } from "./resource_limits.ts";
 import { scaleProblem } from "./service_settings.ts";
-import { type AppKind, policyTable, type SettingDefinition, settingTable, Text, Values } from "./table.ts";
+import { type AppKind, flagWords, policyTable, type SettingDefinition, settingTable, Text, Values } from "./table.ts";
 import { updateOrderProblem, withNamedWeb } from "./update_order.ts";
 import { volumeText } from "./volume_text.ts";
 
@@ -180,29 +181,29 @@ export function checkSettings(settings: Settings, kind: AppKind): void {
   if (problem !== undefined) throw new DeployError(problem);
 }
 
-function settingsProblem(settings: Settings, kind: AppKind): string | undefined {
+function settingsProblem(settings: Settings, kind: AppKind): Message | undefined {
   for (const name of settingNames.filter((one) => isSet(settings[one]))) {
-    const { flag, whyIneffective } = settingTable[name];
+    const { flag, whyIneffective, title = flagWords(settingTable[name]) } = settingTable[name];
     const reason =
       kind === "manifests"
         ? "cannot be added to manifests: put the setting in them, or deploy a Compose file or a Dockerfile"
         : whyIneffective?.(settings, kind);
-    if (reason) return `${flag} ${reason}`;
+    if (reason) return worded`${either(flag, `the setting "${title}"`)} ${reason}`;
   }
   // With `whyIneffective`, --no-failover would drop this protection silently.
   if (settings.syncWrites && !settings.failover)
-    return "--sync-writes needs failover, which keeps the copy on a second server. Deploy with --failover, or with --no-sync-writes";
+    return worded`${settingName("--sync-writes")} needs failover, which keeps the copy on a second server. ${either("Deploy with --failover, or with --no-sync-writes", "Turn failover on")}`;
   const { port, probe, variables = {}, buildArgs = {}, buildContext = "", volumes = {} } = settings;
   const probeProblem = probe && checkValueProblem(probe);
-  if (probeProblem) return `--probe ${JSON.stringify(probe)} ${probeProblem}`;
+  if (probeProblem) return worded`${settingName("--probe")} ${JSON.stringify(probe)} ${probeProblem}`;
   if (/^\/|=|:\/\//.test(buildContext))
-    return `--build-context ${JSON.stringify(buildContext)} is not a relative path: use a directory of the project, such as "."`;
+    return worded`${settingName("--build-context")} ${JSON.stringify(buildContext)} is not a relative path: use a directory of the project, such as "."`;
   for (const [path, source] of Object.entries(volumes))
     if (!/^\/[^:]+$/.test(path) || !/^([./][^:]*|[A-Za-z0-9][\w.-]*)(:(ro|rw))?$|^$/.test(source))
-      return `--volume ${JSON.stringify(volumeText([path, source]))} is not NAME:/PATH, ./SOURCE:/PATH or /PATH, with an optional ":ro". Use a value such as data:/var/lib/app`;
+      return worded`${settingName("--volume")} ${JSON.stringify(volumeText([path, source]))} ${either('is not NAME:/PATH, ./SOURCE:/PATH or /PATH, with an optional ":ro". Use a value such as data:/var/lib/app', "needs an absolute path without a colon, and a name of letters, digits, dots, hyphens and underscores")}`;
   const givenPort = settings.setsPortVariable && kind === "dockerfile" ? variables.PORT : undefined;
   if (port !== undefined && givenPort !== undefined && givenPort !== `${port}`)
-    return `--port ${port} contradicts the variable PORT, which is ${JSON.stringify(givenPort)}. Give both the same value, or remove the variable with -e PORT-`;
+    return worded`${settingName("--port")} ${port} contradicts the variable PORT, which is ${JSON.stringify(givenPort)}. Give both the same value, or remove the variable${onlyCli(" with -e PORT-")}`;
   if (Buffer.byteLength(JSON.stringify([variables, buildArgs])) > maxVariableBytes)
     return `the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a file or a Secret`;
   return (

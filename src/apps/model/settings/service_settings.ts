@@ -3,6 +3,7 @@
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
+import { type Message, onlyCli, settingName, worded } from "../../../wherry_api/deploy/wording.ts";
 import type { ConvertedProject } from "../../compose/objects.ts";
 import { objectName } from "../../compose/project/names.ts";
 import type { Project } from "../../compose/project/project.ts";
@@ -28,14 +29,17 @@ export function withScale(project: Project, scale: Readonly<Record<string, strin
   for (const service of Object.keys(scale))
     if (!names.includes(service))
       throw new ComposeError(
-        `--scale ${service} is for a service that the app does not have. Use one of ${names.join(", ")}, or remove it with --scale ${service}-`,
+        worded`${settingName("--scale")} ${service} is for a service that the app does not have. Use one of ${names.join(", ")}, or remove it${onlyCli(` with --scale ${service}-`)}`,
       );
   return withReplicas(project, new Map(Object.entries(scale).map(([service, count]) => [service, Number(count)])));
 }
 
-export function scaleProblem(scale: Readonly<Record<string, string>> = {}): string | undefined {
+export function scaleProblem(scale: Readonly<Record<string, string>> = {}): Message | undefined {
   const invalid = Object.entries(scale).find(([, count]) => !/^\d+$/.test(count) || Number(count) > maxReplicas);
-  return invalid && `--scale ${JSON.stringify(invalid.join("="))} needs a whole number from 0 to ${maxReplicas}`;
+  return (
+    invalid &&
+    worded`${settingName("--scale")} ${JSON.stringify(invalid.join("="))} needs a whole number from 0 to ${maxReplicas}`
+  );
 }
 
 /** Throws if the converted project shows that a service cannot have its number of replicas. */
@@ -55,7 +59,7 @@ export function checkScalable({ objects, services }: ConvertedProject, scale: Re
     ].find(Boolean);
     if (reason)
       throw new ComposeError(
-        `${service} cannot be scaled to ${count}, because ${reason}. Omit the flag, or remove a saved one with --scale ${service}-`,
+        worded`${service} cannot be scaled to ${count}, because ${reason}${onlyCli(`. Omit the flag, or remove a saved one with --scale ${service}-`)}`,
       );
   }
 }
@@ -72,8 +76,8 @@ export function withReleaseTimeout(project: Project, timeout: string | undefined
   if (timeout && !Object.values({ ...project.services, ...project.inactiveServices }).some(isCommand))
     throw new ComposeError(
       project.dockerfile
-        ? '--release-timeout applies only to a release command: add one with --release-command, or remove the setting with --release-timeout ""'
-        : `--release-timeout applies only to a service with the label ${releaseCommandAnnotation}: "true". Add the label, or remove the setting with --release-timeout ""`,
+        ? worded`${settingName("--release-timeout")} applies only to a release command: add one${onlyCli(" with --release-command")}, or remove the setting${onlyCli(' with --release-timeout ""')}`
+        : worded`${settingName("--release-timeout")} applies only to a service with the label ${releaseCommandAnnotation}: "true". Add the label, or remove the setting${onlyCli(' with --release-timeout ""')}`,
     );
   const services = Object.entries(project.services).map(([name, service]) => {
     const own = fieldOf(service, "labels", releaseTimeoutAnnotation);

@@ -2,7 +2,9 @@
  * The definition of each setting of an app. The flags, the schemas of requests, sources and stored data, the merge and
  * the displays are derived from it. DESIGN.md lists the steps for a new setting. This module does no I/O.
  */
+
 import { z } from "zod";
+import { type Message, onlyCli, worded } from "../../../wherry_api/deploy/wording.ts";
 import { tlsModes } from "../../../wherry_api/networking/tls_annotation.ts";
 import { entryText, parseDomainText, perDomainText, usersOf } from "../../compose/syntax/domain_text.ts";
 import { databaseText } from "./added_service_text.ts";
@@ -27,7 +29,7 @@ export interface SettingDefinition {
   /** Shows one entry of `Values`, without its secrets (default: KEY=VALUE). */
   readonly showEntry?: (entry: readonly [string, string]) => string;
   /** Returns why the setting would have no effect, if it would have none. */
-  readonly whyIneffective?: (settings: Prerequisites, kind: AppKind) => string | false;
+  readonly whyIneffective?: (settings: Prerequisites, kind: AppKind) => Message | false;
   /** Where a Compose file has the same setting. */
   readonly composeKey?: string;
   /** Whether a branch's preview gets production's value. It is opt-in, so that a new setting cannot leak. */
@@ -49,7 +51,7 @@ const setting = <Schema extends z.ZodType>(
   definition: Omit<SettingDefinition, "schema">,
 ): SettingDefinition & { readonly schema: Schema } => ({ schema, ...definition });
 
-const needsDomain = "applies only to a domain: add one with --host";
+const needsDomain = worded`applies only to a domain: add one${onlyCli(" with --host")}`;
 
 const onlyForDockerfile = (composeKey: string): Pick<SettingDefinition, "composeKey" | "whyIneffective"> => ({
   composeKey,
@@ -81,7 +83,7 @@ export const settingTable = {
       kind !== "dockerfile" &&
       (host
         ? parseDomainText(host).port !== undefined && `has no effect, because ${host} names its port: give one of them`
-        : `${needsDomain}, or publish the port in the Compose file`),
+        : worded`${needsDomain}, or publish the port in the Compose file`),
     reachesPreviews: true,
   }),
   tls: setting(z.enum(tlsModes), {

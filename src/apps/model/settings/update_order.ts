@@ -5,6 +5,7 @@
 import { isRecord } from "../../../lib/record.ts";
 import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { type Message, onlyCli, settingName, worded } from "../../../wherry_api/deploy/wording.ts";
 import type { ConvertedProject } from "../../compose/objects.ts";
 import { objectName } from "../../compose/project/names.ts";
 import type { Project } from "../../compose/project/project.ts";
@@ -15,9 +16,12 @@ import { everyService, serviceEntryText } from "./service_entry_text.ts";
 
 type Orders = Readonly<Record<string, string>>;
 
-export function updateOrderProblem(orders: Orders = {}): string | undefined {
+export function updateOrderProblem(orders: Orders = {}): Message | undefined {
   const invalid = Object.entries(orders).find(([, order]) => order !== "stop-first" && order !== "start-first");
-  return invalid && `--update-order ${JSON.stringify(serviceEntryText(invalid))} must be stop-first or start-first`;
+  return (
+    invalid &&
+    worded`${settingName("--update-order")} ${JSON.stringify(serviceEntryText(invalid))} must be stop-first or start-first`
+  );
 }
 
 /** In a Dockerfile app, an order without a service is that of web, because the other services are databases. */
@@ -38,7 +42,7 @@ export function withUpdateOrder(converted: ConvertedProject, project: Project, g
       : `the app has no such service, only ${names.join(", ")}`;
     if (reason)
       throw new ComposeError(
-        `--update-order ${service}=${order} cannot apply, because ${reason}. Omit the flag, or remove a saved one with --update-order ${service}-`,
+        worded`${settingName("--update-order")} ${service}=${order} cannot apply, because ${reason}${onlyCli(`. Omit the flag, or remove a saved one with --update-order ${service}-`)}`,
       );
     orders.set(objectName(service), order === "start-first" ? startFirstOnVolumes : order);
   }
@@ -52,11 +56,12 @@ export function withUpdateOrder(converted: ConvertedProject, project: Project, g
     });
     if (reasons.length > 0 && reasons.length === others.length)
       throw new ComposeError(
-        `--update-order ${general} applies to no service: ${reasons.join("; ")}. Omit the flag, or remove a saved one with --update-order ""`,
+        worded`${settingName("--update-order")} ${general} applies to no service: ${reasons.join("; ")}${onlyCli('. Omit the flag, or remove a saved one with --update-order ""')}`,
       );
     notes.push(
       ...reasons.map(
-        (reason) => noteOf`UpdateOrderSkipped: --update-order ${general} leaves out a service, because ${reason}`,
+        (reason) =>
+          noteOf`UpdateOrderSkipped: ${settingName("--update-order")} ${general} leaves out a service, because ${reason}`,
       ),
     );
   }

@@ -5,6 +5,7 @@
  */
 
 import { canonicalJson } from "../../../lib/json/fields.ts";
+import { type Message, worded } from "../../../wherry_api/deploy/wording.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import type { Hazard, HazardKind } from "../../model/objects/hazard.ts";
 import type { LiveObject, Manifest } from "../../model/objects/manifest.ts";
@@ -35,8 +36,10 @@ export interface Comparison {
   readonly liveOf: (manifest: Manifest) => LiveObject | undefined;
 }
 
-export function hazard(kind: HazardKind, subject: readonly string[], message: string, remedy: string): Hazard {
-  return { id: [kind, ...subject].join(":").replace(/[^\w.:/@%+=-]/g, "_"), kind, message, remedy };
+export function hazard(kind: HazardKind, subject: readonly string[], message: string, advice: Message): Hazard {
+  const id = [kind, ...subject].join(":").replace(/[^\w.:/@%+=-]/g, "_");
+  const { text: remedy, consoleText: consoleRemedy } = worded`${advice}`;
+  return { id, kind, message, remedy, ...(consoleRemedy !== remedy && { consoleRemedy }) };
 }
 
 /** Returns a service's display name: "db", or "web/sidecar" for a container that is not named after its workload. */

@@ -3,7 +3,9 @@
  * must confirm. A mount's `identity` is the data that the Compose file refers to (a named volume, an anonymous volume
  * or a bind source). Its `backing` is where the cluster stores that data. The "record" describes the previous deploy.
  */
+
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { either, type Message, worded } from "../../../wherry_api/deploy/wording.ts";
 import { isWithin } from "../../../wherry_api/storage/host_paths.ts";
 import { filledByAnnotation } from "../../../wherry_api/storage/kept_files.ts";
 import { builtImagePrefix } from "../../builds/image_name.ts";
@@ -40,7 +42,7 @@ export function dataHazards(comparison: Comparison): Hazard[] {
   ]);
 }
 
-const dataHazard = ({ bundle }: Comparison, { next }: ServiceChange, path: string, message: string, remedy: string) =>
+const dataHazard = ({ bundle }: Comparison, { next }: ServiceChange, path: string, message: string, remedy: Message) =>
   hazard("data", [serviceDisplayName(bundle, next), path], message, remedy);
 
 const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
@@ -235,7 +237,7 @@ function remedy(
   { next, before }: ServiceChange,
   old: RecordedMount,
   mount: RecordedMount | undefined,
-): string {
+): Message {
   const { backing, identity } = old;
   if (backing.type === "copy" || mount?.omitsFiles)
     return "Restore the files or make them smaller, or add them to the image";
@@ -250,7 +252,7 @@ function remedy(
   if (backing.type !== "claim" || bundle.project === undefined)
     return `To keep the data, mount ${describeBacking(backing)} there`;
   if ((bundle.isDockerfileApp ?? bundle.definition?.settings.isDockerfileApp) && identity?.type === "volume")
-    return `To keep the data, deploy with --volume ${backing.name}:${old.path}`;
+    return worded`To keep the data, ${either(`deploy with --volume ${backing.name}:${old.path}`, `add the volume ${backing.name} at ${old.path}`)}`;
   return `To keep the data, mount a volume with "name: ${identity?.type === "volume" ? identity.name : backing.name}" at ${old.path}`;
 }
 

@@ -1,6 +1,7 @@
 /** Finds what an app would give away to visitors: its debugging, its secret files, and what a dropped rule denied. */
 
 import { composePortsOf, composeText } from "../../../wherry_api/deploy/compose_ports.ts";
+import { either, worded } from "../../../wherry_api/deploy/wording.ts";
 import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
 import { formatEntries, localPortsAnnotation, localPortsOf } from "../../../wherry_api/networking/local_ports.ts";
 import { debuggingVariables } from "../../compose/source_code/exposures.ts";
@@ -86,17 +87,22 @@ function hazardOf(group: readonly Exposure[]): Hazard[] {
   }
   const { domains, ports } = first.access;
   const places = [...domains, ...ports.map((port) => `port ${port}`)].join(", ");
-  const protections = [
-    ...(domains.length > 0 ? ["protect the domain with --password or --allow-from"] : []),
-    ...ports.map((port) => `publish port ${port} only at 127.0.0.1`),
-  ];
+  const protectionsWith = (settings: string) =>
+    [
+      ...(domains.length > 0 ? [`protect the domain with ${settings}`] : []),
+      ...ports.map((port) => `publish port ${port} only at 127.0.0.1`),
+    ].join(" and ");
+  const protections = either(
+    protectionsWith("--password or --allow-from"),
+    protectionsWith("a password or a list of addresses"),
+  );
   if (first.type === "secrets") {
     const message = `${name} serves a mounted directory, so anyone at ${places} could download ${causes}`;
-    const remedy = `To prevent that, ${first.remedy}. Or ${protections.join(" and ")}`;
+    const remedy = worded`To prevent that, ${first.remedy}. Or ${protections}`;
     return [hazard("restriction", ["secrets", name], message, remedy)];
   }
   const message = `${name} would run with debugging on, because of ${causes}, so anyone at ${places} could see its code and settings`;
-  const remedy = `To turn it off, ${remedies}. To keep it, ${protections.join(" and ")}`;
+  const remedy = worded`To turn it off, ${remedies}. To keep it, ${protections}`;
   return [hazard("restriction", ["debug", name], message, remedy)];
 }
 

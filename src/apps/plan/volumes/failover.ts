@@ -4,6 +4,7 @@ import { failoverAfterAnnotation } from "../../../kinds/storage/replicated.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { type ClaimToConvert, hasFailoverMark } from "../../../wherry_api/deploy/failover.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { either, worded } from "../../../wherry_api/deploy/wording.ts";
 import { imageVolumeOf } from "../../../wherry_api/storage/image_volumes.ts";
 import { builtInFailoverAfter, failoverClassName } from "../../../wherry_api/storage/replicated_classes.ts";
 import { containerPortsOf, volumeMountsOf } from "../../model/objects/fields.ts";
@@ -71,8 +72,7 @@ export function planFailover(comparison: Comparison, changedClasses: readonly Cl
   };
 }
 
-const lossText =
-  "The volumes are copied to a second server every 10 s, so a failover loses the writes since the last copy: usually up to 10 s of them, and at most 75 s. To lose no confirmed write, add --sync-writes. ";
+const lossText = worded`The volumes are copied to a second server every 10 s, so a failover loses the writes since the last copy: usually up to 10 s of them, and at most 75 s. To lose no confirmed write, ${either("add --sync-writes", "let requests wait for the second server")}. `;
 const costNote = (syncsWrites: boolean) =>
   noteOf`FailoverCost: failover has a cost. A database's commits become slower, because its volume is on btrfs. ${syncsWrites ? "" : lossText}A volume's size, by default 10 GiB, becomes a limit`;
 

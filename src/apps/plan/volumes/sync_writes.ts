@@ -5,6 +5,7 @@ import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts"
 import { listAt } from "../../../lib/record.ts";
 import { shortList } from "../../../wherry_api/cluster/survival.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { either, settingName } from "../../../wherry_api/deploy/wording.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import { containersOf, findByKindAndName, isKind, projectOf } from "../../model/objects/workloads.ts";
 import { withAnnotation } from "../../model/settings/failover_mark.ts";
@@ -29,9 +30,9 @@ export function planSyncWrites(comparison: Comparison) {
   };
 }
 
-const coverageNote = noteOf`SyncWritesCoverage: --sync-writes covers requests to the app's domains, except GET, HEAD and OPTIONS. It does not cover published ports, WebSockets, background jobs, a GET that writes, or data that is still in the app's memory`;
-const noDomainNote = noteOf`SyncWritesNoDomain: --sync-writes protects no write of this app, because it covers only requests to domains. Add one with --host`;
-const costNote = noteOf`SyncWritesCost: --sync-writes has a cost. Each such request waits for a copy to the second server, which can take a second, and writes several MB to both disks`;
+const coverageNote = noteOf`SyncWritesCoverage: ${settingName("--sync-writes")} covers requests to the app's domains, except GET, HEAD and OPTIONS. It does not cover published ports, WebSockets, background jobs, a GET that writes, or data that is still in the app's memory`;
+const noDomainNote = noteOf`SyncWritesNoDomain: ${settingName("--sync-writes")} protects no write of this app, because it covers only requests to domains. Add one${either(" with --host", " under Domains")}`;
+const costNote = noteOf`SyncWritesCost: ${settingName("--sync-writes")} has a cost. Each such request waits for a copy to the second server, which can take a second, and writes several MB to both disks`;
 
 /** Failover converts a local volume, so only another driver's is an obstacle. */
 function obstaclesOf({ observed, bundle }: Comparison, { next }: ServiceChange): string[] {

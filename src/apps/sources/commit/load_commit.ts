@@ -137,7 +137,8 @@ export function withCommit<T>(
     } catch (error) {
       if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };
       if (!(error instanceof DeployError)) throw error;
-      return { commit, error: new SourceError("Invalid", [error.message, ...(files?.notes ?? [])].join("\n")) };
+      const message = [error.message, ...(files?.notes ?? [])].join("\n");
+      return { commit, error: new SourceError("Invalid", message, error.consoleText) };
     }
   });
 }

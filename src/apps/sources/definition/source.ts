@@ -352,6 +352,8 @@ export const SourceInspection = z.object({
   detected: z.enum(["compose", "dockerfile", "manifests"]).optional(),
   /** Why the files cannot be deployed with these settings. `variables` is filled in even if there is a problem. */
   problem: z.string().optional(),
+  /** Set if the console words `problem` differently. */
+  consoleProblem: z.string().optional(),
   namespace: z.string().optional(),
   services: z.array(z.object({ name: z.string(), isBuilt: z.boolean() })),
   objects: z.array(SourceObject),

@@ -29,9 +29,11 @@ export type FailureReason = (typeof failureReasons)[number];
 export class SourceError extends Error {
   override readonly name = "SourceError";
   readonly reason: FailureReason;
+  readonly consoleText: string | undefined;
 
-  constructor(reason: FailureReason, message: string) {
+  constructor(reason: FailureReason, message: string, consoleText?: string) {
     super(message);
+    this.consoleText = consoleText;
     this.reason = reason;
   }
 }

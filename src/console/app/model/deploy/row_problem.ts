@@ -18,7 +18,7 @@ export async function findRowProblem(
   problem: string,
   problemOf: (settings: SettingsForm) => Promise<string | undefined>,
 ): Promise<RowProblem | undefined> {
-  const text = withoutFlags(problem);
+  const text = problem;
   // If two rows are wrong, leaving out the first one only reveals the second.
   let suspect: RowProblem | undefined;
   for (const entry of editedEntries(before, after)) {
@@ -27,15 +27,4 @@ export async function findRowProblem(
     if (remaining !== problem) suspect ??= { entry, text };
   }
   return suspect;
-}
-
-/** Keeps the failure and its cause, and drops advice about flags, unless only the command line can do the job. */
-function withoutFlags(message: string): string {
-  const [first = "", ...advice] = message.split(/(?<=[.:]) /);
-  const failure = first.replace(/--([a-z-]+) ([^\s=]+)(=\S+)?/g, (_, flag: string, word: string) =>
-    flag === "with" ? word : `${flag.replaceAll("-", " ")} ${word}`,
-  );
-  const isKept = (part: string) => /\bRun wherry /.test(part) || !/ --?[a-z]|as in \S+=/.test(part);
-  const text = [failure, ...advice.filter(isKept)].join(" ");
-  return text.replace(/[.:]?$/, ".");
 }

@@ -91,11 +91,9 @@ test.each([
   expect([cronOf(timingOf(cron)), scheduleWords(cron, "UTC")]).toEqual([cron, words]);
 });
 
-test("a refusal is traced to its row, and loses its advice for the command line", async () => {
+test("a refusal is traced to its row", async () => {
   const problemOf = async ({ scale = {} }: SettingsForm) =>
-    ["db", "cache"].flatMap((name) =>
-      scale[name] ? `${name} cannot be scaled. Remove it with --scale ${name}-` : [],
-    )[0];
+    ["db", "cache"].flatMap((name) => (scale[name] ? `${name} cannot be scaled.` : []))[0];
   const find = async (scale: Record<string, string>, preview: typeof problemOf = problemOf) =>
     findRowProblem({ before: {}, after: { scale }, isDockerfileApp: false }, `${await preview({ scale })}`, preview);
   const atDb = { entry: ["scale", "db"], text: "db cannot be scaled." } as const;

@@ -69,7 +69,7 @@ export const strings = {
     checksumFile: "SHA256SUMS file",
     pasteChecksum: "Or paste the archive's SHA-256 checksum",
     checksumHint: "The checksum detects a damaged download. It does not prove who built the archive.",
-    backUpFirst: "Back up the cluster's state first. Turn this off with an external etcd (--skip-backup).",
+    backUpFirst: "Back up the cluster's state first. Turn this off with an external etcd.",
     start: "Verify and upgrade",
     noChecksum: (name: string) => `Choose the release's SHA256SUMS, or paste the 64-digit checksum of ${name}.`,
     notListed: (name: string) => `The checksum file does not list ${name}. Use the SHA256SUMS of the same release.`,

@@ -64,8 +64,10 @@ async function previewWithHazardsConfirmed<T>(
   return queryDeployApi<T>(action, { ...request, allow: [...(request.allow ?? []), ...allow] });
 }
 
-export const previewFiles = (request: DeployRequest) =>
-  previewWithHazardsConfirmed<PreviewResponse>("preview", request, ({ preview }) => preview);
+export async function previewFiles(request: DeployRequest): Promise<PreviewResponse> {
+  const response = await previewWithHazardsConfirmed<PreviewResponse>("preview", request, ({ preview }) => preview);
+  return { ...response, problem: response.consoleProblem ?? response.problem };
+}
 
 export const previewRemoval = (request: RemovalRequest) =>
   previewWithHazardsConfirmed<Preview>("preview-removal", request, (preview) => preview);

@@ -20,12 +20,14 @@ export function HazardCheckboxes({ hazards, onAlternative }: HazardsProps) {
   return (
     <Notice tone="bad">
       <strong>{hasOnlyChoices ? strings.review.choicesWarning : strings.review.hazardsWarning}</strong>
-      {hazards.map(({ id, message, remedy, dropped, alternativeId }) => (
+      {hazards.map(({ id, message, remedy, consoleRemedy = remedy, dropped, alternativeId }) => (
         <label key={id} class="choice hazard">
           <input type="checkbox" required />
           <span>
             {dropped ? strings.review.dropped(dropped) : message}
-            <small>{dropped ? strings.review.undoHint : alternativeId ? strings.review.admitHint : remedy}</small>
+            <small>
+              {dropped ? strings.review.undoHint : alternativeId ? strings.review.admitHint : consoleRemedy}
+            </small>
             {alternativeId !== undefined && onAlternative !== undefined && (
               <button type="button" class="primary" onClick={() => onAlternative(alternativeId)}>
                 {strings.review.leaveOut}

@@ -67,7 +67,7 @@ export function Progress({
     }
     if (event.type === "progress") return { icon: "clock", text: event.text } as const;
     return event.type === "note" && !preview.codedNotes?.some((note) => equalJson(note, event))
-      ? ({ icon: "info", text: event.text } as const)
+      ? ({ icon: "info", text: event.consoleText ?? event.text } as const)
       : [];
   });
   return (

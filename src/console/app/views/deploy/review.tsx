@@ -165,7 +165,8 @@ interface ChangesProps {
 }
 
 export function Changes({ preview, pulls, wording = texts }: ChangesProps) {
-  const { namespace, project, changes, notes, kept, services = [], edits = [] } = preview;
+  const { namespace, project, changes, codedNotes = [], kept, services = [], edits = [] } = preview;
+  const notes = preview.notes.map((note) => codedNotes.find(({ text }) => text === note)?.consoleText ?? note);
   const changed = changes.filter(({ action }) => action !== "unchanged").sort((a, b) => rank(a) - rank(b));
   const settings = settingChangesOf(edits.find(({ path }) => path === undefined)?.lines ?? []);
   const files = edits.filter(({ path }) => path !== undefined);

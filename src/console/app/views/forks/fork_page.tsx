@@ -42,7 +42,7 @@ export function ForkPage({ routeParams: [namespace = "", app] }: ViewProps) {
     const response = await fetchApi(forksPath, { method: "POST", body: JSON.stringify(request), signal: page.signal });
     for await (const line of linesOf(response)) {
       const event: Api.ForkEvent | undefined = line === "" ? undefined : JSON.parse(line);
-      if (event?.type === "error") throw new Error(event.text);
+      if (event?.type === "error") throw new Error(event.consoleText ?? event.text);
       if (event?.type === "created") return setCreated(event.fork);
       if (event?.type === "line" || event?.type === "progress") setProgress(event);
     }

@@ -100,7 +100,8 @@ export const strings = {
   invite: {
     title: "Invite",
     name: "Name",
-    nameHint: "Shown in releases and the audit log. Invite the same name again to add an app, or for a new link.",
+    nameHint:
+      "One word in lower case. Shown in releases and the audit log. Invite the same name again to add an app, or for a new link.",
     role: "Role",
     roles: {
       view: ["View", "Sees one app's health, logs and releases, but no variable's value"],

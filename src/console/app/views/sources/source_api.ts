@@ -14,8 +14,11 @@ export function sendSourceRequest(method: string, path: readonly string[], body:
 }
 
 /** Asks the server what it would deploy from a Git repository. Nothing is stored. */
-export const inspectSource = (source: NewSource) =>
-  fetchJson<SourceInspection>(sourceInspectionPath, { method: "POST", body: JSON.stringify(source), isRead: true });
+export async function inspectSource(source: NewSource): Promise<SourceInspection> {
+  const options = { method: "POST", body: JSON.stringify(source), isRead: true };
+  const inspection = await fetchJson<SourceInspection>(sourceInspectionPath, options);
+  return { ...inspection, problem: inspection.consoleProblem ?? inspection.problem };
+}
 
 /**
  * Adds or changes a Git source. If the server reports hazards (risks such as data loss), asks the user to confirm them.

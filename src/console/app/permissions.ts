@@ -1,0 +1,42 @@
+/** Access reviews. They only decide which controls appear, because the server authorizes every request. */
+import { useEffect, useState } from "preact/hooks";
+import { fetchJson, withRetries } from "./api.ts";
+import type { Resource } from "./model/actions.ts";
+
+export const permissionTo = (verb: string, { groupVersion, plural }: Resource, name?: string) => ({
+  verb,
+  group: groupVersion.split("/").at(-2),
+  resource: plural,
+  name,
+});
+
+async function isAllowed(resourceAttributes: object): Promise<boolean> {
+  const spec = { resourceAttributes };
+  const body = JSON.stringify({ apiVersion: "authorization.k8s.io/v1", kind: "SelfSubjectAccessReview", spec });
+  const send = () =>
+    fetchJson<{ readonly status: { readonly allowed: boolean } }>(
+      "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
+      { method: "POST", body, isRead: true },
+    );
+  // If the review is refused, the button stays, and its own request reports any denial.
+  const response = await withRetries(send).catch(() => undefined);
+  return response?.status.allowed ?? true;
+}
+
+/** Undefined until the server has answered, and while `namespace` is undefined. "" means all namespaces. */
+export function useAccessReviews<Name extends string>(
+  namespace: string | undefined,
+  permissions: Readonly<Record<Name, object>>,
+): Readonly<Partial<Record<Name, boolean>>> | undefined {
+  const key = JSON.stringify([namespace, permissions]);
+  const [answers, setAnswers] = useState<Readonly<Record<string, Partial<Record<Name, boolean>>>>>({});
+  useEffect(() => {
+    if (namespace === undefined) return;
+    const reviews = Object.entries<object>(permissions).map(async ([name, attributes]) => [
+      name,
+      await isAllowed({ ...attributes, namespace }),
+    ]);
+    void Promise.all(reviews).then((entries) => setAnswers((old) => ({ ...old, [key]: Object.fromEntries(entries) })));
+  }, [key]);
+  return answers[key];
+}

@@ -1,0 +1,54 @@
+/**
+ * Explains Kubernetes' own refusals to the console's users. The API must keep their wording for other clients, and
+ * because that wording is fixed, it can be read here.
+ */
+import { z } from "zod";
+import { tryParseJsonAs } from "../lib/json/try_parse.ts";
+
+const Cause = z.looseObject({ message: z.string().optional() });
+const Status = z.looseObject({
+  kind: z.literal("Status"),
+  message: z.string(),
+  details: z.looseObject({ causes: z.array(Cause).optional() }).optional(),
+});
+
+const denial =
+  /^(?:\S+ (?:"[^"]*" )?is )?(?:forbidden: )?User ".*?" cannot (\w+) (?:path|resource) "(.*?)"(?: in API group ".*?")?(?: in the namespace "(.*?)")?/;
+const nameRule = /a lowercase RFC 1123 (?:label|subdomain) must consist of .*?regex used for validation is '.*?'\)/g;
+const quantityRule = /quantities must match the regular expression '.*?'|unable to parse quantity's suffix/g;
+const otherRule = /(?:, +| \()regex used for validation is '.*?'\)/g;
+
+const verbs: Readonly<Record<string, string>> = {
+  get: "view",
+  list: "view",
+  watch: "view",
+  patch: "change",
+  update: "change",
+};
+
+export function plainMessage(message: string): string {
+  const [, verb, resource, namespace] = denial.exec(message) ?? [];
+  if (verb !== undefined) {
+    const where = namespace === undefined ? "" : ` in ${namespace}`;
+    return `You do not have permission to ${verbs[verb] ?? verb} ${resource}${where}. Ask an administrator for it.`;
+  }
+  return message
+    .replace(nameRule, "use lower-case letters, digits and hyphens, and start and end with a letter or a digit")
+    .replace(quantityRule, "an amount must be a number with an optional unit, such as 512Mi, 2Gi or 500m")
+    .replace(otherRule, (rule) => (rule.startsWith(",") ? ")" : ""));
+}
+
+/** Any response other than a refusal by the API is returned as it is. */
+export async function withPlainErrors(response: Response): Promise<Response> {
+  const isJson = response.headers.get("content-type")?.startsWith("application/json") === true;
+  if (![400, 403, 422].includes(response.status) || !isJson || response.headers.has("content-encoding"))
+    return response;
+  const text = await response.text();
+  const status = tryParseJsonAs(Status, text);
+  if (status === undefined) return new Response(text, response);
+  status.message = plainMessage(status.message);
+  for (const cause of status.details?.causes ?? []) cause.message &&= plainMessage(cause.message);
+  const headers = new Headers(response.headers);
+  headers.delete("content-length");
+  return new Response(JSON.stringify(status), { status: response.status, headers });
+}
