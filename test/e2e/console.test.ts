@@ -515,9 +515,8 @@ test("a viewer of one namespace sees its apps and their metrics, and cannot chan
   await open("app/default/statefulset/shop/metrics", viewer);
   await viewer.locator(".plot canvas").first().waitFor();
   await open("app/default/deployment/web/settings", viewer);
-  await button("Restart", viewer).click();
-  await confirm("Restart", undefined, viewer);
-  await shows(viewer.getByRole("alert"), "You do not have permission to change deployments in default");
+  await card("Pods", viewer).waitFor();
+  expect(await viewer.locator("main").textContent()).not.toMatch(/Settings|Environment|Shell/);
 });
 
 test("a user signs in with OpenID Connect, and has the permissions of their group", async () => {

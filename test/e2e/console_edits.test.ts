@@ -213,3 +213,40 @@ ui.test("an edit of .env replaces a variable that was changed in the form, after
   const greeting = () => ui.kubectl(["exec", "-n", "note", "deploy/web", "--", "cat", "/tmp/index.html"]);
   await until("the new value", async () => (await greeting()) === "second");
 });
+
+ui.test("Objects leads from a workload to a pod's log, and offers a viewer no action", async () => {
+  const { page, button } = ui;
+  const deployment = "object/apps%2Fv1/deployments/note/web";
+  await ui.open("browse/v1/namespaces");
+  await page.getByLabel("Select till-test").check();
+  await button("Delete").click();
+  await button("Delete 1 object").click();
+  await shows(page.getByRole("dialog"), "Type till-test to confirm");
+  await ui.confirm("Cancel");
+  await ui.open(deployment);
+  await button("Scale").waitFor();
+  await ui.checkLayout("workload object");
+  await ui.card("Pods").getByRole("link", { name: "web", exact: true }).click();
+  await shows(page.locator(".xterm-rows"), "/ #");
+  await page.keyboard.type("echo ahoy > /proc/1/fd/1; exit\n");
+  await button("Reconnect").waitFor();
+  await ui.checkLayout("closed shell");
+  await button("Reconnect").click();
+  await button("Reconnect").waitFor({ state: "detached" });
+  await shows(page.locator(".xterm-rows"), "/ #");
+
+  const viewer = await ui.signedIn((await wherry("invite vera --app note --role view --ci")).trim());
+  const controls = viewer.locator("main").getByText(/^(Edit|Delete|Scale|Create|Shell|Preview)$/);
+  await ui.open(deployment, viewer);
+  await ui.card("Pods", viewer).getByRole("link", { name: "web-" }).click();
+  await shows(ui.card("Logs", viewer), "ahoy");
+  expect(await controls.count()).toBe(0);
+  await ui.checkLayout("pod object", viewer);
+  await ui.open("browse/v1/secrets", viewer);
+  await shows(viewer.getByRole("alert"), "You do not have permission to view secrets in note");
+  expect(await controls.count()).toBe(0);
+  for (const route of ["deploy/image", "people"]) {
+    await ui.open(route, viewer);
+    await shows(viewer.getByRole("status"), "Your role does not include this page");
+  }
+});

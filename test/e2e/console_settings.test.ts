@@ -178,7 +178,8 @@ test("a deletion without every permission changes nothing, and a project's volum
   const objects = () => kubectl(["get", "deployments,services,ingresses,pvc,networkpolicies", "-o", "name"]);
   const before = await objects();
   await kubectl(["create", "role", "routes", "--verb=delete", "--resource=services,ingresses"]);
-  for (const role of ["--clusterrole=view", "--role=routes"])
+  await kubectl(["create", "role", "edits", "--verb=patch", "--resource=deployments"]);
+  for (const role of ["--clusterrole=view", "--role=routes", "--role=edits"])
     await kubectl(["create", "rolebinding", role.split("=")[1] ?? "", role, "--serviceaccount=default:default"]);
   const limited = await ui.signedIn(await kubectl(["create", "token", "default"]));
   await limited.getByLabel("Namespace").fill("default");

@@ -31,6 +31,7 @@ export function Frame({ user }: { readonly user: string }) {
   // Status 0 means that the request got no response.
   const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
   const isForbidden = cluster.failure?.status === 403 && scope.namespace === undefined;
+  const isOutOfReach = route.isFor === "editors" ? scope.isViewer : route.isFor && ownApps;
   const namespaces = useNamespaces();
   const pageNamespace = linkedNamespace || (ownApps ? undefined : namespace);
   // A user who may not list namespaces may still read their own, which the banner does.
@@ -71,8 +72,8 @@ export function Frame({ user }: { readonly user: string }) {
             <Icon name="key" />
             <span title={user}>{user}</span>
           </a>
-          <button type="button" class="quiet" aria-label={strings.signIn.signOut} onClick={signOut}>
-            <Icon name="signOut" />
+          <button type="button" class="quiet" onClick={signOut}>
+            {strings.signIn.signOut}
           </button>
         </div>
       </header>
@@ -83,14 +84,18 @@ export function Frame({ user }: { readonly user: string }) {
         {isForbidden && mustChoose && <Notice tone="info">{strings.forbidden}</Notice>}
         {isUnreachable && <UnreachableNotice members={members.value} />}
         {!isUnreachable && !isForbidden && <Failure failure={cluster.failure} />}
-        <route.View
-          routeParams={routeParams}
-          namespace={namespace}
-          cluster={cluster}
-          ownApps={ownApps}
-          members={members}
-          nowMs={nowMs}
-        />
+        {isOutOfReach ? (
+          <Notice tone="info">{strings.notForRole}</Notice>
+        ) : (
+          <route.View
+            routeParams={routeParams}
+            namespace={namespace}
+            cluster={cluster}
+            ownApps={ownApps}
+            members={members}
+            nowMs={nowMs}
+          />
+        )}
       </main>
     </>
   );

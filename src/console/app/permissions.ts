@@ -3,12 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { fetchJson, withRetries } from "./api.ts";
 import type { Resource } from "./model/actions.ts";
 
-export const permissionTo = (verb: string, { groupVersion, plural }: Resource, name?: string) => ({
-  verb,
-  group: groupVersion.split("/").at(-2),
-  resource: plural,
-  name,
-});
+export const openShell = { verb: "create", resource: "pods", subresource: "exec" };
 
 async function isAllowed(resourceAttributes: object): Promise<boolean> {
   const spec = { resourceAttributes };
@@ -39,4 +34,12 @@ export function useAccessReviews<Name extends string>(
     void Promise.all(reviews).then((entries) => setAnswers((old) => ({ ...old, [key]: Object.fromEntries(entries) })));
   }, [key]);
   return answers[key];
+}
+
+/** The verbs with which the user may change objects of a kind, or the named one. */
+export function useAllowedVerbs({ groupVersion, plural }: Resource, namespace = "", name?: string): string[] {
+  const verbs = ["create", "patch", "delete"];
+  const attributes = { group: groupVersion.split("/").at(-2), resource: plural, name };
+  const may = useAccessReviews(namespace, Object.fromEntries(verbs.map((verb) => [verb, { ...attributes, verb }])));
+  return verbs.filter((verb) => may?.[verb]);
 }

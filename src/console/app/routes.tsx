@@ -17,6 +17,8 @@ export interface Route {
   readonly nav?: { readonly title: string; readonly icon: IconName } | string;
   /** The index of the URL part that names the page's namespace. For the pages of "apps", that is always the first. */
   readonly namespaceAt?: number;
+  /** Keeps a typed address from showing an invited person a form that would fail. */
+  readonly isFor?: "editors" | "administrators";
 }
 
 const importPages = () => import("./views/pages.ts");
@@ -46,10 +48,21 @@ export const routes: readonly Route[] = [
     nav: "apps",
     View: lazyView<ViewProps>(async () => (await importPages()).ProjectPage),
   },
-  { name: "fork", nav: "apps", View: lazyView<ViewProps>(async () => (await importPages()).ForkPage) },
-  { name: "rollback", nav: "apps", View: lazyView<ViewProps>(async () => (await importPages()).RollbackPage) },
+  {
+    name: "fork",
+    isFor: "editors",
+    nav: "apps",
+    View: lazyView<ViewProps>(async () => (await importPages()).ForkPage),
+  },
+  {
+    name: "rollback",
+    isFor: "editors",
+    nav: "apps",
+    View: lazyView<ViewProps>(async () => (await importPages()).RollbackPage),
+  },
   {
     name: "shell",
+    isFor: "editors",
     nav: "apps",
     View: ({ routeParams: [namespace = "", pod = "", container = ""] }) => (
       <Shell key={`${namespace}/${pod}/${container}`} namespace={namespace} pod={pod} container={container} />
@@ -67,16 +80,19 @@ export const routes: readonly Route[] = [
   },
   {
     name: "servers",
+    isFor: "administrators",
     nav: { title: "Servers", icon: "server" },
     View: lazyView<ViewProps>(async () => (await importPages()).ServersPage),
   },
   {
     name: "alerts",
+    isFor: "administrators",
     nav: { title: "Alerts", icon: "bell" },
     View: lazyView<ViewProps>(async () => (await importPages()).AlertsPage),
   },
   {
     name: "people",
+    isFor: "administrators",
     nav: { title: "People", icon: "user" },
     View: lazyView<ViewProps>(async () => (await importPeoplePages()).PeoplePage),
   },
@@ -90,11 +106,13 @@ export const routes: readonly Route[] = [
   },
   {
     name: "deploy",
+    isFor: "editors",
     namespaceAt: 1,
     View: lazyView<ViewProps>(async () => (await importPages()).DeployPage),
   },
   {
     name: "create",
+    isFor: "editors",
     nav: "browse",
     View: lazyView<ViewProps>(async () => (await importYamlPages()).CreateObject),
   },
@@ -102,14 +120,6 @@ export const routes: readonly Route[] = [
     name: "object",
     namespaceAt: 2,
     nav: "browse",
-    View: ({ routeParams, routeParams: [groupVersion = "", plural = "", namespace = "", name = ""] }) => (
-      <ObjectView
-        key={routeParams.join("/")}
-        groupVersion={groupVersion}
-        plural={plural}
-        namespace={namespace}
-        name={name}
-      />
-    ),
+    View: (props) => <ObjectView key={props.routeParams.join("/")} {...props} />,
   },
 ];

@@ -15,6 +15,8 @@ export interface Scope {
   readonly cluster: Cluster;
   /** Set if the user was invited to some apps only. */
   readonly ownApps: readonly OwnApp[] | undefined;
+  /** Whether that user may only view the app of the page or, on a page of no app, all of their apps. */
+  readonly isViewer: boolean;
   /** True for a user whose role bindings were written by hand, and who must therefore name a namespace. */
   readonly mustChoose: boolean;
   /** The namespace that the user has entered, or whose app they have opened last. */
@@ -50,10 +52,13 @@ export function useScope(linked: string | undefined, nowMs: number): Scope {
     if (isForbidden || (namespace === undefined && cluster.loaded && !cluster.failure)) setLimited(isForbidden);
     if (linked && namespace) choose(linked);
   }, [isForbidden, cluster.loaded, cluster.failure, linked, namespace]);
+  const linkedAccess = access?.filter((one) => one.namespace === linked);
+  const pageAccess = linkedAccess?.length ? linkedAccess : access;
   const isKnown = (value ?? failure) !== undefined;
   return {
     namespace,
     ownApps,
+    isViewer: pageAccess?.every(({ role }) => role === "view") === true,
     chosen,
     choose,
     // Until the account is known, a refusal is no error.

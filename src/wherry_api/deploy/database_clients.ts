@@ -75,3 +75,19 @@ export const shellScripts: Readonly<Record<Engine, string>> = {
   redis: `case $1 in "") ;; '$('*')') name=\${1#??}; export REDISCLI_AUTH="$(printenv "\${name%?}")" ;; *) export REDISCLI_AUTH="$1" ;; esac
 shift; exec "$(command -v redis-cli || echo valkey-cli)" \${database:+-n "$database"} "$@"`,
 };
+
+/** The command that opens the database's own client. */
+export function clientCommand(
+  { pod, service, engine }: Omit<RunningDatabase, "isServer">,
+  database?: string,
+  ...args: string[]
+): string[] {
+  const password = engine === "redis" ? [requiredPassword(pod, service)] : [];
+  return databaseCommand(engine, database, shellScripts[engine], ...password, ...args);
+}
+
+function requiredPassword(pod: Observed<Pod>, service: string): string {
+  const { command = [], args = [] } = pod.spec.containers.find(({ name }) => name === service) ?? {};
+  const words = [...command, ...args];
+  return words.find((_, at) => words[at - 1] === "--requirepass")?.replaceAll("$$", "$") ?? "";
+}

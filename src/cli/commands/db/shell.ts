@@ -1,7 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
-import type { Pod } from "../../../kinds/core/pod.ts";
-import type { Observed } from "../../../kinds/kind.ts";
-import { databaseCommand, shellScripts } from "../../../wherry_api/deploy/database_clients.ts";
+import { clientCommand } from "../../../wherry_api/deploy/database_clients.ts";
 import { selectionHelp } from "../../apps/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { databaseOption, selectDatabase } from "../../databases/select.ts";
@@ -23,8 +21,7 @@ export function define(cli: Cli) {
       const tty = (inputIsTerminal && outputIsTerminal) || undefined;
       // psql would go on after an error in a script, and exit with 0.
       const stopAtError = engine === "postgres" && !inputIsTerminal ? ["-v", "ON_ERROR_STOP=1"] : [];
-      const password = engine === "redis" ? [requiredPassword(pod, service)] : [];
-      const command = databaseCommand(engine, database, shellScripts[engine], ...stopAtError, ...password, ...args);
+      const command = clientCommand({ pod, service, engine }, database, ...stopAtError, ...args);
       await streamPod(
         cli,
         "exec",
@@ -33,10 +30,4 @@ export function define(cli: Cli) {
         command,
       );
     });
-}
-
-function requiredPassword(pod: Observed<Pod>, service: string): string {
-  const { command = [], args = [] } = pod.spec.containers.find(({ name }) => name === service) ?? {};
-  const words = [...command, ...args];
-  return words.find((_, at) => words[at - 1] === "--requirepass")?.replaceAll("$$", "$") ?? "";
 }

@@ -48,6 +48,10 @@ export function qualifiedResourceName({ groupVersion, plural }: Resource): strin
   return groupVersion.includes("/") ? `${plural}.${groupVersion.split("/")[0]}` : plural;
 }
 
+/** Deleting such an object needs a typed confirmation. */
+export const holdsData = ({ plural }: Resource) =>
+  ["namespaces", "persistentvolumeclaims", "persistentvolumes"].includes(plural);
+
 const extraVerbs: Readonly<Record<string, readonly ActionVerb[]>> = {
   "deployments.apps": ["restart", "scale"],
   "statefulsets.apps": ["restart", "scale"],

@@ -15,6 +15,4 @@ export const editorStrings = {
   oneOf: (values: readonly unknown[]) => `Allowed values: ${values.join(", ")}.`,
   required: (fields: readonly string[]) => `Required fields: ${fields.join(", ")}.`,
   leadingZero: (literal: string) => `Write 0o${literal.slice(1)} if this is octal; otherwise remove the leading zero.`,
-  conflict: (fields: readonly string[]) =>
-    `Another client changed ${fields.join(", ")} while you were editing. Copy your change, cancel, and edit again.`,
 } as const;

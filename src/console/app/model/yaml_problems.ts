@@ -20,6 +20,14 @@ export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
   const { errors, contents } = parseDocument(text, { prettyErrors: false });
   // Later syntax errors are usually caused by the first one.
   const [error] = errors;
+  if (error?.code === "MULTIPLE_DOCS")
+    return [
+      {
+        from: error.pos[0],
+        to: text.length,
+        message: "Enter one object here. To apply several, deploy them as a file.",
+      },
+    ];
   if (error) return [{ from: error.pos[0], to: Math.min(error.pos[1], text.length), message: error.message }];
   if (!isMap(contents)) return [{ from: 0, to: text.length, message: editorStrings.notAnObject }];
   return [...schemaViolations(contents, schemas.root, undefined, schemas)];
@@ -53,7 +61,9 @@ function* schemaViolations(node: unknown, schema: Schema, keyNode: unknown, sche
     for (const { key, value } of node.items) {
       const name = String(isScalar(key) ? key.value : key);
       const field = schemas.field(schema, name);
-      if (field !== undefined) yield* schemaViolations(value, field, key, schemas);
+      if (isInvalidAmount(keyNode, value, field))
+        yield { ...rangeOf(value), message: "Use a number with an optional unit, such as 512Mi, 2Gi or 500m." };
+      else if (field !== undefined) yield* schemaViolations(value, field, key, schemas);
       else
         yield {
           ...rangeOf(key),
@@ -61,6 +71,15 @@ function* schemaViolations(node: unknown, schema: Schema, keyNode: unknown, sche
         };
     }
   }
+}
+
+/** The server refuses a malformed quantity without naming its field. */
+function isInvalidAmount(parentKey: unknown, node: unknown, schema: Schema | undefined): boolean {
+  const isResource = isScalar(parentKey) && (parentKey.value === "limits" || parentKey.value === "requests");
+  if (!isResource || !isScalar(node) || typeof node.value !== "string" || schema === undefined) return false;
+  return (
+    typesOf(schema).includes("number") && !/^[+-]?[\d.]+([KMGTPE]i|[numkMGTPE]|[eE][+-]?\d+)?$/.test(node.value.trim())
+  );
 }
 
 /** Returns the JSON Schema type of a YAML node, or undefined for null and for an alias. */

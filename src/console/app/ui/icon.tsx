@@ -38,7 +38,6 @@ const paths = {
   search: "M4 11a7 7 0 1 0 14 0a7 7 0 1 0-14 0M16 16l5 5",
   server: "M3 4h18v7H3zM3 13h18v7H3zM7 7.5h.1M7 16.5h.1",
   settings: "M4 7h16M4 17h16M9 4v6M15 14v6",
-  signOut: "M10 4H4v16h6M10 12h11M17 8l4 4-4 4",
   stop: "M6 6h12v12H6z",
   terminal: "M3 4h18v16H3zM7 9l3 3-3 3M13 15h4",
   trash: "M4 7h16M9 7V4h6v3M6 7l1 14h10l1-14M10 11v6M14 11v6",

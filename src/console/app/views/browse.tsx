@@ -7,6 +7,7 @@ import { qualifiedResourceName } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
 import { pathOf } from "../model/paths.ts";
 import { cellText, filterAndSortRows, keyOfRow, type Row, type SortOrder } from "../model/table.ts";
+import { useAllowedVerbs } from "../permissions.ts";
 import { strings } from "../strings.ts";
 import { Empty, Icon, PageHeader } from "../ui/index.ts";
 import { BulkActions } from "./bulk.tsx";
@@ -28,15 +29,20 @@ export function Browse({ namespace, groupVersion, plural, nowMs }: BrowseProps) 
   const [selector, setSelector] = useState("");
   const selectedKind = kinds.find((kind) => kind.groupVersion === groupVersion && kind.plural === plural);
   const isUnknown = selectedKind === undefined && isLoaded;
-  // The user can click the Create link before discovery has loaded. Until then, assume that the kind can be created.
-  const isCreatable = selectedKind?.verbs.includes("create") ?? !isLoaded;
+  const allowed = useAllowedVerbs({ groupVersion, plural }, selectedKind?.isNamespaced === false ? "" : namespace);
+  const verbs = allowed.filter((verb) => selectedKind?.verbs.includes(verb));
+  // The page opens with pods, but these are rarely created by hand.
+  const createLink =
+    verbs.includes("create") && plural !== "pods" ? linkTo("create", groupVersion, plural) : linkTo("create");
   return (
     <div class="browse">
       <PageHeader title={texts.title}>
-        <a class="button" href={isCreatable ? linkTo("create", groupVersion, plural) : linkTo("create")}>
-          <Icon name="plus" />
-          {texts.create}
-        </a>
+        {allowed.includes("create") && (
+          <a class="button" href={createLink}>
+            <Icon name="plus" />
+            {texts.create}
+          </a>
+        )}
       </PageHeader>
       <div class="bar">
         <KindSelect route="browse" kinds={kinds} groupVersion={groupVersion} plural={plural} />
@@ -54,6 +60,7 @@ export function Browse({ namespace, groupVersion, plural, nowMs }: BrowseProps) 
         <KindTable
           key={`${groupVersion} ${plural} ${namespace}`}
           kind={selectedKind}
+          verbs={verbs}
           namespace={selectedKind.isNamespaced ? namespace : undefined}
           filter={filter}
           selector={selector}
@@ -66,11 +73,12 @@ export function Browse({ namespace, groupVersion, plural, nowMs }: BrowseProps) 
 
 interface KindTableProps extends Pick<BrowseProps, "namespace" | "nowMs"> {
   readonly kind: ServedKind;
+  readonly verbs: readonly string[];
   readonly filter: string;
   readonly selector: string;
 }
 
-function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps) {
+function KindTable({ kind, verbs, namespace, filter, selector, nowMs }: KindTableProps) {
   const query = selector === "" ? "" : `?labelSelector=${encodeURIComponent(selector)}`;
   const { items, columns, loaded, failure } = useLiveObjects<Row>(
     pathOf(kind.groupVersion, kind.plural, namespace) + query,
@@ -88,12 +96,14 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
     ...columns.flatMap(({ name, priority }, index) => (priority === 0 ? [{ name, index }] : [])),
   ].toSpliced(1, 0, ...(showsNamespace ? [{ name: strings.namespace, index: -1 }] : []));
   const toggle = (key: string) => setSelectedKeys((before) => before.symmetricDifference(new Set([key])));
+  const isSelectable = verbs.some((verb) => verb !== "create");
   const scopeFlags = [...(showsNamespace ? ["-A"] : []), ...(selector === "" ? [] : ["-l", selector])];
   return (
     <>
       <Failure failure={failure} />
       <BulkActions
         kind={kind}
+        verbs={verbs}
         targets={targets}
         onDone={(failed) => setSelectedKeys(new Set(failed.map(({ uid = "" }) => uid)))}
       />
@@ -102,16 +112,18 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
         <table>
           <thead>
             <tr>
-              <th class="mark">
-                <input
-                  type="checkbox"
-                  aria-label={texts.selectAll(rows.length)}
-                  checked={targets.length === rows.length}
-                  onChange={({ currentTarget }) =>
-                    setSelectedKeys(new Set(currentTarget.checked ? rows.map(keyOfRow) : []))
-                  }
-                />
-              </th>
+              {isSelectable && (
+                <th class="mark">
+                  <input
+                    type="checkbox"
+                    aria-label={texts.selectAll(rows.length)}
+                    checked={targets.length === rows.length}
+                    onChange={({ currentTarget }) =>
+                      setSelectedKeys(new Set(currentTarget.checked ? rows.map(keyOfRow) : []))
+                    }
+                  />
+                </th>
+              )}
               {shownColumns.map(({ name, index }) => (
                 <th
                   key={index}
@@ -137,14 +149,16 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
               const link = linkTo("object", kind.groupVersion, kind.plural, metadata.namespace ?? "", metadata.name);
               return (
                 <tr key={key}>
-                  <td class="mark">
-                    <input
-                      type="checkbox"
-                      aria-label={texts.selectRow(metadata.name)}
-                      checked={selectedKeys.has(key)}
-                      onChange={() => toggle(key)}
-                    />
-                  </td>
+                  {isSelectable && (
+                    <td class="mark">
+                      <input
+                        type="checkbox"
+                        aria-label={texts.selectRow(metadata.name)}
+                        checked={selectedKeys.has(key)}
+                        onChange={() => toggle(key)}
+                      />
+                    </td>
+                  )}
                   {shownColumns.map(({ name, index }) => (
                     <td key={index} data-name={index === 0 ? undefined : name}>
                       {index === 0 ? (

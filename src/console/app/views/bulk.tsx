@@ -7,15 +7,19 @@ import {
   changeRequestOf,
   commandsOf,
   consoleActionsOf,
+  holdsData,
   parseLabelAction,
+  type Resource,
   type Target,
 } from "../model/actions.ts";
-import type { ServedKind } from "../model/discovery.ts";
 import { strings } from "../strings.ts";
+import { confirmAction } from "../ui/index.ts";
 import { confirmScale } from "./settings/rollout.tsx";
 
 interface BulkActionsProps {
-  readonly kind: ServedKind;
+  readonly kind: Resource;
+  /** The API verbs that the kind has, and that the user may use. */
+  readonly verbs: readonly string[];
   readonly targets: readonly Target[];
   /** Called after an action, with the targets for which it failed. */
   readonly onDone: (failed: readonly Target[]) => void;
@@ -24,8 +28,16 @@ interface BulkActionsProps {
 const { browse: texts } = strings;
 const concurrency = 8;
 
+export const confirmDelete = (resource: Resource, kind: string, name: string) =>
+  confirmAction({
+    title: texts.deleteTitle(kind, name),
+    text: texts.deleteWarning,
+    confirmLabel: texts.verbs.delete,
+    typeToConfirm: holdsData(resource) ? name : undefined,
+  });
+
 /** Applies one action to all selected rows, after showing the equivalent commands. */
-export function BulkActions({ kind, targets, onDone }: BulkActionsProps) {
+export function BulkActions({ kind, verbs, targets, onDone }: BulkActionsProps) {
   const [verb, setVerb] = useState<ActionVerb>();
   const [argument, setArgument] = useState("");
   const [outcome, setOutcome] = useState<ApiFailure | string>();
@@ -40,6 +52,8 @@ export function BulkActions({ kind, targets, onDone }: BulkActionsProps) {
       );
       if (!isConfirmed) return;
     }
+    const names = targets.map(({ name }) => name).join(", ");
+    if (action.verb === "delete" && holdsData(kind) && !(await confirmDelete(kind, kind.plural, names))) return;
     setBusy(true);
     const queue = [...targets];
     const failures = new Map<Target, string>();
@@ -70,8 +84,8 @@ export function BulkActions({ kind, targets, onDone }: BulkActionsProps) {
       {outcome instanceof ApiFailure ? <Failure failure={outcome} /> : outcome && <p role="status">{outcome}</p>}
       {targets.length > 0 && (
         <div class="bar">
-          <b>{texts.selectedCount(targets.length)}</b>
-          {consoleActionsOf(kind, kind.verbs).map((availableVerb) => (
+          <b>{targets.length === 1 ? targets[0]?.name : texts.selectedCount(targets.length)}</b>
+          {consoleActionsOf(kind, verbs).map((availableVerb) => (
             <button
               key={availableVerb}
               type="button"

@@ -143,3 +143,6 @@ export function ForecastTables({ forecast: { nodes, silent: nodesWithoutData, ce
     </>
   );
 }
+
+// The overview loads this file anyway, and one file compresses better than two.
+export { SurvivalNotice } from "./survival.tsx";

@@ -35,7 +35,7 @@ import { AppSummary, NoApps } from "./apps.tsx";
 import { Findings, HealthBanner } from "./findings.tsx";
 
 const { home: texts } = strings;
-const SurvivalNotice = lazyView(async () => (await import("./survival.tsx")).SurvivalNotice);
+const SurvivalNotice = lazyView(async () => (await import("./forecast.tsx")).SurvivalNotice);
 /** The ConfigMap with the backup status of items other than volumes: host paths, database dumps and local images. */
 const itemStatusPath = pathOf("v1", "configmaps", itemStatusConfigMap.namespace, itemStatusConfigMap.name);
 

@@ -4,22 +4,21 @@ import { ApiFailure, applyChange, fetchJson } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import { changeRequestOf, qualifiedResourceName } from "../model/actions.ts";
-import { editorStrings } from "../model/editor_strings.ts";
 import { conflictsOf, type Json, patchOf, withoutApplyMetadata, yamlOf } from "../model/manifest.ts";
 import { pathOf, withStaleRead } from "../model/paths.ts";
+import { useAllowedVerbs } from "../permissions.ts";
 import { strings } from "../strings.ts";
-import { confirmAction, Icon, Notice, PageHeader } from "../ui/index.ts";
+import { Icon, Notice, PageHeader } from "../ui/index.ts";
 import { confirmDiscard, useUnsavedEdits } from "../unsaved_edits.ts";
+import type { ViewProps } from "../view_props.ts";
+import { Logs } from "./app/logs.tsx";
+import { Pods } from "./app/pods.tsx";
+import { BulkActions, confirmDelete } from "./bulk.tsx";
 import { Editor, parseDraft } from "./lazy_editor.ts";
 import { KeysForm } from "./settings/keys_form.tsx";
 
-interface ObjectProps {
-  /** The group and version, such as "apps/v1" or "v1". */
-  readonly groupVersion: string;
-  readonly plural: string;
-  readonly namespace: string;
-  readonly name: string;
-}
+const conflictText = (fields: readonly string[]) =>
+  `Another client changed ${fields.join(", ")} while you were editing. Copy your change, cancel, and edit again.`;
 
 type AnyObject = { readonly kind: string; readonly metadata: { readonly uid?: string } };
 
@@ -31,7 +30,8 @@ interface Draft {
 }
 
 /** Shows and edits one object as YAML. As with `kubectl edit`, only the changes are sent. */
-export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProps) {
+export function ObjectView({ routeParams, cluster, nowMs }: ViewProps) {
+  const [groupVersion = "", plural = "", namespace = "", name = ""] = routeParams;
   const resource = { groupVersion, plural };
   const path = pathOf(groupVersion, plural, namespace || undefined, name);
   const { value, failure, refresh } = usePolled<AnyObject>(withStaleRead(path), 3000);
@@ -42,6 +42,9 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
   useUnsavedEdits(hasEdits);
   const cancel = async () => (!hasEdits || (await confirmDiscard())) && setDraft(undefined);
   const target = { name, namespace, uid: value?.metadata.uid };
+  const verbs = useAllowedVerbs(resource, namespace, name);
+  const workload = cluster.apps.find(({ uid, typeName }) => uid === target.uid && typeName !== "pod");
+  const podOwner = cluster.apps.find(({ pods }) => pods.some(({ metadata }) => metadata.uid === target.uid));
 
   const sendPatch = (body: Json, isDryRun: boolean) =>
     applyChange({
@@ -55,7 +58,7 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
       const userPatch = patchOf(base, await parseDraft<Json>(text));
       const latest = withoutApplyMetadata(await fetchJson<AnyObject>(path));
       const conflicts = conflictsOf(userPatch, patchOf(base, latest));
-      if (conflicts.length > 0) throw new ApiFailure(409, editorStrings.conflict(conflicts));
+      if (conflicts.length > 0) throw new ApiFailure(409, conflictText(conflicts));
       await sendPatch(userPatch, /* isDryRun */ false);
       setDraft(undefined);
       setOutcome(strings.browse.saved);
@@ -69,10 +72,7 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
     if (value !== undefined) setDraft({ base: withoutApplyMetadata(value), text: yaml, isValid: true });
   };
   const remove = async () => {
-    const { deleteTitle: title, deleteWarning, verbs } = strings.browse;
-    const holdsData = ["namespaces", "persistentvolumeclaims", "persistentvolumes"].includes(plural);
-    const confirmation = { title: title(value?.kind ?? plural, name), text: deleteWarning, confirmLabel: verbs.delete };
-    if (!(await confirmAction({ ...confirmation, typeToConfirm: holdsData ? name : undefined }))) return;
+    if (!(await confirmDelete(resource, value?.kind ?? plural, name))) return;
     applyChange(changeRequestOf({ verb: "delete" }, resource, target)).then(() => {
       location.hash = linkTo("browse", groupVersion, plural);
     }, setOutcome);
@@ -91,14 +91,18 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
       >
         {draft === undefined ? (
           <>
-            <button type="button" disabled={value === undefined} onClick={edit}>
-              <Icon name="edit" />
-              {strings.browse.edit}
-            </button>
-            <button type="button" class="danger" disabled={value === undefined} onClick={remove}>
-              <Icon name="trash" />
-              {strings.browse.verbs.delete}
-            </button>
+            {verbs.includes("patch") && (
+              <button type="button" disabled={value === undefined} onClick={edit}>
+                <Icon name="edit" />
+                {strings.browse.edit}
+              </button>
+            )}
+            {verbs.includes("delete") && (
+              <button type="button" class="danger" disabled={value === undefined} onClick={remove}>
+                <Icon name="trash" />
+                {strings.browse.verbs.delete}
+              </button>
+            )}
           </>
         ) : (
           <>
@@ -120,9 +124,16 @@ export function ObjectView({ groupVersion, plural, namespace, name }: ObjectProp
       {draft === undefined ? (
         value !== undefined && (
           <>
-            {groupVersion === "v1" && (value.kind === "Secret" || value.kind === "ConfigMap") && (
-              <KeysForm key={path} kind={value.kind} namespace={namespace} name={name} />
+            {workload && verbs.includes("patch") && (
+              <BulkActions kind={resource} verbs={["patch"]} targets={[target]} onDone={refresh} />
             )}
+            {workload && <Pods app={workload} nowMs={nowMs} />}
+            {podOwner && <Logs app={podOwner} initialPod={name} />}
+            {verbs.includes("patch") &&
+              groupVersion === "v1" &&
+              (value.kind === "Secret" || value.kind === "ConfigMap") && (
+                <KeysForm key={path} kind={value.kind} namespace={namespace} name={name} />
+              )}
             <pre class="manifest">{yaml}</pre>
           </>
         )

@@ -1,6 +1,6 @@
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal as XTerm } from "@xterm/xterm";
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import { openSocket } from "../api.ts";
 import { Command } from "../components.tsx";
@@ -12,6 +12,7 @@ const texts = {
   exited: "The shell has exited.",
   notOpened:
     "The shell could not be opened. If the console is behind a proxy, make it pass on WebSockets (the Upgrade and Connection headers).",
+  reconnect: "Reconnect",
   leaveHint: "Press Shift+Tab to leave the shell.",
 };
 
@@ -19,6 +20,8 @@ interface ShellProps {
   readonly namespace: string;
   readonly pod: string;
   readonly container: string;
+  /** The program to run (default: a shell). */
+  readonly command?: readonly string[] | undefined;
 }
 
 const protocol = "v5.channel.k8s.io";
@@ -44,7 +47,9 @@ export function TerminalView(props: ShellProps) {
 }
 
 /** A shell in a container, in the browser. */
-export function Terminal({ namespace, pod, container }: ShellProps) {
+export function Terminal({ namespace, pod, container, command = ["sh", "-c", startShellScript] }: ShellProps) {
+  const [attempt, setAttempt] = useState(0);
+  const [closedAttempt, setClosedAttempt] = useState<number>();
   const element = useRef<HTMLDivElement>(null);
   useEffect(() => {
     if (element.current === null) return undefined;
@@ -57,7 +62,7 @@ export function Terminal({ namespace, pod, container }: ShellProps) {
     // Let the browser handle Shift+Tab, so that keyboard users can leave the terminal. Tab itself goes to the shell.
     terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === "Tab" && shiftKey));
     const query = new URLSearchParams({ container, stdin: "true", stdout: "true", tty: "true" });
-    for (const argument of ["sh", "-c", startShellScript]) query.append("command", argument);
+    for (const argument of command) query.append("command", argument);
     const socket = openSocket(`${pathOf("v1", "pods", namespace, pod)}/exec?${query}`, protocol);
     socket.binaryType = "arraybuffer";
     const send = (channel: number, text: string) => {
@@ -79,7 +84,10 @@ export function Terminal({ namespace, pod, container }: ShellProps) {
       if (bytes[0] === stdout || bytes[0] === stderr) terminal.write(bytes.subarray(1));
       else if (bytes[0] === statusChannel) terminal.write(`\r\n${exitMessageOf(bytes.subarray(1))}\r\n`);
     };
-    socket.onclose = () => terminal.write(`\r\n${closingText}\r\n`);
+    socket.onclose = () => {
+      terminal.write(`\r\n${closingText}\r\n`);
+      setClosedAttempt(attempt);
+    };
     terminal.onData((text) => send(stdin, text));
     terminal.onResize(sendSize);
     const resizeObserver = new ResizeObserver(() => fit.fit());
@@ -89,8 +97,17 @@ export function Terminal({ namespace, pod, container }: ShellProps) {
       socket.close();
       terminal.dispose();
     };
-  }, [namespace, pod, container]);
-  return <div class="shell" ref={element} />;
+  }, [namespace, pod, container, attempt]);
+  return (
+    <>
+      <div class="shell" ref={element} />
+      {closedAttempt === attempt && (
+        <button type="button" onClick={() => setAttempt(attempt + 1)}>
+          {texts.reconnect}
+        </button>
+      )}
+    </>
+  );
 }
 
 /** The server's error message, or an empty string after a normal exit. */

@@ -13,6 +13,7 @@ import { useOrigins } from "../../origins.ts";
 import { strings } from "../../strings.ts";
 import { Empty, Icon, PageHeader, Tabs } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
+import { usePermissions } from "../project/use_project.ts";
 import { strings as settingsStrings } from "../settings/strings.ts";
 import { StateNotice } from "../sources/source_parts.tsx";
 import { DiagnosisCard } from "./diagnosis_card.tsx";
@@ -47,6 +48,7 @@ function WorkloadPage({
   routeParams: [namespace = "", typeName = "", name = "", tabName],
 }: ViewProps & { readonly app: App | undefined }) {
   const origins = useOrigins(namespace);
+  const may = usePermissions(namespace);
   const { events, history, pastEvents, claims, observe } = useEvidence(namespace, cluster, origins);
   const usesControllerRevisions = typeName === "statefulset" || typeName === "daemonset";
   const controllerRevisions = useLiveObjects<Observed<ControllerRevision>>(
@@ -85,7 +87,9 @@ function WorkloadPage({
   const { source, record } = originOf(origins, app);
   const tabLink = (...tab: readonly string[]) => linkTo("app", namespace, typeName, name, ...tab);
   const url = app.addresses.find((address) => address.url)?.url;
-  const tabs = appTabs.filter(({ appliesTo }) => appliesTo?.(app) ?? true);
+  const tabs = appTabs.filter(
+    ({ appliesTo, edits }) => (appliesTo?.(app) ?? true) && !(edits && may?.[edits] === false),
+  );
   const tab = tabs.find((one) => one.name === tabName) ?? overviewTab;
   return (
     <>
@@ -118,10 +122,10 @@ function WorkloadPage({
           app={app}
           observation={observe(app, nowMs)}
           logsLink={tabLink("logs")}
-          rollbackLink={revisions.length > 1 ? tabLink("history") : undefined}
+          rollbackLink={revisions.length > 1 && may?.operate ? tabLink("history") : undefined}
         />
       )}
-      {tab.edits && !origins.loaded ? (
+      {tab.edits && !(origins.loaded && may) ? (
         <p class="loading">{strings.loading}</p>
       ) : tab.edits && (source ?? record) ? (
         <Empty icon="edit" title={settingsStrings.deployed.title(projectOf(app).name)}>
@@ -131,7 +135,15 @@ function WorkloadPage({
           </a>
         </Empty>
       ) : (
-        <tab.View app={app} cluster={cluster} nowMs={nowMs} events={appEvents} revisions={revisions} claims={claims} />
+        <tab.View
+          app={app}
+          may={may ?? {}}
+          cluster={cluster}
+          nowMs={nowMs}
+          events={appEvents}
+          revisions={revisions}
+          claims={claims}
+        />
       )}
     </>
   );

@@ -7,10 +7,10 @@ import { Events } from "./events.tsx";
 import { Revisions } from "./revisions.tsx";
 import type { AppTabProps } from "./tab_props.ts";
 
-export function HistoryTab({ app, revisions, events, nowMs }: AppTabProps) {
+export function HistoryTab({ app, may, revisions, events, nowMs }: AppTabProps) {
   return (
     <>
-      <Revisions app={app} revisions={revisions} nowMs={nowMs} />
+      <Revisions app={app} mayRollBack={may.operate} revisions={revisions} nowMs={nowMs} />
       <Changes app={app} events={events} nowMs={nowMs} />
       <Card title={strings.app.events}>
         <Events events={events.filter(({ reason }) => reason !== changeEventReason)} nowMs={nowMs} />

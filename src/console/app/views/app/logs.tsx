@@ -14,8 +14,8 @@ import { LogViewer } from "./log_viewer.tsx";
 const contextLines = 5;
 
 /** The logs of a plain workload's present and former pods. */
-export function Logs({ app }: { readonly app: App }) {
-  const [selectedPod, setSelectedPod] = useState("");
+export function Logs({ app, initialPod = "" }: { readonly app: App; readonly initialPod?: string }) {
+  const [selectedPod, setSelectedPod] = useState(initialPod);
   const podNames = app.pods.map(({ metadata }) => metadata.name);
   const pod = podNames.includes(selectedPod) ? selectedPod : undefined;
   const podSelect = useMemo(

@@ -10,10 +10,10 @@ import type { AppTabProps } from "./tab_props.ts";
 
 const { app: texts } = strings;
 
-export function OverviewTab({ app, claims, revisions: [latestRevision], nowMs }: AppTabProps) {
+export function OverviewTab({ app, may, claims, revisions: [latestRevision], nowMs }: AppTabProps) {
   const usage = useAppUsage(app.namespace)(app);
   const restarts = app.pods.reduce((sum, pod) => sum + (Number.parseInt(`${podSummary(pod).restarts}`, 10) || 0), 0);
-  const showsAddDomainLink = app.ingresses.length === 0 && !app.typeName.endsWith("job");
+  const showsAddDomainLink = may.addDomain && app.ingresses.length === 0 && !app.typeName.endsWith("job");
   return (
     <>
       <dl class="facts">
@@ -46,9 +46,7 @@ export function OverviewTab({ app, claims, revisions: [latestRevision], nowMs }:
           </ul>
         </Card>
       )}
-      <Card title={texts.pods}>
-        {app.pods.length > 0 ? <Pods app={app} nowMs={nowMs} /> : <p class="quiet">{texts.noPods}</p>}
-      </Card>
+      <Pods app={app} nowMs={nowMs} />
       <AttachedResources app={app} claims={claims} />
     </>
   );

@@ -2,16 +2,24 @@ import { isReady, isSucceededOrDeleting } from "../../../../health/diagnosis/pod
 import { podSummary } from "../../../../kinds/core/pod/summary.ts";
 import type { Pod } from "../../../../kinds/core/pod.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
-import { Age, useShowMore } from "../../components.tsx";
+import { Age, Card, useShowMore } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
+import { openShell, useAccessReviews } from "../../permissions.ts";
 import { strings } from "../../strings.ts";
 import { Badge, Icon } from "../../ui/index.ts";
 
 export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number }) {
   const [visiblePods, showMoreButton] = useShowMore(app.pods, 20);
+  const may = useAccessReviews(app.namespace, { openShell });
+  if (app.pods.length === 0)
+    return (
+      <Card title={strings.app.pods}>
+        <p class="quiet">{strings.app.noPods}</p>
+      </Card>
+    );
   return (
-    <>
+    <Card title={strings.app.pods}>
       <table>
         <thead>
           <tr>
@@ -20,7 +28,7 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
             <th class="number">{strings.app.restarts}</th>
             <th>{strings.app.node}</th>
             <th class="number">{strings.apps.age}</th>
-            <th>{strings.app.shell}</th>
+            {may?.openShell && <th>{strings.app.shell}</th>}
           </tr>
         </thead>
         <tbody>
@@ -42,20 +50,22 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
                 <td class="number" data-name={strings.apps.age}>
                   <Age since={creationTimestamp} nowMs={nowMs} />
                 </td>
-                <td data-name={strings.app.shell}>
-                  {runningContainers(pod).map((container) => (
-                    <a key={container} class="address" href={linkTo("shell", namespace, name, container)}>
-                      <Icon name="terminal" /> {container}
-                    </a>
-                  ))}
-                </td>
+                {may?.openShell && (
+                  <td data-name={strings.app.shell}>
+                    {runningContainers(pod).map((container) => (
+                      <a key={container} class="address" href={linkTo("shell", namespace, name, container)}>
+                        <Icon name="terminal" /> {container}
+                      </a>
+                    ))}
+                  </td>
+                )}
               </tr>
             );
           })}
         </tbody>
       </table>
       {showMoreButton}
-    </>
+    </Card>
   );
 }
 

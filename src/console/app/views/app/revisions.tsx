@@ -17,13 +17,14 @@ import { strings as releaseStrings } from "../releases/strings.ts";
 interface RevisionsProps {
   readonly app: App;
   readonly revisions: readonly Revision[];
+  readonly mayRollBack: boolean | undefined;
   readonly nowMs: number;
 }
 
 const { revisions: texts } = releaseStrings;
 
 /** Shows the diff between two revisions of a workload, and offers a rollback. */
-export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
+export function Revisions({ app, mayRollBack, revisions, nowMs }: RevisionsProps) {
   const [selection, setSelection] = useState<{ readonly from?: number; readonly to?: number }>({});
   const { run, isBusy, failure } = useAction();
   const [restoredRevision, setRestoredRevision] = useState<number>();
@@ -86,7 +87,7 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
         ))}
       </div>
       <DiffLines lines={diffLines} emptyText={texts.identical} />
-      {from !== current && origins.loaded && !isDeployed && (
+      {mayRollBack && from !== current && origins.loaded && !isDeployed && (
         <div class="bar">
           <button type="button" disabled={isBusy} onClick={rollBack}>
             <Icon name="history" />

@@ -4,10 +4,12 @@ import type { Observed } from "../../../../kinds/kind.ts";
 import type { Cluster } from "../../cluster.ts";
 import type { App } from "../../model/apps.ts";
 import type { Revision } from "../../model/revisions.ts";
+import type { Permissions } from "../project/use_project.ts";
 
 /** What every tab of an app's page receives. */
 export interface AppTabProps {
   readonly app: App;
+  readonly may: Permissions;
   readonly cluster: Cluster;
   readonly nowMs: number;
   /** The app's events, newest first. */

@@ -1,8 +1,10 @@
 /** The tabs of a workload's page, in the order in which they are displayed. */
+
 import type { ComponentType } from "preact";
 import { lazyView } from "../../lazy.tsx";
 import type { App } from "../../model/apps.ts";
 import { VolumesTab } from "../data/volumes.tsx";
+import type { Permissions } from "../project/use_project.ts";
 import { DomainsTab } from "../settings/domains_tab.tsx";
 import { EnvironmentTab } from "../settings/environment_tab.tsx";
 import { SettingsTab } from "../settings/settings_tab.tsx";
@@ -17,8 +19,11 @@ export interface AppTab {
   readonly View: ComponentType<AppTabProps>;
   /** Whether the tab is shown for the app (default: always). */
   readonly appliesTo?: (app: App) => boolean;
-  /** Whether the tab edits the workload directly. The next deploy would revert that, so it needs a plain workload. */
-  readonly edits?: true;
+  /**
+   * The permission of a tab that edits the workload directly. The next deploy would revert that, so it needs a plain
+   * workload.
+   */
+  readonly edits?: keyof Permissions;
 }
 
 const lazyTab = lazyView<AppTabProps>;
@@ -33,13 +38,13 @@ export const appTabs: readonly AppTab[] = [
     name: "environment",
     title: "Environment",
     View: EnvironmentTab,
-    edits: true,
+    edits: "operate",
   },
   {
     name: "domains",
     title: "Domains",
     View: DomainsTab,
-    edits: true,
+    edits: "addDomain",
     appliesTo: ({ typeName }) => typeName !== "job" && typeName !== "cronjob",
   },
   { name: "volumes", title: "Volumes", View: VolumesTab },
@@ -48,6 +53,6 @@ export const appTabs: readonly AppTab[] = [
     name: "settings",
     title: "Settings",
     View: SettingsTab,
-    edits: true,
+    edits: "operate",
   },
 ];

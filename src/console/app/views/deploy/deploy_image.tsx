@@ -40,9 +40,20 @@ export function DeployImage({ cluster, nowMs }: ViewProps) {
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [plan, setPlan] = useState<Plan>();
   const [existingLink, setExistingLink] = useState<string>();
+  // The app that this form has failed to deploy. It exists, but the form may correct it.
+  const [failedName, setFailedName] = useState<string>();
   const action = useAction();
   useUnsavedEdits(form !== emptyImageForm && plan === undefined);
-  if (plan !== undefined) return <Review {...plan} nowMs={nowMs} onBack={() => setPlan(undefined)} />;
+  if (plan !== undefined)
+    return (
+      <Review
+        {...plan}
+        nowMs={nowMs}
+        onBack={() => setPlan(undefined)}
+        onFailed={() => setFailedName(appNameOf(form))}
+        onDeployed={() => setFailedName(undefined)}
+      />
+    );
 
   const submit = (event: TargetedEvent<HTMLFormElement>) => {
     event.preventDefault();
@@ -60,10 +71,10 @@ export function DeployImage({ cluster, nowMs }: ViewProps) {
         setErrors({ name: texts.alreadyExists(name) });
       };
       const link = await findAppLink(cluster.apps, name, name);
-      if (link !== undefined) return refuseName(link);
+      if (link !== undefined && name !== failedName) return refuseName(link);
       const { preview, problem = "" } = await previewFiles(request);
       // An app of a version before 0.5.0 may run in the namespace "default".
-      if (preview && (preview.namespace !== name || preview.changes.some(replacesService)))
+      if (preview && name !== failedName && (preview.namespace !== name || preview.changes.some(replacesService)))
         refuseName(linkTo("project", preview.namespace, name));
       else if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
       else setPlan({ request, preview });

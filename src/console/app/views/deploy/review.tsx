@@ -33,6 +33,7 @@ interface ReviewProps extends Plan {
   readonly nowMs: number;
   readonly onBack: () => void;
   readonly onDeployed?: () => void;
+  readonly onFailed?: () => void;
 }
 
 const { review: texts } = strings;
@@ -53,7 +54,7 @@ const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 
 /** Shows a preview, and applies it if the user agrees. */
 export function Review(props: ReviewProps) {
-  const { revertsClusterChanges, hasEdits = true, nowMs, onBack, onDeployed } = props;
+  const { revertsClusterChanges, hasEdits = true, nowMs, onBack, onDeployed, onFailed } = props;
   // Leaving a file out of a build changes the plan.
   const [changedPlan, setChangedPlan] = useState<Plan>();
   const { request, preview, servicesToBuild = [] } = changedPlan ?? props;
@@ -99,6 +100,7 @@ export function Review(props: ReviewProps) {
         allEvents = await applyFiles({ ...confirmedRequest, allow }, setEvents);
       }
       if (hasRunSucceeded(allEvents)) onDeployed?.();
+      else onFailed?.();
       // If the server reported no result, for example because it restarted, preview again to find out what is left to
       // apply.
       if (hasRunSucceeded(allEvents) === undefined)

@@ -5,17 +5,19 @@ import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label
 import { describeLive } from "../../../../wherry_api/deploy/service_description.ts";
 import { Card, TableHead } from "../../components.tsx";
 import { useLiveObjects } from "../../hooks.ts";
+import { lazyView } from "../../lazy.tsx";
 import { pathOf } from "../../model/paths.ts";
 import type { Project } from "../../model/projects.ts";
 import { backupRating, lacksBackup, replicaRating, usesVolume } from "../../model/volumes.ts";
 import { useBackups } from "../data/backups.tsx";
 import { ListingNotices, RatingBadge, useVolumes } from "../data/volumes.tsx";
 import { DrillsCard } from "../forks/fork_cards.tsx";
-import { SurvivalNotice } from "../survival.tsx";
 import { BackupsCard, NoBackupNotice } from "./backups.tsx";
 import { DatabaseCard } from "./database_card.tsx";
 import { strings } from "./strings.ts";
 import type { ProjectTabProps } from "./use_project.ts";
+
+const SurvivalNotice = lazyView(async () => (await import("../forecast.tsx")).SurvivalNotice);
 
 /** Returns the backups, and the app's volumes and writable bind mounts, each with the services that use it. */
 export function useProjectData({ namespace, name, apps }: Project) {

@@ -1,4 +1,5 @@
 import { serviceCommand } from "../../../../health/diagnosis/command_text.ts";
+import { clientCommand, runningDatabases } from "../../../../wherry_api/deploy/database_clients.ts";
 import { Card, Command } from "../../components.tsx";
 import { lazyView } from "../../lazy.tsx";
 import { Empty } from "../../ui/index.ts";
@@ -10,7 +11,7 @@ const Terminal = lazyView(async () => (await import("../terminal.tsx")).Terminal
 const { shell: texts } = strings;
 
 /** The URL names the service. The default is the one with a domain, as for `wherry exec`. */
-export function ShellTab({ project, params: [requested] }: ProjectTabProps) {
+export function ShellTab({ project, params: [requested, program] }: ProjectTabProps) {
   const { namespace, apps } = project;
   const shells = apps.flatMap((app) => {
     // The oldest pod is chosen, so that a new replica does not end the session.
@@ -48,9 +49,18 @@ export function ShellTab({ project, params: [requested] }: ProjectTabProps) {
         <div class="buttons">{links}</div>
       </Empty>
     );
+  const database = runningDatabases(apps.flatMap(({ pods }) => pods)).find(
+    ({ service }) => service === shell.target.container,
+  );
+  const command = database && program === "client" ? clientCommand(database) : undefined;
   return (
     <Card title={texts.title(shell.service)} actions={shells.length > 1 && links}>
-      <Terminal key={JSON.stringify(shell.target)} {...shell.target} />
+      {database && !command && (
+        <p>
+          <a href={project.linkTo("shell", shell.service, "client")}>{texts.client}</a>
+        </p>
+      )}
+      <Terminal key={JSON.stringify([shell.target, command])} {...shell.target} command={command} />
       <p class="quiet">{texts.hint}</p>
       {project.origin === "compose" && <Command line={`${serviceCommand("exec", project, shell.service)} -- sh`} />}
     </Card>

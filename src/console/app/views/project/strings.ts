@@ -94,6 +94,7 @@ export const strings = {
     title: (service: string) => `Shell in ${service}`,
     hint: "Changes outside volumes are lost at the next restart. Press Shift+Tab to leave the shell.",
     notRunning: (name: string) => `${name} is not running`,
+    client: "Open the database's client",
     notRunningHint: "A shell needs a running service. The Overview tab says what is wrong.",
   },
   settings: {

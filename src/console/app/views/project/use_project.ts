@@ -1,5 +1,5 @@
 /** Gathers what the tabs of an app's page share: how the app was deployed, and what the user may do with it. */
-import { useEffect, useState } from "preact/hooks";
+
 import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
 import type { DeploymentId } from "../../../../apps/model/record/record.ts";
 import type { Release } from "../../../../apps/model/releases/release.ts";
@@ -7,12 +7,12 @@ import type { InForce } from "../../../../apps/model/settings/in_force.ts";
 import type { Source } from "../../../../apps/sources/definition/source.ts";
 import { isFork } from "../../../../wherry_api/storage/fork.ts";
 import { isMarkedAsCopy } from "../../../../wherry_api/storage/namespace_copy.ts";
-import { fetchJson, withRetries } from "../../api.ts";
 import type { Cluster } from "../../cluster.ts";
 import { linkTo } from "../../hooks.ts";
 import { type OriginCandidates, originOf } from "../../model/origins.ts";
 import type { Project } from "../../model/projects.ts";
 import { useOrigins } from "../../origins.ts";
+import { openShell, useAccessReviews } from "../../permissions.ts";
 import { useNamespace } from "../forks/fork_banner.tsx";
 import { useReleases } from "../releases/use_releases.ts";
 import { useLegacyFilesId, useSavedFiles, useSourceInForce } from "./saved_files.tsx";
@@ -20,13 +20,13 @@ import { useLegacyFilesId, useSavedFiles, useSourceInForce } from "./saved_files
 const permissions = {
   operate: { verb: "patch", group: "apps", resource: "deployments" },
   remove: { verb: "delete", group: "apps", resource: "deployments" },
+  addDomain: { verb: "create", group: "networking.k8s.io", resource: "ingresses" },
   readSecrets: { verb: "get", resource: "secrets" },
-  openShell: { verb: "create", resource: "pods", subresource: "exec" },
+  openShell,
   sync: { verb: "patch", group: "wherry", resource: "sources" },
   changeSource: { verb: "update", group: "wherry", resource: "sources" },
 } as const;
 
-/** These only decide which buttons appear. The server authorizes every request. */
 export type Permissions = Readonly<Partial<Record<keyof typeof permissions, boolean>>>;
 
 export interface ProjectDetails extends Project {
@@ -104,23 +104,5 @@ export function useProject(project: Project): ProjectDetails {
 }
 
 /** Undefined until the server has answered. */
-export function usePermissions(namespace: string | undefined): Permissions | undefined {
-  const [may, setMay] = useState<Permissions>();
-  useEffect(() => {
-    if (namespace === undefined) return;
-    const review = async ([name, attributes]: [string, object]) => {
-      const spec = { resourceAttributes: { ...attributes, namespace } };
-      const body = JSON.stringify({ apiVersion: "authorization.k8s.io/v1", kind: "SelfSubjectAccessReview", spec });
-      const send = () =>
-        fetchJson<{ readonly status: { readonly allowed: boolean } }>(
-          "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
-          { method: "POST", body, isRead: true },
-        );
-      // If the review is refused, the button stays, and its own request reports any denial.
-      const response = await withRetries(send).catch(() => undefined);
-      return [name, response?.status.allowed ?? true];
-    };
-    void Promise.all(Object.entries(permissions).map(review)).then((entries) => setMay(Object.fromEntries(entries)));
-  }, [namespace]);
-  return may;
-}
+export const usePermissions = (namespace: string | undefined): Permissions | undefined =>
+  useAccessReviews(namespace, permissions);

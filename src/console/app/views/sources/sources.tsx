@@ -24,11 +24,11 @@ function RunningCommit({ source }: { readonly source: Source }) {
   return source.state === "Paused" ? <DeployedCommit source={source} /> : <CommitLine commit={applied.commit} />;
 }
 
-function SourceList({ namespace, nowMs }: ViewProps) {
+function SourceList({ namespace, ownApps, nowMs }: ViewProps) {
   const { value, failure } = usePolled<{ readonly items: readonly Source[] }>(sourcePath(), 3000);
   const sources = value?.items.filter((source) => namespace === undefined || source.namespace === namespace);
   const { columns } = strings;
-  const addButton = (
+  const addButton = !ownApps && (
     <a class="button primary" href={linkTo("deploy", "git")}>
       <Icon name="plus" /> {strings.add}
     </a>
