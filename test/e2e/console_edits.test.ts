@@ -214,6 +214,35 @@ ui.test("an edit of .env replaces a variable that was changed in the form, after
   await until("the new value", async () => (await greeting()) === "second");
 });
 
+ui.test("errors and notes name no flag or regular expression, and a first image can be corrected", async () => {
+  const { page, button } = ui;
+  await ui.open("deploy/image");
+  await page.getByLabel("Image", { exact: true }).fill("localhost/typo:1");
+  await button("Preview").click();
+  await shows(main(), "Add one under Domains");
+  expect(await main().textContent()).not.toMatch(/ --[a-z]/);
+  await ui.checkLayout("notes");
+  await button("Deploy").click();
+  await page.getByRole("button", { name: "Back" }).click();
+  await page.getByLabel("Image", { exact: true }).fill("busybox:1.36");
+  await page.getByLabel("Name", { exact: true }).fill("typo");
+  await button("Preview").click();
+  await button("Deploy").waitFor();
+
+  await ui.open("create/v1/pods");
+  const enter = async (manifest: string) => {
+    await page.locator(".cm-content").press("Control+a");
+    await page.keyboard.press("Backspace");
+    await page.keyboard.insertText(`apiVersion: v1\nkind: Pod\n${manifest}`);
+  };
+  await enter("metadata: { name: My_Pod }\nspec: { containers: [{ name: a, image: a }] }");
+  await shows(page.locator(".problems"), "use lower-case letters, digits and hyphens");
+  await enter("spec: { containers: [{ name: a, resources: {\n  limits: { memory: 512MB } } }] }");
+  await shows(page.locator(".problems"), "Line 4: Use a number with an optional unit");
+  await enter("---\nkind: Pod");
+  await shows(page.locator(".problems"), "Enter one object here");
+});
+
 ui.test("Objects leads from a workload to a pod's log, and offers a viewer no action", async () => {
   const { page, button } = ui;
   const deployment = "object/apps%2Fv1/deployments/note/web";
