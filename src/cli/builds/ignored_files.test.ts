@@ -8,7 +8,7 @@ import { realDisk } from "../../env/real/fs/disk.ts";
 import { realLocalFiles } from "../../env/real/fs/local_files.ts";
 import { realCommandRunner } from "../../env/real/host/command_runner.ts";
 import type { Cli } from "../cli.ts";
-import { identifyRepository } from "../deploy/repository.ts";
+import { identifyRepository, readCheckedOutCommit } from "../deploy/repository.ts";
 import { IgnoredFiles } from "./ignored_files.ts";
 
 const base = mkdtempSync(`${tmpdir()}/wherry-ignored-`);
@@ -92,4 +92,23 @@ test("a checkout is identified by its first commit and its subdirectory", async 
   expect(await identify(`${checkout(files, ...forceAdd, commit("other"))}/apps/shop`)).not.toBe(shop);
   for (const unknown of [checkout({}), checkout({}, "init"), checkout({}, `clone --depth 1 file://${root} .`)])
     expect(await identify(unknown)).toBeUndefined();
+});
+
+test("a checkout's commit says whether files are uncommitted", async () => {
+  const commit = "-c user.name=Ada -c user.email=a@example.com commit -m Open";
+  const committed = () => checkout({ ".gitignore": ".env", ".env": "", "app/a.js": "" }, "init", "add .", commit);
+  // Safe cast: only these effects are used.
+  const cli = { env: { files: realLocalFiles, commandRunner: realCommandRunner } } as unknown as Cli;
+  const id = expect.stringMatching(/^[0-9a-f]{40,}$/);
+  const clean = { id, subject: "Open", author: "Ada", hasUncommittedFiles: false };
+  const root = committed();
+  expect(await readCheckedOutCommit(cli, `${root}/app`)).toEqual(clean);
+  for (const path of ["app/a.js", "app/new.js", "shared.js"]) {
+    const changed = committed();
+    writeFileSync(`${changed}/${path}`, "changed");
+    expect(await readCheckedOutCommit(cli, `${changed}/app`)).toEqual({ ...clean, hasUncommittedFiles: true });
+  }
+  mkdirSync(`${root}/untracked`);
+  for (const unknown of [checkout({}), checkout({}, "init"), `${root}/untracked`])
+    expect(await readCheckedOutCommit(cli, unknown)).toBeUndefined();
 });

@@ -29,6 +29,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { exactImagesAnnotation } from "../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../client/deploy_context.ts";
+import { readCheckedOutCommit } from "../deploy/repository.ts";
 import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/history.ts";
 import { buildsOf } from "./builds/selection.ts";
 import { bundleWithDebugRules } from "./debug_rules.ts";
@@ -274,6 +275,7 @@ export async function deployServices(
     isSelected = manifestFilter(deployment);
     return { bundle: await bundleOf(deployment), buildLog: deployment.buildLog };
   };
+  const commit = target.definition.saved ? undefined : await readCheckedOutCommit(cli, planned.project.directory);
   const deploy = {
     bundle: await bundleOf(planned),
     options: { ...options, only, mustRecreate, onPreviewed },
@@ -281,7 +283,7 @@ export async function deployServices(
     build: build && buildImages,
     attach,
     flags,
-    origin: { buildLog: planned.buildLog },
+    origin: { buildLog: planned.buildLog, commit },
     isQuiet,
   };
   const result = await withAllowFlagHints(runDeploy(cli, { ...context, report, signal }, deploy));

@@ -14,6 +14,7 @@ import { runDeploy } from "../compose/run_deploy.ts";
 import { UsageError } from "../errors.ts";
 import type { DetectedFiles } from "./detect.ts";
 import { type DeployedApp, printDryRun } from "./report.ts";
+import { readCheckedOutCommit } from "./repository.ts";
 import type { DeployRequest } from "./settings.ts";
 
 /** Returns undefined after a dry run. */
@@ -53,5 +54,6 @@ export async function deployManifests(
   const options = { allow, prunes, howToPrune: "add --remove-orphans" };
   await cli.warn(`Deploying ${name} from ${paths.length === 1 ? paths[0] : `${paths.length} manifest files`}`);
   if (request.isDryRun) return printDryRun(cli, context, bundle, options);
-  return { name, result: await runDeploy(cli, context, { bundle, options, flags: request }) };
+  const origin = { commit: await readCheckedOutCommit(cli, request.directory) };
+  return { name, result: await runDeploy(cli, context, { bundle, options, origin, flags: request }) };
 }

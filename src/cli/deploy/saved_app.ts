@@ -153,8 +153,8 @@ export async function deploySavedApp(
   const domainNotes = reviewDomainChange(namespace, fork, definition.settings, settings, named);
   await cli.warn(`Deploying the saved files of ${name}${toNamespaceText(id)}`);
   await showNotices(cli, ...domainNotes, ...(forSource ? [] : changeNotes(definition.settings, { ...flags, change })));
-  const [running] = forSource === undefined ? [] : appliedReleases(await readReleases(context.api, id));
-  const origin = forSource === undefined ? undefined : { owner, commit: running?.commit };
+  const [running] = appliedReleases(await readReleases(context.api, id));
+  const origin = { owner: forSource === undefined ? undefined : owner, commit: running?.commit };
   return deployFiles(cli, savedRequestOf(id, { ...definition, settings }), flags, origin);
 }
 

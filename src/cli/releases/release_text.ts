@@ -12,6 +12,16 @@ import { ageOf } from "../../lib/duration.ts";
 import { alignTabs, kubectlDescribeTabStops, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
+/** The suffix is that of `git describe --dirty`. */
+const commitCell = ({ commit }: Release) =>
+  commit === undefined ? "<none>" : shortCommit(commit) + (commit.hasUncommittedFiles ? "-dirty" : "");
+
+function commitLines({ commit }: Release): string[] {
+  if (commit === undefined) return [];
+  const suffix = commit.hasUncommittedFiles ? ", with uncommitted files" : "";
+  return [`${shortCommit(commit)} ${commit.subject} (${commit.author})${suffix}`];
+}
+
 export function releaseTable(releases: readonly Release[], nowMs: number, isProject: boolean): string {
   const rows = releases.map((release) => [
     String(release.number),
@@ -19,7 +29,7 @@ export function releaseTable(releases: readonly Release[], nowMs: number, isProj
     ageOf(release.at, nowMs),
     release.user,
     release.via,
-    release.commit === undefined ? "<none>" : shortCommit(release.commit),
+    commitCell(release),
     descriptionOf(release, isProject),
   ]);
   const headerRow = ["RELEASE", "OUTCOME", "AGE", "USER", "VIA", "COMMIT", "DESCRIPTION"];
@@ -38,7 +48,7 @@ export function releaseDetails(
   { log, buildLog, containerLogs }: ReleaseLog,
   isProject: boolean,
 ): string {
-  const { commit, images, changes, failure = release.applyFailure } = release;
+  const { images, changes, failure = release.applyFailure } = release;
   const rows: [title: string, lines: readonly string[]][] = [
     ["Release", [String(release.number)]],
     ["Outcome", [release.outcome]],
@@ -50,7 +60,7 @@ export function releaseDetails(
     ["Via", [release.source === undefined ? release.via : `the Git source ${release.source}`]],
     ["Restores", release.restores === undefined ? [] : [`release ${release.restores}`]],
     ["Backup", release.backup === undefined ? [] : [release.backup]],
-    ["Commit", commit === undefined ? [] : [`${shortCommit(commit)} ${commit.subject} (${commit.author})`]],
+    ["Commit", commitLines(release)],
     ["Images", images.map(({ container, image, id }) => `${container}: ${image}${id ? ` (${id})` : ""}`)],
     [
       "Changes",

@@ -210,7 +210,7 @@ export class ReleaseRecorder {
       outcome: "unfinished" as const,
       onTrial: onTrial.length > 0 ? onTrial : undefined,
       images: [...snapshot.images],
-      changes: changeSummary(id.namespace, preview.changes),
+      ...changeSummary(id.namespace, preview.changes, latest === undefined),
     };
     const releases = await updateReleases(api, id, (earlier) => [
       { number: nextNumber(earlier), ...entry },
@@ -285,7 +285,12 @@ async function originFields({ api, clock }: DeployContext, origin: ReleaseOrigin
     backup,
     backupOf,
     isVariableChange,
-    commit: commit && { id: commit.id, subject: commit.subject.slice(0, 300), author: commit.author.slice(0, 300) },
+    commit: commit && {
+      id: commit.id,
+      subject: commit.subject.slice(0, 300),
+      author: commit.author.slice(0, 300),
+      hasUncommittedFiles: commit.hasUncommittedFiles,
+    },
   };
 }
 

@@ -12,6 +12,7 @@ import { belongsToAny } from "../../model/objects/usage.ts";
 import { containersOf, isKind, isTopLevelWorkload, projectOf, targetKey } from "../../model/objects/workloads.ts";
 import { lastApplied } from "../../model/patch/last_applied.ts";
 import type { RecordedService } from "../../model/record/record.ts";
+import { changedPartsOf, withSubjectsFirst } from "../../model/releases/change_summary.ts";
 import type { ReleaseContent } from "../../model/releases/content.ts";
 import type { Release, ReleaseImage } from "../../model/releases/release.ts";
 import { isAllowedInRelease, kindAndName } from "../../model/releases/scope.ts";
@@ -25,7 +26,8 @@ export interface Snapshot {
 }
 
 const maxChanges = 20;
-const maxFields = 8;
+const maxFields = 10;
+const maxParts = 20;
 const maxImages = 100;
 
 /**
@@ -118,14 +120,23 @@ const imagesOf = (workload: LiveObject & Pick<Manifest, "exactImages">): Release
     exact: workload.exactImages?.find((one) => one.image === image),
   }));
 
-/** The names of the changed objects and fields, without their values. */
-export function changeSummary(namespace: string, changes: readonly Change[]): Release["changes"] {
-  return changes
+/** The names of the changed objects and fields, without their values. A first release has no changed parts. */
+export function changeSummary(
+  namespace: string,
+  changes: readonly Change[],
+  isFirst: boolean,
+): Pick<Release, "changes" | "changedParts"> {
+  const all = changes
     .filter(({ object, action }) => action !== "unchanged" && action !== "orphan" && object.namespace === namespace)
-    .slice(0, maxChanges)
     .map(({ object, action, fields }) => ({
       object: kindAndName(object).slice(0, 300),
       action,
-      fields: action === "create" ? [] : fields.slice(0, maxFields).map(({ path }) => path.slice(0, 200)),
+      fields: action === "create" ? [] : fields.map(({ path }) => path.slice(0, 200)),
     }));
+  const parts = isFirst ? [] : changedPartsOf(all).map((part) => part.slice(0, 300));
+  const shorten = (fields: readonly string[]) => withSubjectsFirst(fields).slice(0, maxFields);
+  return {
+    changes: all.slice(0, maxChanges).map((one) => ({ ...one, fields: shorten(one.fields) })),
+    changedParts: parts.length > maxParts ? [...parts.slice(0, maxParts), "more"] : parts,
+  };
 }

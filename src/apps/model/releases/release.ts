@@ -102,7 +102,16 @@ export const Release = z.object({
   via: boundedString(20),
   /** The Git source that made the release. */
   source: z.optional(boundedString(63)),
-  commit: z.optional(z.object({ id: boundedString(64), subject: boundedString(300), author: boundedString(300) })),
+  /** The commit of the Git source, or of the checkout that was deployed. */
+  commit: z.optional(
+    z.object({
+      id: boundedString(64),
+      subject: boundedString(300),
+      author: boundedString(300),
+      /** True if the checkout had files that differed from the commit. */
+      hasUncommittedFiles: z.optional(z.boolean()),
+    }),
+  ),
   /** The number of the original release that this release restores. Set only for a rollback. */
   restores: z.optional(z.int()),
   /** True for a rollback that a failed trial has started. */
@@ -157,6 +166,8 @@ export const Release = z.object({
   changes: z.array(
     z.object({ object: boundedString(300), action: boundedString(20), fields: z.array(boundedString(200)) }),
   ),
+  /** The same for the console, such as "the memory limit of web". Absent before 0.7.0. */
+  changedParts: z.optional(z.array(boundedString(300))),
   /** Whether the release's objects were saved in a Secret, which a rollback needs. */
   isSaved: z.optional(z.boolean()),
 });

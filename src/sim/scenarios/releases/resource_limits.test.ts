@@ -1,5 +1,6 @@
 /** Tests `deploy --memory` and `--cpus`. */
 import { expect } from "bun:test";
+import type { Release } from "../../../apps/model/releases/release.ts";
 import { simHostInfo } from "../../devices/host.ts";
 import { Job } from "../access/people.test_support.ts";
 import { projectDir, type Shop, savedRequest, scenario } from "../shop.test_support.ts";
@@ -119,3 +120,25 @@ scenario("the role deploy sees the ceiling and the exemptions of its own app onl
   for (const search of ["", "?namespace=shop", "?namespace=other"])
     expect(await read(search)).not.toContain("other/web");
 });
+
+scenario(
+  "each release names the limit, volume, schedule or variable that it has changed (slow)",
+  async (shop, cluster) => {
+    const many = Array.from({ length: 11 }, (_, index) => `-e V${index}=1`).join(" ");
+    for (const flags of ["--host shop.test", "--cpus 0.5", "--volume data:/data", "-e A=1", `--memory 64M ${many}`])
+      expect(await deploy(shop, flags)).toMatchObject({ code: 0 });
+    await cluster.wherry(projectDir, ["deploy", "--schedule", "tidy=0 3 * * * sim exit 0"], 900_000);
+    const { items } = JSON.parse(await shop.mustRun("releases shop -o json"));
+    expect(items.map((one: Release) => one.changedParts).reverse()).toEqual([
+      [],
+      ["the CPU limit of web"],
+      ["the volume data (added)", "the volumes of web"],
+      ["A"],
+      expect.arrayContaining(["V0", "the memory limit of web"]),
+      expect.arrayContaining(["the schedule web-tidy (added)"]),
+    ]);
+    expect(await shop.mustRun("releases shop")).toMatch(
+      /schedule web-tidy: added.*memory limit.*web: variables\n.*web: volumes; volume data: added.*web: CPU limit/s,
+    );
+  },
+);

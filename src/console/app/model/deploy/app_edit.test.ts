@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { editedRequest, sourceChangeOf } from "./app_edit.ts";
-import { changedPartsOf, settingChangesOf } from "./change_words.ts";
+import { settingChangesOf } from "./change_words.ts";
 import { type SettingsForm, settingsFormOf } from "./settings_form.ts";
 
 const before = settingsFormOf({ host: "shop.example.com" });
@@ -78,19 +78,6 @@ test.each([
   ["Release command: A=1 ./migrate", "Release command: A=1 ./migrate"],
 ])("a preview shows %s without the flag's syntax", (text, words) => {
   expect(settingChangesOf([{ sign: "+", text }])).toEqual([{ action: "create", text: words }]);
-});
-
-test("a release names what it has changed, and a first release nothing", () => {
-  const paths = ["image", "env[A]", "env[B].value", "env[SAME].valueFrom.secretKeyRef.name"];
-  const fields = paths.map((path) => `spec.template.spec.containers[web].${path}`);
-  const route = { object: "Ingress/web", action: "create", fields: [] };
-  expect(changedPartsOf({ changes: [route] })).toEqual([]);
-  expect(changedPartsOf({ changes: [{ object: "Deployment/web", action: "change", fields }, route] })).toEqual([
-    "the image of web",
-    "A",
-    "B",
-    "domains",
-  ]);
 });
 
 test("a preview names a domain once if its route changes", () => {

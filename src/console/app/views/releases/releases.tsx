@@ -5,7 +5,6 @@ import { appliedReleases, ownerTextOf, type Release } from "../../../../apps/mod
 import { appCommand } from "../../../../health/diagnosis/command_text.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
-import { changedPartsOf } from "../../model/deploy/change_words.ts";
 import { Badge, Icon, useAction } from "../../ui/index.ts";
 import { readReleaseLog } from "../deploy/deploy_api.ts";
 import { usePermissions } from "../project/use_project.ts";
@@ -76,13 +75,13 @@ interface ReleaseProps {
 
 /** Shows the release's number, commit, user and age. */
 export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
-  const { number, restores, commit, user, via, at, failure } = release;
+  const { number, restores, commit, user, via, at, failure, changedParts: changed = [] } = release;
   const bylineParts = [`${user} (${strings.via.get(via) ?? via})`, ago(at, nowMs)];
-  const changed = changedPartsOf(release);
   return (
     <span class="release-title">
       <strong>{strings.release(number)}</strong>
       {restores !== undefined && ` (${strings.rollbackNote(restores)})`} {commit && <CommitLine commit={commit} />}
+      {commit?.hasUncommittedFiles && <small>{strings.uncommitted}</small>}
       {changed.length > 0 && <small>{strings.changed(changed)}</small>}
       <small>{bylineParts.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
       {failure && <small>{ownerTextOf(release, failure)}</small>}

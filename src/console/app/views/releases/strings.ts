@@ -14,6 +14,7 @@ export const strings = {
   images: "Images",
   changes: "Changes",
   details: "Technical details",
+  uncommitted: "With uncommitted files",
   changed: (names: readonly string[]) =>
     `Changed ${names.slice(0, 6).join(", ")}${names.length > 6 ? " and more" : ""}`,
   log: "Deploy log",
