@@ -6,12 +6,15 @@ import { lastTermination, type ReadonlyContainerStatus } from "./pod_view.ts";
 
 /** A runtime that follows the limit exits with these words before the kernel kills it. */
 export const fullHeapWords = /JavaScript heap out of memory|java\.lang\.OutOfMemoryError/;
-/** Those of Node.js and of Java with a full heap. Other failures have them too. */
-const fullHeapExitCodes = [134, 3];
+/** Node.js aborts if its heap is full. Java's code for that, 3, is too common to be a sign. */
+const abortExitCode = 134;
+
+const containerOf = ({ spec }: Observed<Pod>, name: string) =>
+  [...(spec.initContainers ?? []), ...spec.containers].find((one) => one.name === name);
 
 /** Returns the limit as the flag takes it, such as "512M". Undefined unless it comes from the flag. */
 export function memorySettingOf(pod: Observed<Pod>, name: string): string | undefined {
-  const container = [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name);
+  const container = containerOf(pod, name);
   return hasMemorySetting(pod, name) ? container?.resources?.limits?.memory?.replace(/i$/, "") : undefined;
 }
 
@@ -25,8 +28,9 @@ export function limitExitText(pod: Observed<Pod>, status: ReadonlyContainerStatu
   return hint && `it exited with code ${exitCode}, ${hint}`;
 }
 
-/** Follows the mention of an exit code that a full heap may have caused. */
+/** Follows the mention of the exit code, if Node.js has aborted with a heap that follows the limit. */
 export function fullHeapHint(pod: Observed<Pod>, name: string, exitCode: number): string | undefined {
-  const size = fullHeapExitCodes.includes(exitCode) ? memorySettingOf(pod, name) : undefined;
+  const isNode = containerOf(pod, name)?.env?.some((one) => one.name === "NODE_OPTIONS");
+  const size = isNode && exitCode === abortExitCode ? memorySettingOf(pod, name) : undefined;
   return size && `perhaps at its limit of ${size}, which --memory sets`;
 }

@@ -55,17 +55,21 @@ test.each([
   ["web", "n1", { exitCode: 137, reason: "OOMKilled" }, /^web was killed .*ceiling.*2\.0 GB.*--memory/],
   ["web", "n1", undefined, /^a process of web was killed .*ceiling.*--memory/],
   ["limited", "n1", undefined, /lack of memory\. --memory/],
-  ["limited", "n1", { exitCode: 134 }, /aborted, perhaps at its limit of 256M, which --memory sets$/],
+  ["limited", "n1", { exitCode: 134 }, /it aborted$/],
+  ["limited", "n1", { exitCode: 3 }, /code 3$/],
+  ["node", "n1", { exitCode: 3 }, /code 3$/],
+  ["node", "n1", { exitCode: 134 }, /aborted, perhaps at its limit of 256M, which --memory sets$/],
   ["web", "n1", { exitCode: 134 }, /it aborted$/],
   ["large", "n1", undefined, /lack of memory$/],
   ["web", "without-swap", undefined, /lack of memory$/],
 ])("a kill of %s on %s names the ceiling only if the service has one", async (name, nodeName, exit, text) => {
   const entries: HistoryEvent[] = [];
   const store = { lastEnded: async () => undefined, end: async (entry: HistoryEvent) => void entries.push(entry) };
-  const annotations = { "wherry.io/memory-setting": "limited" };
-  const resources = name === "limited" ? { limits: { memory: "256Mi" } } : {};
+  const annotations = { "wherry.io/memory-setting": "limited,node" };
+  const env = name === "node" ? [{ name: "NODE_OPTIONS", value: "--max-old-space-size=160" }] : [];
+  const resources = /limited|node/.test(name) ? { limits: { memory: "256Mi" } } : {};
   const metadata = { namespace: "shop", name, labels: { "compose.wherry.io/project": "shop" }, annotations };
-  const pod = { metadata, spec: { nodeName, containers: [{ name, resources }] } } as unknown as Observed<Pod>;
+  const pod = { metadata, spec: { nodeName, containers: [{ name, resources, env }] } } as unknown as Observed<Pod>;
   await recordContainerFault({ incidents: store, client }, pod, name, 0, exit);
   expect(entries.map(incidentOf)[0]?.text).toMatch(text);
 });

@@ -45,3 +45,18 @@ test.each([
   expect<string>(compareDomain(baseline, check("web", "web", status)).verdict).toBe(verdict);
   expect<string>(compareDomain(baseline, { ...check("web", "api", status), isIndirect: true }).verdict).toBe(verdict);
 });
+
+test.each<[Partial<DomainCheck>, boolean]>([
+  [{ status: 404 }, true],
+  [{ status: 403 }, true],
+  [{ status: 500, result: "serverError" }, false],
+  [{ status: 503, result: "serverError" }, false],
+  [{ status: 0, result: "unreachable" }, false],
+])("--no-probe is advised only for an answer that may be intended: %j", (fields, isAdvised) => {
+  const domains = { "web/": "success" } as const;
+  const baseline = { domains, backends: { web: domains }, ports: {} };
+  for (const isIndirect of [false, true]) {
+    const comparison = compareDomain(baseline, { ...check("web", "web", 0), ...fields, isIndirect });
+    expect([comparison.verdict, JSON.stringify(comparison).includes("--no-probe")]).toEqual(["worse", isAdvised]);
+  }
+});

@@ -229,7 +229,9 @@ export function compareDomain(
   }
   const verdict = before === undefined ? "new" : before === "down" || before === "error" ? "stillDown" : "worse";
   const isOfRoute = (result === "notServed" && !check.isLoop) || check.cause === "closed" || check.cause === "noPods";
-  const needsAdvice = !isOfRoute && (verdict !== "new" || now === "notHttp");
+  // An app may mean to have no page at this path, or to speak another protocol. It never means a 5xx or a timeout.
+  const mayBeIntended = now === "notHttp" || (verdict !== "new" && (isLost || check.isLoop === true));
+  const needsAdvice = !isOfRoute && mayBeIntended;
   const advice = needsAdvice ? adviceFor(baseline) : "";
   const isDefinitive =
     result === "notServed" ? !check.isBeingReleased : now === "notHttp" || !looksLikeSlowStart(check);
@@ -254,7 +256,8 @@ function compareBackend(baseline: Baseline, check: DomainCheck): DomainCompariso
     result === "unreachable"
       ? `it does not answer ${request}, and the old version did`
       : `it answers ${request} with ${check.isLoop ? "a redirect loop" : `status ${status}`}, and the old version did not`;
-  return { ...comparison, message: what + adviceFor(baseline), brief: what };
+  const advice = comparison.message === comparison.brief ? "" : adviceFor(baseline);
+  return { ...comparison, message: what + advice, brief: what };
 }
 
 /** A route that is closed or taken says nothing about the pod. */

@@ -77,7 +77,7 @@ async function explain(cli: Cli, args: readonly string[], options: WhyOptions): 
   const deprecatedFields = { story: diagnosis.timeline, lastWords: diagnosis.lastLogLines };
   if (isJson) return cli.print(JSON.stringify({ ...diagnosis, ...deprecatedFields, past }, null, 4));
   const present = whyText(diagnosis, cli.env.clock.now(), textWidth(cli.env.terminal));
-  await cli.print([...story.map(printableLines), present].join("\n\n"));
+  await cli.print([present, ...story.map(printableLines)].join("\n\n"));
   if (workload !== undefined) await pointToSavedLogs(cli, workload);
 }
 

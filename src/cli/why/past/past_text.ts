@@ -94,7 +94,7 @@ export function pastSections(past: Past, options: PastTextOptions): string[] {
 /** The checks request one page, so they cannot tell whether another one has recovered. */
 export const noFaultText = ({ troubles }: Pick<Past, "troubles">): string =>
   troubles.some(({ downMs, failures }) => downMs === 0 && failures > 0)
-    ? "The services are running, but the requests above may still fail. Repeat one to find out."
+    ? "The services are running, but the requests below may still fail. Repeat one to find out."
     : "No problems at the moment.";
 
 function troubleLines(trouble: ExplainedTrouble, options: PastTextOptions): string[] {

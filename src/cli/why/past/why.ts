@@ -1,4 +1,4 @@
-/** `wherry why APP`: diagnoses each service, prints those that have a problem, and tells the recent past. */
+/** `wherry why APP`: diagnoses each service, prints those that have a problem, and then tells the recent past. */
 
 import { ignoreForbiddenOrNotFound } from "../../../apps/model/record/store.ts";
 import { defaultRollbackTarget, recentFailure, savedLogsHint } from "../../../apps/model/releases/release.ts";
@@ -98,8 +98,6 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
   const shown = selection.service ? diagnosed : own.length > 0 ? own : failing.slice(0, 1);
   const sections = [
     ...(selection.service ? [] : [`${id.name}: ${health}`]),
-    // The present comes last, so that its fix is right above the prompt.
-    ...story,
     ...shown.map(({ name, diagnosis }) =>
       whyText(id.type === "compose" ? diagnosisForOwner(diagnosis, app, name, releases) : diagnosis, nowMs, width),
     ),
@@ -114,5 +112,5 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
   else if (shown.length + findings.length === 0)
     sections.push(story.length > 0 ? noFaultText(past) : "No problems found.");
   if (failed && !findings.some(({ id }) => id.startsWith("Release"))) sections.push(savedLogsHint(id, failed.number));
-  await cli.print(printableLines(sections.join("\n\n")));
+  await cli.print(printableLines([...sections, ...story].join("\n\n")));
 }

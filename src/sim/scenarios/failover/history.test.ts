@@ -111,7 +111,7 @@ test("a stop, a start and each kill of a crash loop are told, and so is the past
       await site.until("the restart", () => site.running("web").length > 0);
       await site.sleep(15_000);
     }
-    expect(await why(site)).toMatch(/down for .*lack of memory \(at least 6 times\) .*Full log.*killed 6 times/);
+    expect(await why(site)).toMatch(/killed 6 times.*down for .*lack of memory \(at least 6 times\) .*Full log/);
 
     for (const node of [n1, n2]) site.powerOff(node);
     await site.sleep(20_000);
