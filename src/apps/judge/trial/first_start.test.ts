@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ConversionSettings } from "../../model/settings/schema.ts";
-import { databaseAdvice } from "./first_start.ts";
+import { databaseAdvice, tlsAdvice } from "./first_start.ts";
 
 test.each<[string, ConversionSettings, RegExp | undefined]>([
   ["KeyError: 'DATABASE_URL'", {}, /--with postgres/],
@@ -12,4 +12,13 @@ test.each<[string, ConversionSettings, RegExp | undefined]>([
   ["TypeError: unhashable type", {}, undefined],
 ])("the log %j with %j gets the advice %p", (log, settings, expected) => {
   expect(databaseAdvice(log, settings)).toEqual(expected && expect.stringMatching(expected));
+});
+
+test("the TLS errors of lib/pq get advice only with the database of --with", () => {
+  const databases = { postgres: "" };
+  const noTls = "pq: SSL is not enabled on the server";
+  expect(tlsAdvice(noTls, { databases })).toContain("-e PGSSLMODE=disable");
+  expect(tlsAdvice('pq: unsupported sslmode "disable?sslmode=disable"', { databases })).toContain("already ends");
+  expect(tlsAdvice(noTls, {})).toBeUndefined();
+  expect(tlsAdvice(noTls, { databases, variables: { DATABASE_URL: "postgres://elsewhere" } })).toBeUndefined();
 });

@@ -1,4 +1,4 @@
-/** Advises the owner of a generated app that has never run. */
+/** Advises the owner of a generated app, or of one with --with, that has never run. */
 
 import { lastLogLines } from "../../apply/workloads/last_log_lines.ts";
 import type { DeployContext } from "../../model/api/context.ts";
@@ -23,12 +23,23 @@ export async function firstStartAdvice(
   if (id === undefined || fallback !== undefined || !/^(web$|release)/.test(object.name)) return "";
   // An error here must not take the place of the deploy's own.
   const settings = await readSettings(context.api, id).catch(() => undefined);
-  if (settings?.detected === undefined) return "";
+  if (settings === undefined || (settings.detected ?? settings.databases) === undefined) return "";
   const hasExited = code === "Crash" || code === "JobFailed";
   const log = (logLines ?? (await lastLogLines(context, object, {}))).join("\n");
-  const advice =
-    databaseAdvice(log, settings) ?? (hasExited && versionError.test(log) && settings.detected.versionAdvice);
+  const { detected } = settings;
+  const versionAdvice = hasExited && versionError.test(log) && detected?.versionAdvice;
+  const advice = tlsAdvice(log, settings) ?? (detected && (databaseAdvice(log, settings) ?? versionAdvice));
   return advice ? `\n${advice}` : "";
+}
+
+/** Explains the errors of Go's lib/pq. */
+export function tlsAdvice(log: string, { variables = {}, databases = {} }: ConversionSettings) {
+  if (variables.DATABASE_URL || (databases.postgres ?? databases.pgvector) === undefined) return undefined;
+  if (log.includes("SSL is not enabled on the server"))
+    return "The database of --with has no TLS. If the app uses no other PostgreSQL server, add -e PGSSLMODE=disable";
+  return log.includes("disable?")
+    ? "DATABASE_URL already ends in ?sslmode=disable. Have the app use it as it is, or append parameters with &"
+    : undefined;
 }
 
 export function databaseAdvice(log: string, { variables = {}, databases = {} }: ConversionSettings) {
