@@ -9,6 +9,7 @@ import { DeployError } from "../../apps/model/api/context.ts";
 import type { FileTree, TreeFile } from "../../apps/model/deploy_input.ts";
 import { limits } from "../../apps/model/objects/input_limits.ts";
 import { appsDeployedFrom, readSettings } from "../../apps/model/settings/saved.ts";
+import { isSet, settingNames } from "../../apps/model/settings/schema.ts";
 import { diskBuildFiles } from "../builds/disk_files.ts";
 import type { Cli } from "../cli.ts";
 import { findTarget } from "../compose/target.ts";
@@ -98,11 +99,26 @@ export async function detectFirst(cli: Cli, request: DeployRequest): Promise<Det
   const { directory, files, change } = request;
   const detection = detectAppType(cli, directory, { files });
   const found = await detection.catch(() => undefined);
-  if (files !== undefined || (found?.type === "compose" && (found.code || !found.isGuessed))) return detection;
+  const hasSkippedFile = found?.code !== undefined && found.notes.length > 0;
+  const isCertain = found?.type === "compose" && !found.isGuessed && !hasSkippedFile;
+  if (files !== undefined || isCertain) return detection;
   const saved = await settingsOfDirectory(cli, request).catch(() => undefined);
+  // The skipped Compose file may be the app's, and it decides the app's name.
+  if (hasSkippedFile && saved?.isDockerfileApp === false)
+    return detectAppType(cli, directory, { files: saved.files, isDockerfileApp: false });
   if (saved?.detected) return detectAppType(cli, directory, { files: saved.files, isDockerfileApp: true });
+  if (found?.type !== "manifests") return detection;
   // Manifests cannot have a domain, so source code beside them is meant.
-  return found?.type === "manifests" && change.host ? detectAppType(cli, directory, { host: change.host }) : detection;
+  if (change.host) return detectAppType(cli, directory, { host: change.host });
+  return givesWayToCode(found, request) ? detectAppType(cli, directory, { isDockerfileApp: true }) : detection;
+}
+
+/** Whether manifests were found only in subdirectories of source code, and this command could not deploy them. */
+export function givesWayToCode({ type, paths, alternative }: DetectedFiles, request: DeployRequest): boolean {
+  const { name, files, change } = request;
+  if (type !== "manifests" || alternative === undefined || files !== undefined) return false;
+  const suitsManifests = name !== undefined && !settingNames.some((one) => isSet(change[one]));
+  return !suitsManifests && paths.every((path) => path.includes("/"));
 }
 
 /** Lists the files in `path`, and those that mark a project in a subdirectory. */

@@ -39,7 +39,7 @@ import { showNotices } from "../output/events.ts";
 import { printableLines } from "../output/printable_lines.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 import { readUserFile } from "../read_file.ts";
-import { type DetectedFiles, detectAppType } from "./detect.ts";
+import { type DetectedFiles, detectAppType, givesWayToCode } from "./detect.ts";
 import { reviewDomainChange, withNamedHost } from "./domain_change.ts";
 import { identifyRepository } from "./repository.ts";
 import { changeNotes, type DeployRequest, describeReusedSettings, filesToDeploy, withFlags } from "./settings.ts";
@@ -68,7 +68,10 @@ export async function findProject(
   if (request.name === undefined && !saved?.directories.includes(request.directory))
     await checkNameIsUnambiguous(cli, target, request.directory, saved, fork !== undefined);
   const hints = { ...filesToDeploy(saved, request), host: request.change.host ?? undefined };
-  const detected = await detectAppType(cli, request.directory, hints);
+  const found = await detectAppType(cli, request.directory, hints);
+  const detected = givesWayToCode(found, request)
+    ? await detectAppType(cli, request.directory, { isDockerfileApp: true })
+    : found;
   if (detected.ambiguity !== undefined && !(await projectExists(cli, target)))
     throw new Error(
       printableLines(

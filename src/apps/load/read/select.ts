@@ -95,6 +95,8 @@ export function selectInput(input: DeployInput): Selection {
     // Source code has many JSON files, and some mention an apiVersion.
     const hasKind = (one: string) => /^\s*["']?kind["']?\s*:|[{,]\s*"kind"\s*:/m.test(decodeLeniently(files, one));
     if (selection.type === "manifests" && code && !selection.paths.some(hasKind)) return selectDockerfile();
+    // A Compose file in a subdirectory is usually an example, or for tests.
+    if (selection.isGuessed && posix.relative(`/${path}`, `/${first}`).includes("/")) return selectDockerfile(first);
     // A Compose file beside an index.html usually serves it.
     if (code?.marker.endsWith("index.html") && !selection.isGuessed) return selection;
     const texts = selection.type === "compose" ? selection.paths.map((one) => decodeLeniently(files, one)) : [];

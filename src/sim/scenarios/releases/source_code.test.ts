@@ -1,6 +1,6 @@
 /** Tests apps without a Dockerfile, from the command line, the console and Git. */
 import { expect } from "bun:test";
-import { projectDir, scenario } from "../shop.test_support.ts";
+import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
 
 const files = {
   "package.json": JSON.stringify({ scripts: { start: "node server.js" } }),
@@ -185,4 +185,24 @@ scenario("a volume without a name brings no note about a Compose file", async (s
   const { stderr } = await shop.run("deploy --dry-run --volume /data");
   expect(stderr).toContain("only the volume at /data is kept");
   expect(stderr).not.toContain("volumes_from");
+});
+
+scenario("files in subdirectories stop no first deploy", async (shop, cluster) => {
+  const cases = [
+    ["examples/compose.yaml", "services: {db: {image: postgres}}", "--host shop.test"],
+    ["k8s/pod.yaml", "apiVersion: v1\nkind: Pod\n", ""],
+    ["k8s/pod.yaml", "apiVersion: v1\nkind: Pod\n", "--name shop -e A=1"],
+  ] as const;
+  for (const [path, text, flags] of cases) {
+    await cluster.writeProjectFiles(projectDir, { ...files, [path]: text });
+    expect(await shop.mustRun(`deploy --dry-run ${flags}`.trim())).toContain("web would be built");
+  }
+});
+
+scenario("an app keeps its Compose file in a subdirectory when source code appears", async (shop, cluster) => {
+  const compose = { "ops/compose.yaml": Object.values(composeFile(service("api")))[0] ?? "" };
+  await cluster.writeProjectFiles(projectDir, compose);
+  await shop.mustRun("deploy");
+  await cluster.writeProjectFiles(projectDir, { ...files, ...compose });
+  expect(await shop.mustRun("deploy")).toContain("up to date");
 });
