@@ -150,7 +150,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/source-inspection", "admins", "`create` on `sources.wherry`", "Reports what a repository would deploy, and stores nothing"],
 
     ["GET /wherry/v1/apps-domain", "users", "Nothing", "Returns the domain under which apps get automatic names"],
-    ["GET /wherry/v1/limit-bounds", "users", "Nothing", "Returns the largest value of `--cpus`, and any release that lacks the limits"],
+    ["GET /wherry/v1/limit-bounds", "users", "Nothing", "Returns the most cores and memory that one node has"],
     ["GET /wherry/v1/memory-ceilings", "users", "`list` on `pods`", "Returns each node's memory ceiling, and the exempt services of a namespace"],
     ["GET /wherry/v1/templates", "users", "Nothing", "Lists the templates, and returns the files of one"],
     ["POST /wherry/v1/template-repositories", "admins", "Writing Secrets in `kube-system`", "Fetches and stores a Git repository of templates"],

@@ -458,7 +458,9 @@ services:
   expect(settings("video")?.deviceRequests).toEqual([{ driver: "nvidia", count: 1, capabilities: ["gpu"] }]);
   expect(pod("web").volumes).toBeUndefined();
   for (const name of ["search", "model", "video"]) expect(pod(name).volumes).toMatchObject([{ hostPath: {} }]);
-  expect(await errorOf("services: {a: {image: a, ulimits: {nofile: {soft: 2, hard: 1}}}}")).toContain("above the hard");
+  expect(await errorOf("services: {a: {image: a, ulimits: {nofile: {soft: 200, hard: 100}}}}")).toContain(
+    "above the hard",
+  );
   expect(await errorOf("services: {a: {image: a, ulimits: {files: 1}}}")).toContain("services.a.ulimits.files");
 });
 
@@ -492,9 +494,20 @@ test("a secret file with mode 0600 is mounted as a hostPath if it is on a node, 
 
 test.each([
   ["mem_limit: 512", "512 is below Docker's minimum of 6m. A number without a unit means bytes: write 512m"],
+  ["mem_limit: 99999999t", "99999999t is too large"],
+  ["mem_limit: 64m, mem_reservation: 1g", "reservation 1g is above the limit 64m"],
+  ["mem_limit: 64m, deploy: {resources: {reservations: {memory: 65m}}}", "reservation 65m is above the limit 64m"],
+  ["cpus: 0.5, deploy: {resources: {reservations: {cpus: 1}}}", "reservation of 1 CPUs is above the limit 0.5"],
+  ["cpus: 500000000", "500000000 CPUs is too large"],
+  ["cpus: -1", "is not a number of CPUs"],
+  ["pids_limit: 1.5", "1.5 processes is not a whole number"],
+  ["deploy: {resources: {limits: {pids: 99999999}}}", "99999999 processes is not a whole number up to"],
+  ["ulimits: {nofile: -1}", "ulimit nofile -1"],
+  ["ulimits: {nofile: {soft: 1024, hard: 9999999999}}", "ulimit nofile 9999999999"],
+  ["shm_size: -1", "is not a size"],
   ["mem_limit: 5m", "5m is below Docker's minimum of 6m. Raise it"],
   ["deploy: {resources: {limits: {memory: 4096}}}", "4096 is below Docker's minimum"],
 ])("a limit that Docker would refuse is an error: %s", async (limit, message) => {
   expect(await errorOf(`services: {web: {image: nginx, ${limit}}}`)).toContain(message);
-  await convertFile("services: {web: {image: nginx, mem_limit: 6m}}");
+  await convertFile("services: {web: {image: nginx, mem_limit: 6m, pids_limit: -1, ulimits: {core: -1}}}");
 });

@@ -20,6 +20,8 @@ export const isCpuLimit = (text: string): boolean => (cpusOf(text) ?? 0) >= minC
 export const limitBoundsPath = "/wherry/v1/limit-bounds";
 
 export interface LimitBounds {
-  /** The most cores that one node has, or zero. Memory has no bound, because a limit also covers swap. */
+  /** The most cores that one node has, or zero. */
   readonly cpus: number;
+  /** The most memory that one node has. It bounds only reservations, because a limit covers swap. Absent in 0.6.0. */
+  readonly memoryBytes?: number | undefined;
 }

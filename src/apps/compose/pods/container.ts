@@ -7,7 +7,8 @@ import { type Environment, escapeVariableReferences, hasCredential } from "../se
 import { hostSettingsOf } from "../service/host_access.ts";
 import { hasSpecificHostIp } from "../service/ports.ts";
 import { ComposeError } from "../syntax/compose_error.ts";
-import { byteCount, cpuQuantity, durationSeconds, sizeQuantity } from "../syntax/units.ts";
+import { cpuQuantity, durationSeconds, sizeQuantity } from "../syntax/units.ts";
+import { cpuLimitOf, requireUsableLimits } from "./usable_limits.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -155,18 +156,6 @@ function pullPolicy(
   return "Always";
 }
 
-/** Docker refuses a lower limit, but only after the service's old container has stopped. */
-const minMemoryBytes = 6 << 20;
-
-function requireUsableMemory(where: string, limit = "0"): void {
-  const bytes = byteCount(limit, where);
-  if (bytes === 0 || bytes >= minMemoryBytes) return;
-  const advice = /^\d+$/.test(limit)
-    ? `A number without a unit means bytes: write ${limit}m for megabytes`
-    : "Raise it";
-  throw ComposeError.at(where, `: the memory limit ${limit} is below Docker's minimum of 6m. ${advice}`);
-}
-
 function resourcesOf({ note }: ConversionContext, service: string, spec: ServiceSpec): Fields | undefined {
   const where = `services.${service}`;
   const { limits, reservations } = spec.deploy?.resources ?? {};
@@ -174,10 +163,8 @@ function resourcesOf({ note }: ConversionContext, service: string, spec: Service
     ...(cpus === undefined || Number(cpus) === 0 ? {} : { cpu: cpuQuantity(cpus, where) }),
     ...(memory === undefined || memory === "0" ? {} : { memory: sizeQuantity(memory, where) }),
   });
-  const { cpu_quota: quota = 0, cpu_period: period } = spec;
-  const quotaCpus = quota > 0 ? String(quota / (period || 100_000)) : undefined;
-  const resourceLimits = toResourceList(limits?.cpus ?? spec.cpus ?? quotaCpus, limits?.memory ?? spec.mem_limit);
-  requireUsableMemory(where, limits?.memory ?? spec.mem_limit);
+  requireUsableLimits(where, spec);
+  const resourceLimits = toResourceList(cpuLimitOf(spec), limits?.memory ?? spec.mem_limit);
   if (resourceLimits.memory !== undefined)
     note`NoSwap: ${where}.mem_limit: unlike in Docker, the container cannot swap beyond its limit`;
   // Default each request to 0. Compose reserves nothing, but Kubernetes would reserve the full limit if there were no

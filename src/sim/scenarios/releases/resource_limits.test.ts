@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import type { Release } from "../../../apps/model/releases/release.ts";
 import { simHostInfo } from "../../devices/host.ts";
 import { Job } from "../access/people.test_support.ts";
-import { projectDir, type Shop, savedRequest, scenario } from "../shop.test_support.ts";
+import { composeFile, projectDir, type Shop, savedRequest, scenario, service } from "../shop.test_support.ts";
 
 const dockerfile = (command = '["sim","listen","0.0.0.0:80","200"]') => ({
   Dockerfile: `FROM base\nENV PROJECT=shop SERVICE=web\nEXPOSE 80\nCMD ${command}\n`,
@@ -142,3 +142,15 @@ scenario(
     );
   },
 );
+
+scenario("a reservation that no server can honour is rejected before the service stops", async (shop) => {
+  const files = (reservations: object) =>
+    composeFile(service("web", { volumes: ["./data:/data"], deploy: { resources: { reservations } } }));
+  expect(await deploy(shop, "", files({ memory: "64m", cpus: "0.1" }))).toMatchObject({ code: 0 });
+  for (const reservations of [{ memory: "512g" }, { cpus: "512" }]) {
+    const output = expect.stringMatching(/web reserves 512.*more than any server has/);
+    expect(await deploy(shop, "", files(reservations))).toEqual({ code: 1, output });
+  }
+  expect(await shop.releaseOutcomes()).toEqual(["1 deployed"]);
+  expect(limitsOf(shop)).toEqual({ web: none });
+});
