@@ -1,6 +1,7 @@
 /** Names the variables that a rollback changes. */
 
 import { type Note, noteOf } from "../../wherry_api/deploy/note.ts";
+import { isRuntimeVariable } from "../compose/source_code/runtime_limits.ts";
 import type { LiveObject } from "../model/objects/manifest.ts";
 import { containersOf } from "../model/objects/workloads.ts";
 import { variablesOf } from "../model/record/variables.ts";
@@ -13,7 +14,10 @@ export function restoredVariableNotes({ observed, bundle, manifestsToApply, live
   const changed = manifestsToApply.flatMap((manifest) => {
     const live = liveOf(manifest);
     if (live === undefined) return [];
-    return changedNames(variablesIn(live, observed.objects), variablesIn(manifest, objectsAfter));
+    const names = changedNames(variablesIn(live, observed.objects), variablesIn(manifest, objectsAfter));
+    // These follow a generated app's limits. If the owner has set one, the saved settings name it.
+    const isGenerated = observed.record?.services.some((one) => one.workload === live.name && one.description?.recipe);
+    return names.filter((name) => !(isGenerated && isRuntimeVariable(name)));
   });
   const names = [...new Set(changed)].sort().join(", ");
   return names === "" ? [] : [noteOf`VariablesRestored: this rollback changes the variables ${names}`];

@@ -1,6 +1,7 @@
 /** Lists an app's variables, and deploys a change of them. */
 
 import { secretArgumentPrefix } from "../../apps/compose/service/context.ts";
+import { isRuntimeVariable } from "../../apps/compose/source_code/runtime_limits.ts";
 import { isStopped } from "../../apps/model/objects/stopped.ts";
 import { stopRecordOf } from "../../apps/model/record/last_images.ts";
 import { ignoreForbiddenOrNotFound, readRecord } from "../../apps/model/record/store.ts";
@@ -90,7 +91,10 @@ export async function overriddenNotes(cli: Cli, selection: Selection, variables:
   // The selection has the record from before the change.
   const record = await readRecord((await cli.session()).api, selection.id);
   const usesVariable = (service: string, name: string) =>
-    record?.services.some((one) => one.workload === service && one.interpolated?.includes(name));
+    record?.services.some(
+      ({ workload, interpolated, description }) =>
+        workload === service && (interpolated?.includes(name) || (description?.recipe && isRuntimeVariable(name))),
+    );
   return (await listVariables(cli, selection, true)).flatMap(({ name, value, services }) =>
     services
       .filter((service) => Object.hasOwn(variables, name) && variables[name] !== value && !usesVariable(service, name))

@@ -154,3 +154,12 @@ scenario("a reservation that no server can honour is rejected before the service
   expect(await shop.releaseOutcomes()).toEqual(["1 deployed"]);
   expect(limitsOf(shop)).toEqual({ web: none });
 });
+
+scenario("no note names a variable that only follows from a limit", async (shop) => {
+  await deploy(shop, "--memory 512M", nodeApp);
+  await deploy(shop, "--memory 256M", nodeApp);
+  expect(await shop.mustRun("rollback shop --dry-run")).not.toContain("changes the variables");
+  await shop.mustRun("env shop NODE_OPTIONS=--enable-source-maps");
+  expect(await shop.mustRun("rollback shop --dry-run")).toContain("changes the variables NODE_OPTIONS");
+  expect(await shop.mustRun("env shop NODE_OPTIONS-")).not.toContain("keeps the value");
+});
