@@ -57,7 +57,7 @@ const versions = ["8.4", "8.3", "8.5", "8.2", "8.1", "8.0", "7.4"];
 export function allowedVersions(project: Project, composer: Composer): [string, ...string[]] {
   const platform = composer.config.platform.php || "";
   // An old platform is the least that the project supports, and no reason to run an image without security fixes.
-  const platformRange = /^([57]|8\.[01])\b/.test(platform) ? `>=${platform}` : platform;
+  const platformRange = /^([57]|8\.[012])\b/.test(platform) ? `>=${platform}` : platform;
   const [file, pinned] =
     [
       versionFile(project, ".php-version"),

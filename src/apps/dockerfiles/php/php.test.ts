@@ -59,6 +59,7 @@ describe("the version", () => {
     [composer({}, { ".php-version": "8.3\r\n" }), "8.3"],
     [composer({}, { ".tool-versions": "php 8.2.9" }), "8.2"],
     [composer({ config: { platform: { php: "8.3.1" } } }), "8.3"],
+    [composer({ config: { platform: { php: "8.2.0" } } }), "8.4"],
     [composer({ config: { platform: { php: "7.2.5" } } }), "8.4"],
     [composer({ require: [], config: [], scripts: [] }), "8.4"],
   ])("follows %j", (files, version) => expect(generate(files).detected.version).toBe(version));
@@ -238,4 +239,12 @@ test("no ignore file removes a .htaccess", () => {
 test("a missing variable of the build does not lead to the developer's .env", () => {
   const files = laravel({ "package.json": {}, ".env": "APP_DEBUG=true\nVITE_APP_NAME=a" });
   expect(textsOf(generate(files, { variables: { A: "1" } }).notes).join()).toContain("Add -e VITE_APP_NAME=VALUE");
+});
+
+test.each([
+  ["8.1.*", true],
+  ["8.2.*", true],
+  ["8.3.*", false],
+])("PHP %s is warned of if it gets no security fixes", (php, isWarned) => {
+  expect(generate(composer({ require: { php } })).notes.some(({ code }) => code === "OldPhp")).toBe(isWarned);
 });

@@ -87,8 +87,8 @@ export function phpRecipe(project: Project): Recipe {
       ...notes,
       assets?.note ?? false,
       ...(framework?.notes ?? [ignoredSettingsNote(project)]),
-      version < "8.1" &&
-        noteOf`OldPhp: the project allows nothing newer than PHP ${version}, which gets no security fixes, and whose Debian packages may be gone. Allow a newer one in composer.json, and run composer update`,
+      version < "8.3" &&
+        noteOf`OldPhp: the app runs on PHP ${version}, which gets no security fixes${version < "8.1" ? ", and whose Debian packages may be gone" : ""}. Require 8.3 or later in composer.json, and run composer update`,
     ],
   };
 }
