@@ -77,6 +77,6 @@ export function awaitedPort(pod: Observed<Pod>, portChecks: readonly PortCheck[]
 }
 
 export const listenRemedy = ({ namespace, pod, port }: PortCheck): Remedy => ({
-  text: `Make the app listen on 0.0.0.0:${port}, or publish the port that it uses. To see its log`,
+  text: `Make the app listen on 0.0.0.0:${port}, or deploy it with the port that it uses. To see its log`,
   command: wherryCommand(["logs", `pod/${pod}`], namespace),
 });
