@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { textsOf } from "../../wherry_api/deploy/note.ts";
 import { GitIgnore } from "../builds/context/gitignore.ts";
 import { withoutIgnored } from "../builds/context/without_ignored.ts";
+import { providedVariables } from "../compose/source_code/frameworks.ts";
 import { parseProcfile, processArguments } from "../compose/source_code/procfile.ts";
 import { treeBuildFiles } from "../load/builds/files/build_files.ts";
 import { selectInput } from "../load/read/select.ts";
@@ -370,4 +371,30 @@ test("NODE_ENV reaches the build, but not the installation of its tools", () => 
   });
   expect(dockerfile).toMatch(/npm install.*^ARG NODE_ENV$.*npm run build/ms);
   expect(dockerfile.split("npm install")[0]).not.toContain("NODE_ENV");
+});
+
+describe("the URL of --with", () => {
+  const go = (code = "") => ({ "go.mod": "module a\n", "main.go": main + code });
+  function urlOf(files: Files, settings: Omit<ConversionSettings, "files"> = {}, database = "postgres") {
+    const dockerfile = { text: generate(files, settings).dockerfile };
+    return providedVariables({ dockerfile, databases: { [database]: "" } }).DATABASE_URL;
+  }
+
+  test("turns TLS off for a new Go app, also at its later deploys", () => {
+    const { detected } = generate(go());
+    for (const url of [urlOf(go()), urlOf(go(), { detected }), urlOf(go(), {}, "pgvector")])
+      expect(url).toEndWith("@postgres:5432/app?sslmode=disable");
+  });
+
+  test("has no query for other apps and databases, and for an app that may append one", () => {
+    const urls = [
+      urlOf(server()),
+      urlOf(go(), {}, "mariadb"),
+      urlOf(go(), { detected: { language: "go", version: "1.26" } }),
+      urlOf(go('var url = os.Getenv("DATABASE_URL") + "?sslmode=disable"')),
+      urlOf(go('var url = fmt.Sprintf("%s?search_path=a", os.Getenv("DATABASE_URL"))')),
+      urlOf(go(), { releaseCommand: 'migrate -database "$DATABASE_URL?sslmode=disable" up' }),
+    ];
+    for (const url of urls) expect(url).toEndWith("/app");
+  });
 });

@@ -6,6 +6,7 @@ import {
   frameworkComment,
   generatedHeading,
   isPublicVariable,
+  noPostgresTlsComment,
   startCommandComment,
 } from "../compose/source_code/generated_dockerfile.ts";
 import { parseProcfile, processArguments } from "../compose/source_code/procfile.ts";
@@ -67,6 +68,7 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
   const lines = [
     generatedHeading,
     recipe.framework && frameworkComment(recipe.framework, hasOnlyMysqlDriver(tree)),
+    recipe.disablesPostgresTls && noPostgresTlsComment,
     ...recipe.lines,
     ...(start ? debugSourceLines(project, recipe.expandedCommand ?? start.command) : []),
     `ENV PORT=${port}`,
@@ -93,6 +95,7 @@ export function generateDockerfile(tree: SourceTree, settings: ConversionSetting
       ...(ignoresStartScript && { ignoresStartScript }),
       ...(versionAdvice && { versionAdvice }),
       ...(recipe.hasDefaultStorage && { hasDefaultStorage: true }),
+      ...(recipe.disablesPostgresTls && { disablesPostgresTls: true }),
     },
     summary: [
       noteOf`Detected: Detected ${recipe.title}. wherry deploy --print-dockerfile shows how it is built`,

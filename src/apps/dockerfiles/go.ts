@@ -19,6 +19,21 @@ import {
 } from "./recipe/recipe.ts";
 import { chooseVersion, versionAdviceOf } from "./recipe/versions.ts";
 
+/** Code or a command that appends a query to a URL, such as `url + "?sslmode=disable"`. */
+const appendedQuery = /(\+=?\s*"|%[sv]|DATABASE_URL\}?"?)\?\w+=/;
+
+/**
+ * lib/pq requires TLS unless told otherwise, and the database of `--with` has none. PGSSLMODE would also turn TLS off
+ * for the app's other databases, so the URL says it. An app that was deployed without that keeps its URL, because it
+ * may append a query in a file that is not read here.
+ */
+function disablesPostgresTls({ earlier, paths, read, procfile, settings }: Project): boolean {
+  if (earlier !== undefined && !earlier.disablesPostgresTls) return false;
+  const code = paths.filter((path) => /(?<!_test)\.go$/.test(path)).map((path) => read(path) ?? "");
+  const texts = [...code, ...procfile.values(), settings.startCommand ?? "", settings.releaseCommand ?? ""];
+  return !texts.some((text) => text.includes("DATABASE_URL") && appendedQuery.test(text));
+}
+
 export function goRecipe(project: Project): Recipe {
   const goMod = project.read("go.mod") ?? "";
   const module = /^module\s+"?([^\s"]+)/m.exec(goMod)?.[1] ?? "";
@@ -76,5 +91,14 @@ export function goRecipe(project: Project): Recipe {
   ];
   const started = mainFiles.filter((path) => posix.dirname(path) === (start.basis ?? packages[0]));
   const port = fixedPortIn([start.command, started.map(project.read).join("\n")]) ?? 8080;
-  return { title: `Go ${version}`, version, versionAdvice, start, port, lines, user: "app" };
+  return {
+    title: `Go ${version}`,
+    version,
+    versionAdvice,
+    start,
+    port,
+    lines,
+    user: "app",
+    disablesPostgresTls: disablesPostgresTls(project),
+  };
 }

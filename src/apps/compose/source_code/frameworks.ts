@@ -2,7 +2,7 @@
 
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
 import { databasesOf } from "./databases.ts";
-import { type Framework, frameworkOf, recipesOf } from "./generated_dockerfile.ts";
+import { type Framework, frameworkOf, noPostgresTlsComment, recipesOf } from "./generated_dockerfile.ts";
 import { droppingVariables } from "./java_tables.ts";
 
 type Values = Readonly<Record<string, string>>;
@@ -135,8 +135,9 @@ function connectionsOf({ dockerfile, databases, variables = {} }: FrameworkApp, 
     // Laravel 11 calls that connection mariadb too.
     const isAlias = (one: string) => one === "DB_CONNECTION" && host === "mariadb" && variables[one] === host;
     const rivals = Object.keys(own).filter((one) => variables[one] && variables[one] !== own[one] && !isAlias(one));
+    const query = host === "postgres" && dockerfile.text.includes(noPostgresTlsComment) ? "?sslmode=disable" : "";
     // Half of each would send the new password to another server, or the owner's to this one.
-    const values = { [urlVariable]: url, ...own };
+    const values = { [urlVariable]: url + query, ...own };
     const given = Object.entries<string | undefined>(values).flatMap(([one, value]): [string, string][] =>
       value === undefined || (rivals.length > 0 && one in own) ? [] : [[one, value]],
     );

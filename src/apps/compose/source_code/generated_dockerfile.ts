@@ -55,6 +55,10 @@ export function defaultsOf(text: string): { volumes: Record<string, string>; rel
   return { volumes: name && path ? { [path]: name } : {}, releaseCommand };
 }
 
+/** It also reaches whatever has only the Dockerfile. */
+export const noPostgresTlsComment =
+  "# The URL of --with postgres has sslmode=disable, because lib/pq requires TLS otherwise";
+
 /** Precedes a CMD that comes from --start-command. */
 export const startCommandComment = "# From --start-command ";
 

@@ -32,6 +32,8 @@ export interface Recipe {
   readonly ignoresStartScript?: boolean;
   /** See `Detected`. */
   readonly hasDefaultStorage?: boolean | undefined;
+  /** See `Detected`. */
+  readonly disablesPostgresTls?: boolean | undefined;
   /** The directory that nginx serves. */
   readonly site?: string;
   readonly port: number;

@@ -87,6 +87,8 @@ export const Detected = z.object({
   versionAdvice: z.string().optional(),
   /** True if the app began as Laravel on SQLite without a volume, and so has got one. */
   hasDefaultStorage: z.boolean().optional(),
+  /** True if the URL of `--with postgres` has `sslmode=disable`. */
+  disablesPostgresTls: z.boolean().optional(),
 });
 export type Detected = z.infer<typeof Detected>;
 
