@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
+import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import type { BackupStatus } from "./backup_status.ts";
 import { otherDataLines } from "./other_data.ts";
-import { type VolumeStatus, volumeLines } from "./volumes.ts";
+import { type VolumeStatus, volumeChecksOf, volumeLines } from "./volumes.ts";
 
 const good = (ageSeconds: number): BackupStatus => ({ result: "good", ageSeconds });
 const volume = (claim: string, backup: BackupStatus, replication?: VolumeStatus["replication"]): VolumeStatus => ({
@@ -69,5 +70,25 @@ test("a stopped service's dump is not called excluded, which its owner has never
   const dump = { id: "dump/shop/db", kind: "dump", title: "dump of db", backup: { result: "excluded" } } as const;
   expect(otherDataLines({ otherData: [dump], backupNotes: [] })).toEqual([
     "Other data:\tdump of db: not taken while its service is stopped",
+  ]);
+});
+
+test("a restored volume whose node is gone is listed once", () => {
+  const since = "2026-12-19T03:00:00Z";
+  const hold = { version: 1, operation: "restore", reason: "it is empty", finish: "wherry finish", since };
+  const onLostNode = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["n2"] }] };
+  const held = {
+    metadata: { name: "pv1", annotations: { [holdAnnotation]: JSON.stringify(hold) } },
+    spec: {
+      claimRef: { namespace: "shop", name: "ledger" },
+      local: { path: "/srv/db" },
+      nodeAffinity: { required: { nodeSelectorTerms: [onLostNode] } },
+    },
+    status: { phase: "Bound" },
+  };
+  const nodes = [{ metadata: { name: "n1", labels: {} }, spec: {}, status: {} }];
+  const input = { nowMs: Date.parse(since), nodes, pods: [], volumes: [held] };
+  expect(volumeChecksOf(input as never).volumes.map(({ finding }) => finding)).toEqual([
+    "a restore of the volume shop/ledger is unfinished: it is empty",
   ]);
 });

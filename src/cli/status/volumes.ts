@@ -62,8 +62,13 @@ type Input = Pick<
 /** Returns the findings of high and medium severity. A restore is shown at once, because Ctrl-C may have cut it. */
 export function volumeChecksOf(input: Input): Pick<FindingsFor<"status">, "volumes" | "protection"> {
   const isProblem = ({ severity }: Finding) => severity !== "low";
+  const held = heldVolumeFindings(input, 0);
+  // A held volume that also lacks its node or its directory has one remedy, so it is listed once.
+  const others = volumeFindings(input).filter(
+    ({ about, command }) => !held.some((one) => one.about === about && one.command === command),
+  );
   return {
-    volumes: [...heldVolumeFindings(input, 0), ...volumeFindings(input)].filter(isProblem),
+    volumes: [...held, ...others].filter(isProblem),
     protection: protectionFindings(input).filter(isProblem),
   };
 }
