@@ -206,3 +206,12 @@ scenario("the verdict survives a restart of the server", async (shop, cluster) =
   await cluster.sleep(120_000);
   expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
 });
+
+scenario("an attempted fix of a failed path fails unless the path works again", async (shop) => {
+  await open(shop);
+  for (const text of ["Rolled back", "not rolled back"]) expect(await deploy(shop, web(2, 500))).toEqual(failed(text));
+  await shop.cluster.sleep(600_000);
+  expect((await deploy(shop, web(3, 500))).output).toMatch(failedOrders);
+  expect(await deploy(shop, web(2, 500))).toEqual(failed("not rolled back"));
+  expect(await deploy(shop, web(4))).toEqual(passed);
+});

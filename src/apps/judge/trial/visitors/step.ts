@@ -81,7 +81,12 @@ async function findFailure(step: VisitorStep, switchedAtMs: number, fromMs: numb
   const failingSinceMs = isEarly ? switchedAtMs : fromMs;
   const { items, isComplete } = await readPathAnswers(step.api, step.id.namespace, { failingSinceMs });
   const skipped = withdrawnPeriods(step.releases);
-  const suspects = items.filter((one) => judged.has(one.service) && hasWorkedBefore(one.counts, switchedAtMs, skipped));
+  // The path that failed the previous release worked before that one, so an attempted fix must repair it.
+  const open = step.releases[1]?.visitors?.failedPath;
+  const isOpen = ({ service, pattern }: PathName) => service === open?.service && pattern === open.pattern;
+  const suspects = items.filter(
+    (one) => judged.has(one.service) && (isOpen(one) || hasWorkedBefore(one.counts, switchedAtMs, skipped)),
+  );
   const [worst] = suspects
     .flatMap(({ counts, ...name }) => {
       const failure = failureSince(counts, fromMs);
