@@ -66,6 +66,11 @@ export async function checkPassword(
     throw refusal(
       `the current password is also written in ${remaining.name} of ${remaining.place}, which would keep it. Use \${${variable}} there, and deploy first`,
     );
+  const clients = record.services.filter(({ name }) => !isOfDatabase(name));
+  if (clients.length > 0 && !values.some(({ place, text }) => !isOfDatabase(place) && text.includes(password)))
+    throw refusal(
+      `no other service gets \${${variable}}, so one that has the password in a mounted file or its image would be locked out. Let it read that variable, and deploy first`,
+    );
   const url = values.find(({ text }) => breaksUrl(text, password));
   if (url !== undefined)
     throw refusal(
@@ -93,7 +98,7 @@ export async function checkPassword(
   }
 }
 
-/** The variables of all containers, and the files that the app mounts from Secrets. */
+/** The variables and commands of all containers, and the files that the app mounts from Secrets. */
 function valuesIn({ manifests }: Bundle) {
   const variables = manifests.flatMap(({ object, namespace }) =>
     containersOf(object).flatMap((container) =>
@@ -104,9 +109,14 @@ function valuesIn({ manifests }: Bundle) {
       })),
     ),
   );
+  const commands = manifests.flatMap(({ object }) =>
+    containersOf(object).flatMap(({ name: place, command = [], args = [] }) =>
+      [...command, ...args].map((text) => ({ place, name: "the command", text })),
+    ),
+  );
   const files = manifests
     .filter(({ object }) => object.kind === "Secret" && object.metadata?.labels?.[settingsLabel] === undefined)
     .flatMap(({ object, name: place }) => [...decodedDataOf(object)].map(([name, text]) => ({ place, name, text })))
     .filter(({ text }) => !variables.some((one) => one.text === text));
-  return [...variables, ...files];
+  return [...variables, ...commands, ...files];
 }

@@ -71,9 +71,11 @@ export async function setPassword(
   const accounts = (listed.match(/^\{.*/gm) ?? []).map((line) => Account.parse(JSON.parse(line)));
   const missing = users.find((user) => !accounts.some((one) => one.user === user));
   if (missing !== undefined) throw new Error(`the database has no account ${missing}`);
+  // An account with a variable of its own keeps its password, also if both variables had the same value.
+  const named = new Set([...users, ...logins.map(({ user }) => user)]);
   const others: Account[] = [];
   for (const account of accounts)
-    if (!users.includes(account.user) && (await hasAny(account, earlier))) others.push(account);
+    if (!named.has(account.user) && (await hasAny(account, earlier))) others.push(account);
   // MariaDB has no transaction for this. The named accounts come last, because their login shows that all is done.
   const changed = [...others, ...accounts.filter(({ user }) => users.includes(user))];
   const statements = await Promise.all(changed.map((account) => statementFor(engine, random, account, password)));

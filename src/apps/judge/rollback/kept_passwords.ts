@@ -1,9 +1,12 @@
 /** Gives a restored release the passwords that `wherry db password` has set since. See model/passwords/DESIGN.md. */
 
+import { isDeepStrictEqual } from "node:util";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { composeEnvironmentLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { Bundle } from "../../model/bundle.ts";
+import type { Manifest } from "../../model/objects/manifest.ts";
 import { type PasswordEntry, readHistory } from "../../model/passwords/history.ts";
 import { replaceWithin } from "../../model/passwords/replace.ts";
 import type { DeploymentId } from "../../model/record/record.ts";
@@ -18,11 +21,7 @@ export async function withKeptPasswords(api: RestClient, id: DeploymentId, resto
     const password = entry.pending ?? entry.passwords.at(-1);
     const isUsed = bundle.services.some(({ variables }) => Object.hasOwn(variables, entry.variable));
     if (password === undefined || !isUsed) continue;
-    const manifests = bundle.manifests.map((one) => ({
-      ...one,
-      object: withPassword(one.object, entry, password),
-      originalObject: withPassword(one.originalObject, entry, password),
-    }));
+    const manifests = withNewSecrets(bundle.manifests, entry, password);
     const saved = parseSettingsSecret(manifests.find(({ object }) => isSettings(object))?.object);
     const variables = { ...(saved ?? bundle.definition?.settings)?.variables, [entry.variable]: password };
     bundle = await withSettings(api, id, { ...bundle, manifests }, { variables });
@@ -30,7 +29,28 @@ export async function withKeptPasswords(api: RestClient, id: DeploymentId, resto
   return bundle;
 }
 
+const hasVariables = ({ metadata }: AnyObject) => metadata?.labels?.[composeEnvironmentLabel] !== undefined;
 const isSettings = ({ metadata }: AnyObject) => metadata?.labels?.[settingsLabel] !== undefined;
+
+/**
+ * A changed Secret of variables gets a new name, so that each pod that uses it is replaced. Otherwise a service that
+ * the failed deploy had not reached would go on with the old password.
+ */
+function withNewSecrets(manifests: readonly Manifest[], entry: PasswordEntry, password: string): Manifest[] {
+  const number = entry.pending === undefined ? entry.passwords.length : entry.passwords.length + 1;
+  const changed = manifests.filter(
+    ({ object }) => hasVariables(object) && !isDeepStrictEqual(withPassword(object, entry, password), object),
+  );
+  const newNames = new Map(changed.map(({ name }) => [name, `${name}-p${number}`]));
+  const rewrite = (object: AnyObject): AnyObject =>
+    JSON.parse(JSON.stringify(withPassword(object, entry, password)), (_, value) => newNames.get(value) ?? value);
+  return manifests.map((one) => ({
+    ...one,
+    name: newNames.get(one.name) ?? one.name,
+    object: rewrite(one.object),
+    originalObject: rewrite(one.originalObject),
+  }));
+}
 
 function withPassword(object: AnyObject, { keys, passwords }: PasswordEntry, password: string): AnyObject {
   if (object.kind !== "Secret" || !isRecord(object.data) || isSettings(object)) return object;

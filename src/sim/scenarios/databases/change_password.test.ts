@@ -101,3 +101,25 @@ scenario("a password that is written in the files is refused", async (shop, clus
   expect((await shop.run(change)).stderr).toContain("the current password is also written in URL of web");
   expect(await passwordInUse(shop, accounts)).toBe("app");
 });
+
+scenario("a password in a command, or one that no other service gets, is refused", async (shop, cluster) => {
+  const accounts = await start(shop, files({ command: "sim sleep 99999999 mysql://app:app@db/app" }));
+  expect((await shop.run(change)).stderr).toContain("the current password is also written in the command of web");
+  const db = service("db", { image: "mariadb:11", environment: { MARIADB_USER: "app", MARIADB_PASSWORD: "$WORD" } });
+  await cluster.writeProjectFiles(projectDir, { ...composeFile(service("web"), db), ".env": "WORD=app" });
+  await shop.mustRun("deploy --allow all");
+  expect((await shop.run(change)).stderr).toContain("no other service gets");
+  expect(accounts.accepts("app")).toBe(true);
+});
+
+scenario("a rollback restarts a service that an unfinished change has not reached", async (shop, cluster) => {
+  const accounts = await start(shop);
+  for (const afterMs of [900, 1500, 2500]) {
+    await cluster.sleep(100_000);
+    await cluster.wherry(projectDir, change.split(" "), afterMs);
+    await cluster.sleep(200_000);
+    await shop.mustRun("rollback shop 1");
+    await passwordInUse(shop, accounts);
+    await shop.mustRun(change);
+  }
+});
