@@ -122,7 +122,7 @@ async function start(...sets: FileSet[]) {
     stopSignal: new AbortController().signal,
   });
   const routes = withCallerClient([route], (identity) => identityClient(handler, identity));
-  const server = testServer({ core, kinds, routes, authenticate: async () => admin });
+  const server = testServer({ core, kinds, routes, build: { version: "9.0.0" }, authenticate: async () => admin });
   const handler: typeof server.handler = server.handler;
   const fetch = (url: string, init?: RequestInit) => handler.fetch(new Request(url, init), { address: "192.0.2.1" });
   const kubeconfig = join(directory, "config");
