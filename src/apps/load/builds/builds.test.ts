@@ -204,12 +204,14 @@ describe("a Dockerfile without a Compose file", () => {
     expect((await read({ Dockerfile, "a.yaml": manifest })).type).toBe("manifests");
   });
 
-  test("is deployed if a subdirectory has only a Compose look-alike, but a real Compose file there causes a note or an error", async () => {
+  test("is deployed if a subdirectory has a Compose look-alike, or a real Compose file, which a note names", async () => {
     const symfony = { Dockerfile, "config/services.yaml": "services:\n  _defaults: {autowire: true}" };
     expect((await read(symfony)).isDockerfileApp).toBe(true);
     const files = { Dockerfile, "test/compose.yaml": "services:\n  mock: {image: mock}" };
-    expect((await read(files, { host: "a.example.com" })).problem).toContain("both Dockerfile and test/compose.yaml");
-    expect(textsOf((await read(files)).notes)[0]).toContain("test/compose.yaml is deployed");
+    for (const settings of [{ host: "a.example.com" }, {}]) {
+      const { isDockerfileApp, notes } = await read(files, settings);
+      expect([isDockerfileApp, textsOf(notes).join()]).toEqual([true, expect.stringContaining("test/compose.yaml")]);
+    }
   });
 
   test("is still used for an existing app after a Compose file is added", async () => {
