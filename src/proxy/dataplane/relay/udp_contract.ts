@@ -230,12 +230,14 @@ export function udpContract(name: string, sockets: UdpSockets): void {
       await clock.advance(10);
       expect(await c.request(udpProxy.port, "1")).toBe("1");
       expect(udpProxy.listener.flowCount).toBe(2);
+      // Client `a` keeps its flow, so the evicted one was that of `b`. A new flow is not told by a new source port,
+      // because the kernel may pick that of an evicted flow again.
+      const [portOfA] = server.sourcePorts;
+      server.sourcePorts.clear();
       await a.request(udpProxy.port, "3");
-      // The flow of client `b` was evicted, but client `a` kept its flow. So the server has seen three source ports,
-      // one per client. The next request from `b` opens a new flow, with a fourth port.
-      expect(server.sourcePorts.size).toBe(3);
-      await b.request(udpProxy.port, "2");
-      expect(server.sourcePorts.size).toBe(4);
+      expect([...server.sourcePorts]).toEqual([portOfA ?? 0]);
+      expect(await b.request(udpProxy.port, "2")).toBe("2");
+      expect(udpProxy.listener.flowCount).toBe(2);
     });
   });
 }
