@@ -15,6 +15,7 @@ import { addBackupToHistory, checkDestination } from "./destination_history.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "./prepare_backup.ts";
 import { recordReach } from "./record_reach.ts";
 import { overallResultOf, type VolumeBackupReport } from "./report.ts";
+import { reserveBackupTime } from "./reserve_name.ts";
 
 type VolumeOptionName = "target" | "settings" | "only" | "extraFor" | "nodeWaitMs" | "onProgress";
 
@@ -68,9 +69,10 @@ export async function takeBackup(options: TakeBackupOptions): Promise<TakenBacku
     const password = isFull ? await findPassword(client, options.destination.name) : undefined;
     return password === undefined ? error : new WalArchive(options.destination, password).withAdvice(error);
   };
+  const reservedMs = options.owner === undefined ? await reserveBackupTime(client, clock) : undefined;
   const saved = await withTimeLimit(async (destination) => {
     const archive = await options.createArchive(hasVolumeData);
-    return saveBackup({ archive, encryption, destination, nowMs: clock.now(), owner, yieldToOthers });
+    return saveBackup({ archive, encryption, destination, nowMs: reservedMs ?? clock.now(), owner, yieldToOthers });
   }).catch(async (error: unknown) => Promise.reject(await withAdvice(error)));
   const { name, sha256 } = saved;
   const addToHistory = () => withTimeLimit((destination) => addBackupToHistory(client, destination, name));
