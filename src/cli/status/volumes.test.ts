@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
+import { clusterRestoreReason, holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import type { BackupStatus } from "./backup_status.ts";
 import { otherDataLines } from "./other_data.ts";
 import { type VolumeStatus, volumeChecksOf, volumeLines } from "./volumes.ts";
@@ -73,22 +73,37 @@ test("a stopped service's dump is not called excluded, which its owner has never
   ]);
 });
 
-test("a restored volume whose node is gone is listed once", () => {
+/** The findings for volumes that a restore holds, and whose node is gone. */
+function findingsWhileHeld(reason: string, claims: readonly string[]) {
   const since = "2026-12-19T03:00:00Z";
-  const hold = { version: 1, operation: "restore", reason: "it is empty", finish: "wherry finish", since };
+  const hold = { version: 1, operation: "restore", reason, finish: "wherry finish", since };
   const onLostNode = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["n2"] }] };
-  const held = {
-    metadata: { name: "pv1", annotations: { [holdAnnotation]: JSON.stringify(hold) } },
+  const volumes = claims.map((name) => ({
+    metadata: { name: `pv-${name}`, annotations: { [holdAnnotation]: JSON.stringify(hold) } },
     spec: {
-      claimRef: { namespace: "shop", name: "ledger" },
-      local: { path: "/srv/db" },
+      claimRef: { namespace: "shop", name },
+      local: { path: `/srv/${name}` },
       nodeAffinity: { required: { nodeSelectorTerms: [onLostNode] } },
     },
     status: { phase: "Bound" },
-  };
+  }));
   const nodes = [{ metadata: { name: "n1", labels: {} }, spec: {}, status: {} }];
-  const input = { nowMs: Date.parse(since), nodes, pods: [], volumes: [held] };
-  expect(volumeChecksOf(input as never).volumes.map(({ finding }) => finding)).toEqual([
+  return volumeChecksOf({ nowMs: Date.parse(since), nodes, pods: [], volumes } as never).volumes;
+}
+
+test("a restored volume whose node is gone is listed once", () => {
+  expect(findingsWhileHeld("it is empty", ["ledger"]).map(({ finding }) => finding)).toEqual([
     "a restore of the volume shop/ledger is unfinished: it is empty",
   ]);
+});
+
+test("a running restore of the cluster is one line, and another restore is advised only if it has a problem", () => {
+  expect(findingsWhileHeld(clusterRestoreReason, ["ledger", "files"])).toMatchObject([
+    {
+      finding: "the restore of the cluster is running, and the data of shop/ledger, shop/files is not back yet",
+      command: "wherry status   # to follow it",
+    },
+  ]);
+  const [stuck] = findingsWhileHeld(`${clusterRestoreReason}: the disk is full`, ["ledger"]);
+  expect(stuck?.command).toStartWith("wherry finish");
 });

@@ -34,6 +34,12 @@ export const VolumeHold = z.looseObject({
 });
 export type VolumeHold = z.infer<typeof VolumeHold>;
 
+/**
+ * The reason of a hold while the server restores a whole cluster's data, which it resumes by itself after a restart. If
+ * it meets a problem, it adds that to the reason.
+ */
+export const clusterRestoreReason = "the cluster was restored, and its data is not back yet";
+
 interface AnnotatedObject {
   readonly metadata: { readonly name: string; readonly annotations?: Readonly<Record<string, string>> | undefined };
 }

@@ -4,11 +4,11 @@
  * lines that complete or abort that operation.
  */
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
-import { holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { clusterRestoreReason, holdOf, type VolumeHold } from "../../../kinds/storage/volume_hold.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { pathHoldAnnotation, ShownPathHold } from "../../../wherry_api/storage/path_hold.ts";
-import type { Cause, Diagnosis } from "../diagnosis.ts";
+import type { Cause, Diagnosis, Remedy } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import { eventsOf } from "../pod_view.ts";
 import { podsUsing } from "./local_volumes.ts";
@@ -17,6 +17,14 @@ import type { StorageState } from "./storage_state.ts";
 /** The age at which a hold becomes a finding. A newer hold most likely belongs to a command that is still running. */
 const overdueAfterMs = 600_000;
 
+/** The server is restoring the data, so a second restore is the wrong advice. */
+export const isRunningRestore = ({ reason }: Pick<VolumeHold, "reason">) => reason === clusterRestoreReason;
+
+export const runningRestoreRemedy: Remedy = {
+  text: "The restore is running, and the containers start when it has finished. To follow it, run",
+  command: "wherry status",
+};
+
 function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volumes">) {
   return volumes.flatMap((volume) => {
     const hold = holdOf(volume);
@@ -24,7 +32,7 @@ function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volume
     if (hold === undefined || namespace === undefined || name === undefined) return [];
     const about = `${namespace}/${name}`;
     const summary =
-      hold.operation === "restore"
+      hold.operation === "restore" && !isRunningRestore(hold)
         ? `a restore of the volume ${about} is unfinished: ${hold.reason}`
         : `the volume ${about} is held because ${hold.reason}`;
     return [
@@ -60,7 +68,8 @@ function heldPaths({ pods, events = [] }: StorageState) {
 }
 
 export function heldVolumeCauses(state: StorageState): Cause[] {
-  const paths = heldPaths(state).map(({ summary, finish, cancel }): Cause => {
+  const paths = heldPaths(state).map(({ summary, reason, finish, cancel }): Cause => {
+    if (isRunningRestore({ reason })) return { id: "VolumeHeld", summary, remedy: runningRestoreRemedy };
     const evidence = cancel && `to use the path as it is, run: ${cancel}`;
     const text = "The containers start when the restore finishes. If it is no longer running, finish it with";
     return { id: "VolumeHeld", summary, evidence, remedy: { text, command: finish } };
@@ -96,7 +105,8 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
       ? "No container starts on a held volume. To release it, run"
       : `The containers start when the ${hold.operation} finishes. If its command is no longer running, ${cancel}finish it with`;
   const evidence = hold.since === "" ? undefined : `held since ${hold.since}`;
-  return { id: "VolumeHeld", summary, evidence, remedy: { text, command: hold.finish } };
+  const remedy = isRunningRestore(hold) ? runningRestoreRemedy : { text, command: hold.finish };
+  return { id: "VolumeHeld", summary, evidence, remedy };
 }
 
 /**
@@ -105,8 +115,17 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
  * the age at which a restore is reported.
  */
 export function heldVolumeFindings(state: StorageState, restoreMs = overdueAfterMs): Finding[] {
-  const paths = heldPaths(state)
-    .filter(({ sinceMs }) => state.nowMs - sinceMs >= restoreMs)
+  const duePaths = heldPaths(state).filter(({ sinceMs }) => state.nowMs - sinceMs >= restoreMs);
+  const dueVolumes = heldVolumes(state).filter(
+    ({ hold }) =>
+      state.nowMs - (timeMs(hold.since) ?? 0) >= (hold.operation === "restore" ? restoreMs : overdueAfterMs),
+  );
+  const beingRestored = [
+    ...dueVolumes.filter(({ hold }) => isRunningRestore(hold)).map(({ about }) => about),
+    ...duePaths.filter(isRunningRestore).map(({ path }) => path),
+  ];
+  const paths = duePaths
+    .filter((hold) => !isRunningRestore(hold))
     .map(
       ({ path, summary, finish }): Finding => ({
         id: "VolumeHeld",
@@ -118,11 +137,8 @@ export function heldVolumeFindings(state: StorageState, restoreMs = overdueAfter
         autoFixable: false,
       }),
     );
-  const volumes = heldVolumes(state)
-    .filter(
-      ({ hold }) =>
-        state.nowMs - (timeMs(hold.since) ?? 0) >= (hold.operation === "restore" ? restoreMs : overdueAfterMs),
-    )
+  const volumes = dueVolumes
+    .filter(({ hold }) => !isRunningRestore(hold))
     .map(
       ({ hold, about, summary, isUsedByPods }): Finding => ({
         id: "VolumeHeld",
@@ -134,5 +150,20 @@ export function heldVolumeFindings(state: StorageState, restoreMs = overdueAfter
         autoFixable: false,
       }),
     );
-  return [...volumes, ...paths];
+  return [...runningRestoreFindings(beingRestored), ...volumes, ...paths];
+}
+
+function runningRestoreFindings(items: readonly string[]): Finding[] {
+  if (items.length === 0) return [];
+  const more = items.length > 3 ? ` and ${items.length - 3} more` : "";
+  return [
+    {
+      id: "VolumeHeld",
+      severity: "high",
+      finding: `the restore of the cluster is running, and the data of ${items.slice(0, 3).join(", ")}${more} is not back yet`,
+      risk: "each service starts only when its data is back",
+      command: `${runningRestoreRemedy.command}   # to follow it`,
+      autoFixable: false,
+    },
+  ];
 }

@@ -56,4 +56,6 @@ export interface VolumeProblem {
   /** Where and when to run the remedy's command. */
   readonly hint: string;
   readonly endsByItself?: boolean;
+  /** True if a running restore explains the problem. `heldVolumeFindings` reports that restore. */
+  readonly isBeingRestored?: boolean;
 }

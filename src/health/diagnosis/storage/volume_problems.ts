@@ -17,6 +17,7 @@ import type { Cause } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
 import { containerStatusesOf, eventsOf, isReady, isSucceededOrDeleting, lastSeenMs } from "../pod_view.ts";
 import { jointRestartHint, jointRestartRemedy, refusalOf } from "../refused_nodes.ts";
+import { isRunningRestore, runningRestoreRemedy } from "./held_volumes.ts";
 import {
   type ClaimRef,
   hostnameLabel,
@@ -41,8 +42,10 @@ export function volumeCauses(state: StorageState): Cause[] {
 
 /** Returns findings for unusable volumes. Unlike `volumeCauses`, this includes PVCs that no pod currently uses. */
 export function volumeFindings(state: StorageState): Finding[] {
-  return [...unavailableNodeProblems(state), ...lostHolderProblems(state), ...missingDataProblems(state)].map(
-    ({ cause, about, pods, riskSuffix, hint, endsByItself, subject }) => ({
+  const problems = [...unavailableNodeProblems(state), ...lostHolderProblems(state), ...missingDataProblems(state)];
+  return problems
+    .filter(({ isBeingRestored }) => !isBeingRestored)
+    .map(({ cause, about, pods, riskSuffix, hint, endsByItself, subject }) => ({
       id: cause.id,
       about,
       severity: pods.length > 0 ? "high" : "medium",
@@ -52,8 +55,7 @@ export function volumeFindings(state: StorageState): Finding[] {
       command: `${cause.remedy.command}   # ${hint}`,
       autoFixable: false,
       ...(endsByItself && { endsByItself }),
-    }),
-  );
+    }));
 }
 
 const usersOf = (pods: VolumeProblem["pods"]) =>
@@ -93,10 +95,13 @@ function withHoldRemedy(problem: VolumeProblem, hold: VolumeHold | undefined): V
   // A restore is expected to find the node or the directory missing, as on a new server.
   const summary =
     hold.operation === "restore" ? `the volume ${problem.about} is held because ${hold.reason}` : problem.cause.summary;
+  const isBeingRestored = isRunningRestore(hold);
+  const remedy = isBeingRestored ? runningRestoreRemedy : { text, command: hold.finish };
   return {
     ...problem,
+    isBeingRestored,
     ...(hold.operation === "restore" && { subject: undefined }),
-    cause: { ...problem.cause, summary, remedy: { text, command: hold.finish } },
+    cause: { ...problem.cause, summary, remedy },
     riskSuffix: ` while the volume is held, because ${hold.reason}`,
     hint: "if it is no longer running",
   };

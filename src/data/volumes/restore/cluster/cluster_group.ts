@@ -12,7 +12,7 @@ import { nodeKind } from "../../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../../kinds/meta/status_error.ts";
 import { isReplicated, replicaRecordOf, replicaRecordPatch } from "../../../../kinds/storage/replicated.ts";
-import { holdOf, type VolumeHold } from "../../../../kinds/storage/volume_hold.ts";
+import { clusterRestoreReason, holdOf, type VolumeHold } from "../../../../kinds/storage/volume_hold.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { replayedText } from "../../../../wherry_api/storage/continuous_backup.ts";
 import { imageVolumeOf } from "../../../../wherry_api/storage/image_volumes.ts";
@@ -353,7 +353,7 @@ export async function takeOverPathsOfDeletedNode(
 /** Writes the problem into the group's holds, so that `wherry why` and the pods' events show it. */
 export async function recordProblemInHolds(context: GroupContext, group: PendingGroup, problem: string): Promise<void> {
   const { client, takeover } = context;
-  const reason = `the cluster was restored, and its data is not back yet: ${problem}`;
+  const reason = `${clusterRestoreReason}: ${problem}`;
   const withReason = <Hold extends VolumeHold>(held: Hold | undefined) =>
     held && isClusterRestoreHold(held) ? { ...held, reason } : held;
   for (const { path, oldNode } of group.paths.filter(({ id }) => !takeover.collisions.includes(id)))

@@ -17,7 +17,7 @@ import type { Observed } from "../../../../kinds/kind.ts";
 import { ignoreNotFoundOrConflict, isAlreadyExists } from "../../../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../../../kinds/schema.ts";
 import { replicaRecordOf, replicaRecordPatch } from "../../../../kinds/storage/replicated.ts";
-import { holdOf } from "../../../../kinds/storage/volume_hold.ts";
+import { clusterRestoreReason, holdOf } from "../../../../kinds/storage/volume_hold.ts";
 import { removeStorageCapacity } from "../../../../node/local_path/storage_capacity.ts";
 import { imageVolumeOf } from "../../../../wherry_api/storage/image_volumes.ts";
 import { readInventoryInput } from "../../groups/read_inventory.ts";
@@ -215,7 +215,7 @@ export function holdPath(
     version: 1,
     operation: restoreOperationName,
     path: pending.path,
-    reason: "the cluster was restored, and its data is not back yet",
+    reason: clusterRestoreReason,
     finish: restorePathCommand(plan, pending),
     cancel: releaseCommand(target),
     since: rfc3339(clock.now()),
@@ -364,7 +364,7 @@ async function holdUntilRestored(
   await updateHold(client, name, (existingHold) => ({
     version: 1,
     operation: restoreOperationName,
-    reason: "the cluster was restored, and its data is not back yet",
+    reason: clusterRestoreReason,
     finish: restoreVolumeCommand(plan, volume),
     since: rfc3339(clock.now()),
     data: clusterHoldData,
