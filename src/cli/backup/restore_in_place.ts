@@ -1,5 +1,6 @@
 /** Checks the outcome of a restore that replaces the data of a namespace's apps. */
 
+import { awaitPasswords } from "../../apps/apply/databases/await_passwords.ts";
 import { defaultTrialTimeoutMs } from "../../apps/judge/rollback/follow_trial.ts";
 import { observeBeforeRestart } from "../../apps/judge/trial/restart.ts";
 import { listRecords } from "../../apps/model/record/store.ts";
@@ -18,6 +19,15 @@ export async function confirmMissedTime(cli: Cli, plan: NamespacePlan["dataPlan"
   if (data === undefined || !cli.env.terminal.inputIsTerminal) return true;
   await cli.warn(`${data.missedTime} cannot be recovered, so the database would go back to ${timeOfData(data)}`);
   return (await askForConfirmation(cli)) || cli.warn("Nothing was restored").then(() => false);
+}
+
+/** Returns whether the restored databases have got their apps' passwords. */
+export async function checkLogins(cli: Cli, namespace: string, timeoutMs = defaultTrialTimeoutMs): Promise<boolean> {
+  if (timeoutMs === 0) return true;
+  const problems = await awaitPasswords({ api: (await cli.session()).api, clock: cli.env.clock }, namespace, timeoutMs);
+  for (const problem of problems)
+    await cli.warn(printable(`error: the data is restored, but ${problem}. The server keeps trying`));
+  return problems.length === 0;
 }
 
 /** Runs `restore`, and waits for the apps that are not stopped. Returns whether it is complete, and they serve. */
@@ -44,14 +54,14 @@ export async function restoreAndCheckApps(
   if (!(await restore())) return false;
   const notice = `Waiting up to ${humanDuration(timeoutMs)} for the app to serve again. The restore itself has finished`;
   const timer = context.clock.schedule(10_000, () => void cli.warn(notice));
-  const outcomes = await Promise.all(
-    checks.map((check) => check().catch((error) => ({ ...unchecked("The app", error), hasFailed: true }))),
-  );
-  timer.cancel();
+  const [canLogIn, ...outcomes] = await Promise.all([
+    checkLogins(cli, namespace, timeoutMs),
+    ...checks.map((check) => check().catch((error) => ({ ...unchecked("The app", error), hasFailed: true }))),
+  ]).finally(() => timer.cancel());
   const volumes = `${times.length} volume${times.length === 1 ? "" : "s"}`;
   const restored = `Restored ${volumes} of ${namespace} to ${[...new Set(times)].join(" and ")}`;
   const line = printable([restored, ...outcomes.map(({ text }) => text)].join(". "));
-  if (!outcomes.some(({ hasFailed }) => hasFailed)) return cli.print(line).then(() => true);
+  if (canLogIn && !outcomes.some(({ hasFailed }) => hasFailed)) return cli.print(line).then(() => true);
   await cli.warn(`error: ${line}`);
   await cli.warn(otherReleases.length > 0 ? "Run one of the commands above" : "To find the cause, run: wherry status");
   return false;

@@ -24,7 +24,7 @@ import { absolutePath, baseName } from "../path.ts";
 import { restoreCluster } from "./restore_cluster.ts";
 import { createRestoreContext } from "./restore_context.ts";
 import type { RestoreFlags } from "./restore_flags.ts";
-import { confirmMissedTime, restoreAndCheckApps } from "./restore_in_place.ts";
+import { checkLogins, confirmMissedTime, restoreAndCheckApps } from "./restore_in_place.ts";
 import { type OpenedSource, openSource } from "./restore_source.ts";
 
 export async function restoreIntoDataDirectory(cli: Cli, location: string, flags: RestoreFlags): Promise<void> {
@@ -81,7 +81,9 @@ export async function restoreNamespace({
   const plan = await planNamespaceRestore(context, source.backup, namespace, flags.revision, options);
   const restore = () => runNamespacePlan(context, plan, options);
   if (flags.inPlace && !flags.dryRun && !(await confirmMissedTime(cli, plan.dataPlan))) return false;
-  if (!flags.dryRun) return flags.inPlace ? restoreAndCheckApps(cli, plan, restore, flags.timeout) : restore();
+  if (!flags.dryRun && flags.inPlace) return restoreAndCheckApps(cli, plan, restore, flags.timeout);
+  if (!flags.dryRun)
+    return (await restore()) && (data === undefined || checkLogins(cli, plan.namespace, flags.timeout));
   const { created } = await previewObjects(context.client, plan);
   for (const line of [...describeNamespacePlan(plan), ...created.map((name) => `${name} will be created`)])
     await show(line);
@@ -119,7 +121,8 @@ export async function restoreVolumes({
     return true;
   };
   const outline = { namespace, dataPlan: plan, otherReleases: others };
-  return flags.timeout ? restoreAndCheckApps(cli, outline, restore, flags.timeout) : restore();
+  if (flags.timeout) return restoreAndCheckApps(cli, outline, restore, flags.timeout);
+  return (await restore()) && (!replacesVolume || checkLogins(cli, namespace, flags.timeout));
 }
 
 export async function restoreDump({ cli, flags, context, namespace, source, data, show }: Restore): Promise<boolean> {

@@ -62,7 +62,8 @@ export async function readComposeObjects(
       return { objects, namespace };
     }
     const locatedProject = await resolveTargetWithSettings(cli, { sources, options }, namespace);
-    if (!isLenient) await warnAboutOverriddenVariables(cli, { sources, options }, locatedProject.definition.settings);
+    if (!isLenient)
+      await warnAboutOverriddenVariables(cli, { sources, options }, locatedProject, locatedProject.definition.settings);
     // Generate values such as SERVICE_PASSWORD_DB only when deploying, because other commands would not store them.
     const target = onPlanned && !isLenient ? await withGeneratedValues(cli, locatedProject) : locatedProject;
     const project = await target.definition.enabledProject();

@@ -20,6 +20,7 @@ import type { SavedSettings } from "../../apps/model/settings/schema.ts";
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { describeError } from "../../env/log.ts";
+import { type AppRef, appCommand } from "../../health/diagnosis/command_text.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
@@ -109,7 +110,7 @@ export async function findTargetFromFiles(cli: Cli, flags: ProjectFlags): Promis
 
 export async function withLocalFiles(cli: Cli, files: ProjectSources): Promise<TargetWithFiles> {
   const target = await resolveTargetWithSettings(cli, files);
-  await warnAboutOverriddenVariables(cli, files, target.definition.settings);
+  await warnAboutOverriddenVariables(cli, files, target, target.definition.settings);
   return withGeneratedValues(cli, target);
 }
 
@@ -138,17 +139,28 @@ export async function resolveTargetWithSettings(
 export async function warnAboutOverriddenVariables(
   cli: Cli,
   files: ProjectSources,
+  app: AppRef,
   settings: SavedSettings | undefined,
 ) {
   if (settings === undefined) return;
   const options = { ...files.options, settings: { ...settings, variables: {} } };
   const { environment } = (await readForLookup(cli, { ...files, options })).fullProject;
-  for (const [name, value] of Object.entries(settings.variables))
-    if ((environment[name] ?? value) !== value)
-      await showNotices(
-        cli,
-        noteOf`SavedValueUsed: the saved value of ${name} is used, not the one in your shell or env file. To forget the saved value, run: wherry deploy -e ${name}-`,
-      );
+  const overridden = Object.entries(settings.variables).filter(
+    ([name, value]) => (environment[name] ?? value) !== value,
+  );
+  if (overridden.length === 0) return;
+  const { readHistory } = await import("../../apps/model/passwords/history.ts");
+  const history = await readHistory((await cli.session()).api, app).catch(() => []);
+  for (const [name] of overridden) {
+    // The database would refuse the other value.
+    const advice = history.some(({ variable }) => variable === name)
+      ? `The database's password has been changed, so update it there. To see it, run: ${appCommand("env", app, "--values")}`
+      : `To forget the saved value, run: wherry deploy -e ${name}-`;
+    await showNotices(
+      cli,
+      noteOf`SavedValueUsed: the saved value of ${name} is used, not the one in your shell or env file. ${advice}`,
+    );
+  }
 }
 
 /** Sets generated variables such as SERVICE_PASSWORD_DB to their stored values, or generates new values. */

@@ -13,9 +13,11 @@ import { settingsLabel } from "../../apps/model/settings/saved.ts";
 import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
 import { loginsOf } from "../../apps/plan/hazards/database_passwords.ts";
 import type { Cli } from "../cli.ts";
+import { localDirectories } from "../compose/files.ts";
 import { checkPreview } from "../compose/hazards.ts";
 import { composeContext } from "../compose/progress.ts";
 import { printableLines } from "../output/printable_lines.ts";
+import { readMountedFiles } from "./mounted_files.ts";
 
 export interface PasswordPlan extends Pick<PasswordEntry, "variable" | "accounts" | "keys"> {
   /** The password in the app's newest release. */
@@ -59,17 +61,18 @@ export async function checkPassword(
   const { bundle, options } = await load({ [variable]: password });
   const values = valuesIn(bundle);
   const isOfDatabase = (place: string) => accounts.some((one) => one.service === place);
-  const remaining = values.find(
-    ({ place, name, text }) => !isOfDatabase(place) && hasPassword(name, text, main.password),
+  const mounted = await readMountedFiles(bundle.services, definition.origin, localDirectories(cli));
+  const remaining = [...values.filter(({ place }) => !isOfDatabase(place)), ...mounted].find(({ name, text }) =>
+    hasPassword(name, text, main.password),
   );
   if (remaining !== undefined && password !== main.password)
     throw refusal(
-      `the current password is also written in ${remaining.name} of ${remaining.place}, which would keep it. Use \${${variable}} there, and deploy first`,
+      `the current password is also written in ${remaining.name} of ${remaining.place}, which would keep it. Let it read \${${variable}} instead, and deploy first`,
     );
   const clients = record.services.filter(({ name }) => !isOfDatabase(name));
   if (clients.length > 0 && !values.some(({ place, text }) => !isOfDatabase(place) && text.includes(password)))
     throw refusal(
-      `no other service gets \${${variable}}, so one that has the password in a mounted file or its image would be locked out. Let it read that variable, and deploy first`,
+      `no other service gets \${${variable}}, so one that has the password in its image or its data would be locked out. Let it read that variable, and deploy first`,
     );
   const url = values.find(({ text }) => breaksUrl(text, password));
   if (url !== undefined)

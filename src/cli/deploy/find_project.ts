@@ -109,7 +109,7 @@ export async function findProject(
   await showNotices(cli, ...domainNotes, ...changeNotes(saved, request));
   for (const note of detected.notes)
     await showNotices(cli, { ...note, text: `${note.text}. To deploy other files, name them with -f` });
-  if (!settings.isDockerfileApp) await warnAboutOverriddenVariables(cli, files, settings);
+  if (!settings.isDockerfileApp) await warnAboutOverriddenVariables(cli, files, target, settings);
   const removedVariables = Object.keys({ ...deployed?.variables, ...request.change.variables }).filter(
     (variable) => !Object.hasOwn(settings.variables, variable),
   );

@@ -1,11 +1,13 @@
 /** The part of `wherry status` that a user without rights on the nodes can see. */
 
 import { releaseFindings } from "../../apps/judge/trial/findings.ts";
+import { passwordChangeFindings } from "../../apps/model/passwords/unfinished.ts";
 import { recordLabel } from "../../apps/model/record/keys.ts";
 import { updateReports } from "../../apps/updates/report.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { type FindingsFor, findingsShownIn } from "../../health/diagnosis/findings/finding_places.ts";
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
+import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { walFindings } from "../../health/diagnosis/storage/wal_findings.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -78,6 +80,7 @@ export async function readNamespaceHealth(
   const updates = updateReports(shown, records, cli.env.clock.now());
   const found: FindingsFor<"appStatus"> = {
     ...health.found,
+    passwordChanges: outsideForks(passwordChangeFindings(records), namespaces),
     releases: releaseFindings(records, namespaces, cli.env.clock.now()),
     updates: updates.flatMap(({ problems }) => problems),
     sources: sourceFindings(await listSourcesOrEmpty(cli)),

@@ -1,5 +1,6 @@
 /** Creates a fork: checks, the marked Namespace, a backup, the volumes, the objects, and last the routes. */
 
+import { withCurrentPasswords } from "../../apps/apply/databases/current_passwords.ts";
 import { usesAddressVariables } from "../../apps/load/fork/addresses.ts";
 import { deleteFork } from "../../apps/load/fork/client.ts";
 import { ingressInFork } from "../../apps/load/fork/routes.ts";
@@ -50,7 +51,7 @@ import {
   withRecovery,
 } from "./source.ts";
 import { saveSourceVariables } from "./source_variables.ts";
-import { inStartOrder } from "./start_order.ts";
+import { databasesFirst, inStartOrder } from "./start_order.ts";
 import { entryIn, itemsOf, planVolumes } from "./volumes.ts";
 
 const deleteAttempts = 15;
@@ -162,7 +163,9 @@ async function prepare(context: ForkContext, request: ForkRequest): Promise<Prep
       ? undefined
       : await openEarlierBackup(context, schedule, data, request);
   const archive = opened?.archive;
-  const { objects: all, volumes } = archive ? savedNamespace(archive, namespace, random) : live;
+  const { objects: saved, volumes } = archive ? savedNamespace(archive, namespace, random) : live;
+  const liveSecrets = live.objects.flatMap(({ plural, object }) => (plural === "secrets" ? [object] : []));
+  const all = withCurrentPasswords(saved, liveSecrets);
   const objects = objectsOfApp(all, app);
   const liveObjects = objectsOfApp(live.objects, app);
   const title =
@@ -321,7 +324,9 @@ async function fill(
   );
   const all = [...(password === undefined ? [] : [passwordSecret(name, password)]), ...objects, ...ownRoutes];
   // Nobody looks at the restarts in a drill or a rehearsal, whose verdict allows for them.
-  for await (const { plural, object } of request.purpose === "fork" ? inStartOrder(context, all) : all)
+  const inOrder = (some: readonly RestorableObject[]) =>
+    request.purpose === "fork" ? inStartOrder(context, some) : some;
+  for await (const { plural, object } of databasesFirst(context, name, all, inOrder, (text) => warnings.push(text)))
     await createObject(context, { plural, object: withNodeNames(object, () => movedNodes) });
   if (request.purpose === "fork") await saveSourceVariables(context, name, prepared.objects);
   const urls = routes.hosts.map((host) => urlOfHost(host, record.tls ?? "internal"));

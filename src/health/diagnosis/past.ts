@@ -47,9 +47,10 @@ export const isFault = ({ id }: Incident) => faultIds.includes(id);
 const deepestFirst = (a: Incident, b: Incident) => faultIds.indexOf(a.id) - faultIds.indexOf(b.id);
 export const isExit = ({ id }: Incident) => id === incidentIds.crash || id === incidentIds.outOfMemory;
 
-/** Each reboot of a server causes these for a few minutes. */
+/** Each reboot of a server, or each change of a password, causes these for a few minutes. */
 const isPassingRisk = ({ id, startMs, endMs = Number.POSITIVE_INFINITY }: Incident) =>
-  /^(AppUnprotected|FailoverNotArmed|VolumeBehind|VolumeNoStandby)$/.test(id) && endMs - startMs < 10 * minuteMs;
+  /^(AppUnprotected|FailoverNotArmed|VolumeBehind|VolumeNoStandby|PasswordChangeUnfinished)$/.test(id) &&
+  endMs - startMs < 10 * minuteMs;
 
 /** An incident without a namespace is about the servers, and one without a name is about its whole namespace. */
 export function incidentsOf(all: readonly Incident[], scope: IncidentScope): Incident[] {

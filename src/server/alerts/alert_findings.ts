@@ -5,6 +5,7 @@
 
 import { z } from "zod";
 import type { CheckService } from "../../api/check_service.ts";
+import { passwordChangeFindings } from "../../apps/model/passwords/unfinished.ts";
 import { marksKey, recordLabel, releasesKey } from "../../apps/model/record/keys.ts";
 import type { Client } from "../../client/client.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
@@ -150,7 +151,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     continuousBackups: walFindings(snapshot.backupObjects?.namespaces),
     sources: await gitSourceFindings(client),
     updates: await updateFindings(client, namespaces, clock.now()),
-    releases: await readReleaseFindings(client, namespaces, clock.now()),
+    ...(await readRecordFindings(client, namespaces, clock.now())),
   });
   // The history needs each service's outage, but not each volume's.
   return markCovered(findings, snapshot).filter(({ id, isCovered }) => !isCovered || !id.startsWith("Volume"));
@@ -182,17 +183,18 @@ async function updateFindings(client: Client, namespaces: readonly UpdatedNamesp
   return updateReports(namespaces, items, nowMs).flatMap(({ problems }) => problems);
 }
 
-async function readReleaseFindings(client: Client, namespaces: Namespaces, nowMs: number): Promise<Finding[]> {
+async function readRecordFindings(client: Client, namespaces: Namespaces, nowMs: number) {
   const { items } = await client.list(configMapKind, { labelSelector: recordLabel });
+  const passwordChanges = outsideForks(passwordChangeFindings(items), namespaces);
   // Most clusters never have such a release, and need not load the code.
   const records = items.filter(
     ({ data }) =>
       /"(isAutomatic|notRolledBack|startedCommand)"/.test(data?.[releasesKey] ?? "") ||
       data?.[marksKey]?.includes('"dataRollback"'),
   );
-  if (records.length === 0) return [];
+  if (records.length === 0) return { passwordChanges, releases: [] };
   const { releaseFindings } = await import("../../apps/judge/trial/findings.ts");
-  return releaseFindings(records, namespaces, nowMs);
+  return { passwordChanges, releases: releaseFindings(records, namespaces, nowMs) };
 }
 
 async function readBackupState(client: Client, nowMs: number): Promise<ClusterSnapshot["backups"]> {

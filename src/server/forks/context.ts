@@ -16,14 +16,13 @@ export function forkContext(
   destinations = new Destinations(env),
 ): ForkContext {
   const { clock, random, disk } = env;
-  const cluster = { ...volumeClusterFromApi(api, clock), random };
+  const cluster = { ...volumeClusterFromApi(api, clock), api, random };
   const createArchive = (hasVolumeData: boolean) =>
     api.stream({ method: "GET", path: backupApiPath(hasVolumeData), accept: "*/*" }, signal);
   const withDecryptionLock = <T>(work: () => Promise<T>) => work();
   const backups = { ...cluster, disk, destinations, createArchive, stopSignal: signal, withDecryptionLock };
   return {
     ...cluster,
-    api,
     signal,
     createArchive,
     withDestination: (schedule, work, timeoutMs) => destinations.runWithTimeout(schedule, work, timeoutMs),

@@ -33,6 +33,10 @@ export function slowDigest(input: string | Uint8Array, salt: string): Promise<st
   });
 }
 
+/** Returns the name of the Secret with a workload's variables. `data` has them in the order of the container's. */
+export const environmentSecretName = async (project: string, workload: string, data: unknown): Promise<string> =>
+  `${workload}-env-${await slowDigest(JSON.stringify(data), `${project}/${workload}`)}`;
+
 export class Environment {
   /** The variables that get their value from an `env_file`. See `ServiceInfo.fromEnvFiles`. */
   fromEnvFiles: readonly string[] | undefined;
@@ -173,9 +177,7 @@ export class Environment {
     }));
     const secrets = entries.filter(({ isSecret }) => isSecret);
     const data = Object.fromEntries(secrets.map(({ key, value }) => [key, Buffer.from(value).toString("base64")]));
-    const digest =
-      secrets.length === 0 ? "" : await slowDigest(JSON.stringify(data), `${project.name}/${workloadName}`);
-    const secretName = `${workloadName}-env-${digest}`;
+    const secretName = secrets.length === 0 ? "" : await environmentSecretName(project.name, workloadName, data);
     if (secrets.length > 0) {
       const metadata = { name: secretName, labels: { ...labels, [composeEnvironmentLabel]: workloadName } };
       addObject({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data });

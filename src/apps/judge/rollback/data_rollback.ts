@@ -5,6 +5,7 @@ import { findObject } from "../../../client/rest/object.ts";
 import { appCommand } from "../../../health/diagnosis/command_text.ts";
 import { listAt } from "../../../lib/record.ts";
 import { type ApplyResult, requireApproved } from "../../apply/apply.ts";
+import { awaitPasswords } from "../../apply/databases/await_passwords.ts";
 import { endPauses } from "../../apply/databases/pause.ts";
 import { deleteAndWait } from "../../apply/workloads/deletion.ts";
 import { stopHolderIdentity, withLock } from "../../apply/workloads/lock.ts";
@@ -28,6 +29,7 @@ import { backupTimeOf } from "../../model/releases/undo_command.ts";
 import { planDeploy } from "../../plan/deploy.ts";
 import { recordPodStates } from "../trial/before_stop.ts";
 import { chooseDataRollback, type DataChoice } from "./data_choice.ts";
+import { defaultTrialTimeoutMs } from "./follow_trial.ts";
 import {
   type ManualRollback,
   type ManualRollbackRequest,
@@ -147,7 +149,12 @@ export async function runDataRollback(
       isUnfinished = false;
     };
     const origin = { ...options.origin, withData: true };
-    return await runManualRollback(context, { ...plan, source: undefined }, { ...options, origin, finishDataRollback });
+    const runOptions = { ...options, origin, finishDataRollback };
+    const result = await runManualRollback(context, { ...plan, source: undefined }, runOptions);
+    const { timeoutMs = defaultTrialTimeoutMs } = options;
+    const [problem] = result.isOk && timeoutMs > 0 ? await awaitPasswords(context, id.namespace, timeoutMs) : [];
+    if (problem !== undefined) throw new DeployError(`the data is restored, but ${problem}`);
+    return result;
   } finally {
     stopListening?.();
     if (isUnfinished) await context.report({ type: "note", code: "RollbackUnfinished", text: hint });

@@ -2,13 +2,14 @@
 
 import * as z from "zod/mini";
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
-import { findObject } from "../../../client/rest/object.ts";
+import { type AnyObject, findObject } from "../../../client/rest/object.ts";
 import { retryOnConflict } from "../../../client/retry_on_conflict.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { tryParseJsonAs } from "../../../lib/json/try_parse.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { passwordHistoryKey, passwordHistoryLabel } from "../../../wherry_api/deploy/database_logins.ts";
 import { objectName } from "../../compose/project/names.ts";
+import { updateMarks } from "../record/marks.ts";
 import { generatedValuesLabel, generatedValuesSecret } from "../record/secret_names.ts";
 
 const PasswordEntry = z.object({
@@ -45,26 +46,35 @@ export function withPasswordInForce({ pending, ...entry }: PasswordEntry, passwo
   return { ...entry, passwords: [...others, password] };
 }
 
-/** Changes or adds the variable's entry. A generated value of the variable follows the password in force. */
-export function updateHistory(
+/** The password that a rollback or a copy gets. The accounts usually have a pending one already. */
+export const newestPassword = ({ pending, passwords }: PasswordEntry) => pending ?? passwords.at(-1);
+
+/** Returns the Secret's data with the entry. A generated value of the variable follows the password in force. */
+export function dataWithEntry(secret: AnyObject | undefined, entry: PasswordEntry): Record<string, unknown> {
+  const { variable, passwords } = entry;
+  const others = historyIn(secret).filter((one) => one.variable !== variable);
+  const data: Record<string, unknown> = Object.assign({}, secret?.data);
+  data[passwordHistoryKey] = encode(JSON.stringify([...others, entry]));
+  const inForce = passwords.at(-1);
+  if (Object.hasOwn(data, variable) && inForce !== undefined) data[variable] = encode(inForce);
+  return data;
+}
+
+/** Changes or adds the variable's entry, and marks the app's record for as long as a password is pending. */
+export async function updateHistory(
   api: RestClient,
   app: App,
   variable: string,
   change: (entry: PasswordEntry) => PasswordEntry,
 ): Promise<void> {
-  return retryOnConflict(async () => {
+  const history = await retryOnConflict(async () => {
     const secret = await findObject(api, pathOf(app));
     const name = secretNameOf(app);
     const project = objectName(app.name);
     if (secret !== undefined && secret.metadata?.labels?.[generatedValuesLabel] !== project)
       throw new Error(`the Secret ${name} is used for something else: rename it, or rename the project`);
-    const history = historyIn(secret);
-    const stored = history.find((one) => one.variable === variable);
-    const entry = change(stored ?? { variable, accounts: [], keys: [], passwords: [] });
-    const data: Record<string, unknown> = Object.assign({}, secret?.data);
-    data[passwordHistoryKey] = encode(JSON.stringify([...history.filter((one) => one !== stored), entry]));
-    const inForce = entry.passwords.at(-1);
-    if (Object.hasOwn(data, variable) && inForce !== undefined) data[variable] = encode(inForce);
+    const stored = historyIn(secret).find((one) => one.variable === variable);
+    const data = dataWithEntry(secret, change(stored ?? { variable, accounts: [], keys: [], passwords: [] }));
     const labels = { ...secret?.metadata?.labels, [generatedValuesLabel]: project, [passwordHistoryLabel]: "true" };
     const body = { apiVersion: "v1", kind: "Secret", metadata: { name, ...secret?.metadata, labels }, data };
     await api.json(
@@ -72,5 +82,9 @@ export function updateHistory(
         ? { method: "POST", path: resourcePath(secretKind, app.namespace), body }
         : { method: "PUT", path: pathOf(app), body },
     );
+    return historyIn(body);
   });
+  const service = history.find(({ pending }) => pending !== undefined)?.accounts[0]?.service;
+  const id = { type: "compose", name: app.name, namespace: app.namespace } as const;
+  await updateMarks(api, id, { passwordChange: service === undefined ? undefined : { app: app.name, service } });
 }

@@ -3,19 +3,23 @@
 /** A shorter password, such as "postgres", may also be the name of a user, a host or a database. */
 const minUniqueLength = 16;
 
-/** Replaces the password within a longer text: in a URL, in a connection string, or anywhere if it is long. */
+const settingName = "(?:[Pp]ass(?:wor|w)d|PASS(?:WOR|W)D|_PASS|[Pp]wd|PWD)";
+/** As in `password=x`, `password: x`, `"password": "x"`, `'password' => 'x'` and `define('DB_PASSWORD', 'x')`. */
+const assignment = `(?:["']?[ \\t]*(?:=>|[:=])[ \\t]*["']?|["'],[ \\t]*["'])`;
+
+/** Replaces the password within a longer text: in a URL, in a setting, or anywhere if it is long. */
 export function replaceWithin(text: string, old: string, password: string): string {
   if (text === old) return text;
   if (old.length >= minUniqueLength) return text.replaceAll(old, () => password);
   const escaped = old.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
   const inUrl = `(?<=:)${escaped}(?=@)`;
-  const inSetting = `(?<=(?:[Pp]assword|PASSWORD|[Pp]wd|PWD)=["']?)${escaped}(?=["';&\\s]|$)`;
+  const inSetting = `(?<=${settingName}${assignment})${escaped}(?=["';&,}\\s]|$)`;
   return text.replace(new RegExp(`${inUrl}|${inSetting}`, "g"), () => password);
 }
 
 /** Whether the variable or file `name` still has the password. */
 export const hasPassword = (name: string, text: string, password: string): boolean =>
-  text === password
+  text.trimEnd() === password
     ? password.length >= minUniqueLength || /PASS|PWD/i.test(name)
     : replaceWithin(text, password, "") !== text;
 

@@ -16,6 +16,8 @@ const Marks = z.object({
   rehearses: z.optional(z.boolean()),
   /** Set from the moment when a rollback with data stops the app, until the chosen release is applied. */
   dataRollback: z.optional(z.object({ release: z.int(), backup: z.optional(z.string()), hasData: z.boolean() })),
+  /** Set while a database's password is pending, because viewers cannot read that in the history's Secret. */
+  passwordChange: z.optional(z.object({ app: z.string(), service: z.string() })),
 });
 export type Marks = z.infer<typeof Marks>;
 

@@ -77,8 +77,9 @@ const ReleaseContent = z.object({
 });
 export type ReleaseContent = z.infer<typeof ReleaseContent>;
 
-const secretName = (id: DeploymentId, number: number) => `${recordName(id)}.release-${number}`;
-const pathOf = (id: DeploymentId, number: number) => resourcePath(secretKind, id.namespace, secretName(id, number));
+export const releaseSecretName = (id: DeploymentId, number: number) => `${recordName(id)}.release-${number}`;
+const pathOf = (id: DeploymentId, number: number) =>
+  resourcePath(secretKind, id.namespace, releaseSecretName(id, number));
 const decodeSecretValue = (secret: unknown, key: string) =>
   Buffer.from(String(fieldOf(secret, "data", key) ?? ""), "base64");
 
@@ -142,7 +143,7 @@ interface SecretChange {
 }
 
 async function writeSecret(api: RestClient, id: DeploymentId, number: number, change: SecretChange): Promise<void> {
-  const name = secretName(id, number);
+  const name = releaseSecretName(id, number);
   const existingSecret = await findObject(api, pathOf(id, number));
   if (existingSecret !== undefined && existingSecret.metadata?.labels?.[releaseLabel] === undefined)
     throw new Error(`the Secret ${name} exists and is used for something else`);
@@ -197,7 +198,7 @@ async function freeSecretQuota(api: RestClient, id: DeploymentId, content: Relea
   const deletionCandidates = [
     ...releases.filter((one) => one.isFailedBuild),
     ...(content ? appliedReleases(releases) : []),
-  ].flatMap(({ number }) => releaseSecrets.filter(({ metadata }) => metadata?.name === secretName(id, number)));
+  ].flatMap(({ number }) => releaseSecrets.filter(({ metadata }) => metadata?.name === releaseSecretName(id, number)));
   for (const { metadata: { name = "", uid } = {} } of deletionCandidates.slice(0, excess))
     await deleteObject(api, { kind: secretKind, namespace: id.namespace, name }, { uid });
   if (excess > deletionCandidates.length) throw new Error("the namespace's quota of Secrets is nearly used up");
@@ -205,7 +206,10 @@ async function freeSecretQuota(api: RestClient, id: DeploymentId, content: Relea
 
 /** Returns undefined if the content is missing or damaged. */
 export async function readContent(api: RestClient, id: DeploymentId, number: number) {
-  const secret = await findObject(api, pathOf(id, number));
+  return contentIn(await findObject(api, pathOf(id, number)));
+}
+
+export function contentIn(secret: unknown): ReleaseContent | undefined {
   try {
     const json = gunzipSync(decodeSecretValue(secret, contentKey), { maxOutputLength: maxExpandedBytes });
     return ReleaseContent.parse(JSON.parse(json.toString()));
@@ -276,7 +280,7 @@ export async function deleteUnlistedContent(api: RestClient, id: DeploymentId): 
   // Read the Secrets before the release list. A concurrent deploy adds its release to the list before it writes the
   // Secret, so a new Secret is never mistaken for an unlisted one.
   const { items } = await readAnyList(api, secretKind, id.namespace, { labelSelector });
-  const listed = (await readReleases(api, id)).map(({ number }) => secretName(id, number));
+  const listed = (await readReleases(api, id)).map(({ number }) => releaseSecretName(id, number));
   for (const { metadata: { name = "", uid } = {} } of items)
     if (name.startsWith(`${recordName(id)}.release-`) && !listed.includes(name))
       await deleteObject(api, { kind: secretKind, namespace: id.namespace, name }, { uid }).catch(

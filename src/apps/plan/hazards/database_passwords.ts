@@ -74,7 +74,9 @@ export function databasePasswordHazards(comparison: Comparison, askedAbout: read
     const message = `${service} ${result} ${password} of ${users}. A database reads that variable only when it is created, so the app could not log in`;
     const app = { name: bundle.projectName ?? `${bundle.project}`, namespace: bundle.namespace };
     const command = wherryCommand(["db", "password", `${app.name}/${service}`], namespaceToName(app));
-    const remedy = isRollback ? "Change it in the database first" : `To change it in both, run "${command}"`;
+    const remedy = isRollback
+      ? "To keep the current password, deploy that release's files with it instead"
+      : `To change it in both, run "${command}"`;
     return hazard("blank", [service, "password"], message, remedy);
   });
 }

@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { unfinishedRollbackFindings } from "../../../apps/judge/trial/findings.ts";
+import { passwordChangeFindings } from "../../../apps/model/passwords/unfinished.ts";
 import { recordLabel } from "../../../apps/model/record/keys.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { findLocalNode } from "../../../cluster/installation/local_node.ts";
@@ -163,6 +164,7 @@ export function define(cli: Cli) {
         // forecasts that a disk will fill up ("DiskFills").
         disks: diskForecastFindings(forecasts).filter(({ id }) => id === "DiskFills" || hostInfo === undefined),
         memoryWaits: memoryWaitFindings(forecasts),
+        passwordChanges: outsideForks(passwordChangeFindings(records), namespaces),
         unfinishedRollbacks: outsideForks(unfinishedRollbackFindings(records), namespaces),
         closedRoutes: outsideForks(closedRouteFindings(closedRoutes), namespaces),
         savedFiles: outsideForks(await readDefinitionFindings(cli, records), namespaces),

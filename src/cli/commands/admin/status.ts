@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { releaseFindings } from "../../../apps/judge/trial/findings.ts";
+import { passwordChangeFindings } from "../../../apps/model/passwords/unfinished.ts";
 import { recordLabel } from "../../../apps/model/record/keys.ts";
 import { updateReports } from "../../../apps/updates/report.ts";
 import { readList } from "../../../client/rest/object.ts";
@@ -307,6 +308,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       const found: FindingsFor<"status"> = {
         ...(apps instanceof StatusError ? noAppFindings : apps.found),
         ...volumeChecksOf(reportInput),
+        passwordChanges: outsideForks(passwordChangeFindings(records), namespaces),
         releases: releaseFindings(records, namespaces, now),
         updates: updates.flatMap(({ problems }) => problems),
         sources: sourceFindings(sources),
@@ -342,12 +344,13 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       await addOutsideData();
       lines.push(...(survival?.lines ?? []));
       Object.assign(report, survival?.report);
-      areAppsUp = areAppsUp && !hasHighSeverity([...found.releases, ...found.updates]);
+      const releaseProblems = [...found.passwordChanges, ...found.releases];
+      areAppsUp = areAppsUp && !hasHighSeverity([...releaseProblems, ...found.updates]);
       const clusterProblems = [found.manifests, found.disks, found.continuousBackups, found.drills];
       isClusterHealthy = isClusterHealthy && !hasHighSeverity(clusterProblems.flat());
       if (updates.length > 0) Object.assign(report, { updates });
-      lines.push(...findingLines(found.releases), ...updateLines(updates), ...findingLines(found.updates));
-      if (found.releases.length > 0) report.releaseProblems = found.releases;
+      lines.push(...findingLines(releaseProblems), ...updateLines(updates), ...findingLines(found.updates));
+      if (releaseProblems.length > 0) report.releaseProblems = releaseProblems;
       if (sources.length > 0) {
         lines.push(`Git sources:\t${sourceCounts(sources)}`, ...findingLines(found.sources));
         report.sourceProblems = found.sources;

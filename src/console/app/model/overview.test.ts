@@ -11,6 +11,7 @@ const healthy: OverviewInput = {
   objects: { services: [], ingresses: [] },
   closedRoutes: [],
   sources: [],
+  records: [],
   lazyFindings: { drills: [], continuousBackups: [], memoryWaits: [] },
   forecast: undefined,
 };

@@ -3,6 +3,7 @@
  * functions here are pure.
  */
 
+import { passwordChangeFindings } from "../../../apps/model/passwords/unfinished.ts";
 import type { Source } from "../../../apps/sources/definition/source.ts";
 import type { ClusterObjects } from "../../../health/diagnosis/apps.ts";
 import { onceForEachApp } from "../../../health/diagnosis/by_app.ts";
@@ -34,6 +35,8 @@ export interface OverviewInput {
   /** The Git repositories that apps are deployed from. */
   readonly sources: readonly Source[];
   readonly forecast: Pick<Forecast, "nodes"> | undefined;
+  /** The ConfigMaps of the deployment records. */
+  readonly records: readonly unknown[];
   /** The findings whose code is loaded on demand. */
   readonly lazyFindings: Pick<FindingsFor<"console">, "drills" | "continuousBackups" | "memoryWaits">;
 }
@@ -75,6 +78,7 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
     // The forecast also reports wrong clocks, which the console's snapshot cannot.
     disks: forecast ? forecastFindings(forecast) : [],
     sources: sourceFindings(sources),
+    passwordChanges: outsideForks(passwordChangeFindings(input.records), namespaces),
     ...input.lazyFindings,
     ...cluster,
     // The findings about the apps cover their pods.

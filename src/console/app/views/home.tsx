@@ -28,6 +28,7 @@ import { isFailing, listedApps } from "../model/listed_apps.ts";
 import { overviewFindings } from "../model/overview.ts";
 import { pathOf } from "../model/paths.ts";
 import { useNodeStorage } from "../node_storage.ts";
+import { useRecordConfigMaps } from "../origins.ts";
 import { strings } from "../strings.ts";
 import { Empty } from "../ui/index.ts";
 import type { ViewProps } from "../view_props.ts";
@@ -53,6 +54,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const backsUpVolumes = backupPoll.value?.data?.volumes === "on";
   const itemStatusPoll = usePolled<Observed<ConfigMap>>(backsUpVolumes ? itemStatusPath : undefined, 60_000);
   const namespaces = useNamespaces();
+  const records = useRecordConfigMaps(undefined);
   const drillProblems = useDrillFindings(namespaces.items, cluster.objects.pods);
   const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(forecastPath, 30_000);
   // Null if the code could not be loaded.
@@ -115,6 +117,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     closedRoutes: cluster.reachability.closedRoutes ?? [],
     sources: sources.value?.items ?? [],
     forecast,
+    records: records.items,
     lazyFindings: {
       ...(drillProblems ?? noDrillFindings),
       memoryWaits: forecastView?.memoryWaitFindings(forecast?.nodes ?? []) ?? [],
@@ -129,7 +132,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       drillProblems,
       forecastView,
     ].every((one) => one !== undefined) &&
-    [claims, volumes, namespaces].every(({ loaded, failure }) => loaded || failure !== undefined) &&
+    [claims, volumes, namespaces, records].every(({ loaded, failure }) => loaded || failure !== undefined) &&
     (!backsUpVolumes || (itemStatusPoll.value ?? itemStatusPoll.failure) !== undefined) &&
     cluster.isHealthKnown &&
     // Status 0 means that the server is unreachable.

@@ -1,5 +1,6 @@
 /** Finds the apps whose saved data belongs to another release than the one that runs, and so may not fit it. */
 
+import { differOnlyInPassword } from "../../../apps/apply/databases/password_releases.ts";
 import { recordLabel, releasesKey } from "../../../apps/model/record/keys.ts";
 import type { DeploymentRecord, RecordedService } from "../../../apps/model/record/record.ts";
 import { parseRecord } from "../../../apps/model/record/store.ts";
@@ -64,7 +65,7 @@ export async function findOtherReleases(
   plan: DataPlan | undefined,
 ): Promise<OtherRelease[]> {
   const [replayedTo] = plan?.groups.flat().flatMap(({ data }) => data?.replay?.time ?? []) ?? [];
-  return (await listRecords(client, namespace)).flatMap((live) => {
+  const found = (await listRecords(client, namespace)).map(async (live): Promise<OtherRelease | []> => {
     const earlier = configMapNamed(saved, live.metadata.name);
     const record = parseRecord(anyObject(live));
     const releases = releasesIn(live);
@@ -84,6 +85,7 @@ export async function findOtherReleases(
         ],
       };
     if (listed !== undefined && originalOf(listed) === originalOf(now)) return [];
+    if (listed && (await differOnlyInPassword(client, { ...record.id, namespace }, listed, now))) return [];
     const deploy = commandThatMigrates(record, now);
     return {
       warning: `the backup's data is from release ${before.number} of ${name}, but release ${now.number} stays deployed. If a migration lies between them, the app may fail on this data`,
@@ -95,6 +97,7 @@ export async function findOtherReleases(
       ],
     };
   });
+  return (await Promise.all(found)).flat();
 }
 
 function upgradedService(saved: DeploymentRecord | undefined, { services }: DeploymentRecord): string | undefined {

@@ -1,6 +1,7 @@
 /** Restores one namespace from a backup into the running cluster. */
 
 import { isDeepStrictEqual } from "node:util";
+import { withCurrentPasswords } from "../../../apps/apply/databases/current_passwords.ts";
 import { releaseLabel } from "../../../apps/model/releases/content.ts";
 import { rollbackCommand } from "../../../apps/model/releases/release.ts";
 import type { Client } from "../../../client/client.ts";
@@ -10,13 +11,14 @@ import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { NetworkPolicy } from "../../../kinds/networking/network_policy.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { isAccessObject } from "../../../wherry_api/access/names.ts";
-import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
-import { passwordHistoryKey } from "../../../wherry_api/deploy/database_logins.ts";
+import { composeEnvironmentLabel, composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
+import { passwordHistoryKey, passwordHistoryLabel } from "../../../wherry_api/deploy/database_logins.ts";
 import { withoutUpgradeSuffix } from "../../../wherry_api/deploy/databases.ts";
 import { isMarkedAsCopy } from "../../../wherry_api/storage/namespace_copy.ts";
 import { isQuarantinePolicy } from "../../../wherry_api/storage/quarantine.ts";
@@ -100,7 +102,12 @@ export async function planNamespaceRestore(
   const { client, random } = context;
   const { data, newName: namespace = sourceNamespace } = options;
   const isCopy = namespace !== sourceNamespace;
-  const { objects: originals, volumes } = readNamespaceFromBackup(backup, sourceNamespace, revision, random);
+  const { objects: saved, volumes } = readNamespaceFromBackup(backup, sourceNamespace, revision, random);
+  const origin = await readBackupOrigin(client, backup);
+  // A copy from another cluster has nothing to do with an app of the same name in this one.
+  const isUnrelated = isCopy && origin.otherClusterUid !== undefined;
+  const histories = { namespace: sourceNamespace, labelSelector: passwordHistoryLabel };
+  const originals = withCurrentPasswords(saved, isUnrelated ? [] : (await client.listAll(secretKind, histories)).items);
   const restorable = restorableObjects(originals);
   const removed = options.inPlace && !isCopy ? await findRemovedObjects(client, namespace, restorable) : [];
   const restorableInTarget = restorable
@@ -129,7 +136,6 @@ export async function planNamespaceRestore(
   const objects = isCopy ? unpublished(restorableInTarget) : restorable;
   const isWanted = options.quarantine !== false;
   const quarantines = await planQuarantine(client, { namespace, isCopy, isWanted, objects });
-  const origin = await readBackupOrigin(client, backup);
   const request = { ...options, namespace: sourceNamespace, revision, newName: isCopy ? namespace : undefined };
   const dataPlan =
     data &&
@@ -405,6 +411,8 @@ export const fitsSavedData = (existing: RestorableObject["object"], saved: Resto
 export function changedSecretText(secret: RestorableObject, hasReleaseAdvice = false): string | undefined {
   const labelOf = (name: string) => fieldOf(secret.object, "metadata", "labels", name);
   if (labelOf(releaseLabel) !== undefined) return undefined;
+  // Its name is a digest of its values, so only the current password that the restore has put in can differ.
+  if (labelOf(composeEnvironmentLabel) !== undefined) return undefined;
   const app = labelOf(composeProjectLabel);
   const { namespace } = metadataOf(secret.object);
   if (app !== undefined && hasReleaseAdvice) return undefined;

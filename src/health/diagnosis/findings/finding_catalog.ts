@@ -63,6 +63,7 @@ const apps = {
   UpdateFailed: entry("medium", "An [automatic update](../guides/updates.md) has failed. High if it still runs in production. Only in `status` and alerts", "Wait for a newer image, or pin the tag. In production, `wherry rollback APP --with-data`"),
   UpdateSkipped: entry("medium", "An automatic update could not be rehearsed or deployed. Only in `status` and alerts", "Remove the cause that it names"),
   UpdateCheckFails: entry("medium", "A registry has failed an app's checks for updates for 20 hours. Only in `status` and alerts", "Check the tag and the registry's login"),
+  PasswordChangeUnfinished: entry("high", "A [change of a database's password](../guides/databases.md#change-the-password) has not finished, so the app may be unable to log in", "`wherry db password APP`"),
   RollbackUnfinished: entry("high", "An app is stopped, because its [rollback with data](../guides/rehearsals.md#roll-back-with-the-data) has not finished", "`wherry rollback APP --with-data`"),
   SourceOverridden: entry("medium", "A source's app is stopped or deleted, or a setting outranks Git", showSourceCommand),
   CommitStatusFails: entry("low", "A source cannot report commit statuses", "`wherry source show NAME`"),

@@ -21,6 +21,7 @@ test("a place gets only the checks and the findings that the table gives it, in 
     manifests: findings("ManifestsDiffer", "ManifestFails"),
     appAlerts: findings("AppDown"),
     releases: [],
+    passwordChanges: [],
     updates: [],
     sources: [],
     disks: [],

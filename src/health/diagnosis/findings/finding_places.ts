@@ -61,6 +61,10 @@ export const findingPlaces = {
     shownIn: ["status", "appStatus", "alerts"],
     ids: ["ReleaseRolledBack", "ReleaseFailed", "ReleaseInterrupted", "RollbackUnfinished"],
   },
+  passwordChanges: {
+    shownIn: ["status", "appStatus", "doctor", "alerts", "console"],
+    ids: ["PasswordChangeUnfinished"],
+  },
   unfinishedRollbacks: { shownIn: ["doctor"], ids: ["RollbackUnfinished"] },
   updates: { shownIn: ["status", "appStatus", "alerts"], ids: ["UpdateFailed", "UpdateSkipped", "UpdateCheckFails"] },
   sources: {

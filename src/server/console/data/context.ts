@@ -1,3 +1,4 @@
+import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { BackupError } from "../../../data/backup/backup_error.ts";
 import type { BackupSchedule } from "../../../data/backup/schedule.ts";
 import { findScheduleInUse } from "../../../data/volumes/backup/schedule_objects.ts";
@@ -11,6 +12,7 @@ import type { Destinations } from "./destinations.ts";
  * the permissions of the user who sent the request.
  */
 export interface BackupContext extends VolumeCluster {
+  readonly api: RestClient;
   readonly random: Random;
   readonly disk: Disk;
   readonly destinations: Destinations;

@@ -156,6 +156,7 @@ export class DataService {
     const { clock, random, disk, stopSignal } = this.#options;
     return {
       ...volumeClusterFromApi(api, clock),
+      api,
       random,
       disk,
       stopSignal,

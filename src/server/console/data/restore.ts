@@ -3,6 +3,8 @@
  * of a restore plan is one PVC or host path, and the "origin" describes which cluster the backup came from.
  */
 
+import { awaitPasswords } from "../../../apps/apply/databases/await_passwords.ts";
+import { defaultTrialTimeoutMs } from "../../../apps/judge/rollback/follow_trial.ts";
 import type { Client } from "../../../client/client.ts";
 import { BackupError } from "../../../data/backup/backup_error.ts";
 import { podsOfVolume } from "../../../data/volumes/hold/volume_pods.ts";
@@ -75,12 +77,20 @@ export async function prepareRestore(
     const dataReader = await openVolumeData(context, source, output);
     output.showProgress(undefined);
     const contextWithOutput = createRestoreContext(context, output);
-    if (claimName === undefined)
-      return restoreNamespace(contextWithOutput, source.backup, namespace, undefined, { ...request, data: dataReader });
+    const checkLogins = async (target: string) => {
+      const problems = await awaitPasswords({ ...context, signal: context.stopSignal }, target, defaultTrialTimeoutMs);
+      for (const problem of problems) await output.warn(`error: the data is restored, but ${problem}`);
+      return problems.length === 0;
+    };
+    if (claimName === undefined) {
+      const options = { ...request, data: dataReader };
+      const isComplete = await restoreNamespace(contextWithOutput, source.backup, namespace, undefined, options);
+      return isComplete && (dataReader === undefined || checkLogins(newName ?? namespace));
+    }
     const planned = await planClaimRestore(contextWithOutput, source, dataReader, request);
     for (const line of [planned.origin.text, ...describePlan(planned.plan)]) await output.warn(line);
     await runPlan(contextWithOutput, planned.data, planned.plan);
-    return true;
+    return newName !== undefined || path !== undefined || checkLogins(namespace);
   };
   const target = claimName === undefined ? `namespace ${namespace}` : `volume ${namespace}/${claimName}`;
   return { subject: `${path ? `${path} in ` : ""}${target}${newName ? ` as ${newName}` : ""}`, work };

@@ -10,7 +10,7 @@ function files({ word = "$WORD", url = "mysql://app:$WORD@db/app", command = "si
   const web = { PROJECT: "shop", SERVICE: "web", URL: url, DB_NAME: "$NAME", DB_AUTH: word };
   return composeFile(
     service("web", { environment: web, command, depends_on: ["db"] }),
-    service("db", { image: "mariadb:11", environment: accounts }),
+    service("db", { image: "mariadb:11", environment: accounts, volumes: ["./data:/var/lib/mysql"] }),
   );
 }
 
@@ -31,6 +31,19 @@ async function passwordInUse(shop: Shop, accounts: Accounts): Promise<string> {
   expect(accounts.accepts(password)).toBe(true);
   return password;
 }
+
+const reportCommands = ["status", "status shop", "why shop"];
+
+/** Returns the commands that name an unfinished change. */
+async function reportsOf(shop: Shop): Promise<string[]> {
+  const found: string[] = [];
+  for (const line of reportCommands)
+    if ((await shop.run(line)).stdout.includes("wherry db password shop/db")) found.push(line);
+  return found;
+}
+
+const passwordsIn = async ({ cluster }: Shop) =>
+  (await cluster.containers("shop")).flatMap(({ environment }) => environment.DB_AUTH ?? []);
 
 scenario("a new password outlasts rollbacks, deploys of the directory and older data", async (shop) => {
   const accounts = await start(shop);
@@ -56,26 +69,30 @@ scenario("a second run finishes a change that was interrupted at any moment", as
   for (const afterMs of [250, 500, 900, 2500]) {
     await cluster.wherry(projectDir, change.split(" "), afterMs);
     await cluster.sleep(afterMs === 900 ? 120_000 : 10_000);
-    if ((await shop.mustRun(change)).includes("Finishing the interrupted change")) resumed++;
+    const reports = await reportsOf(shop);
+    const isResumed = (await shop.mustRun(change)).includes("Finishing the interrupted change");
+    if (isResumed) resumed++;
+    expect(reports).toEqual(isResumed ? reportCommands : []);
     const password = await passwordInUse(shop, accounts);
     expect(password).not.toBe(previous);
     previous = password;
   }
   expect(resumed).toBeGreaterThan(1);
+  expect(await reportsOf(shop)).toEqual([]);
 });
 
 scenario("the automatic rollback of the change keeps the new password", async (shop, cluster) => {
   const accounts = await start(shop);
   await cluster.sleep(100_000);
   const { docker } = cluster.node;
-  let failingPod: string | undefined;
+  let isCrashing = true;
   cluster.onStart(({ id, environment }) => {
-    if (environment.SERVICE !== "web") return;
-    const pod = docker.containers.get(id)?.config.pod.uid;
-    failingPod ??= pod;
-    if (pod === failingPod) void cluster.sleep(500).then(() => docker.kill(id, 1));
+    if (environment.SERVICE === "web" && isCrashing) void cluster.sleep(500).then(() => docker.kill(id, 1));
   });
-  expect((await shop.run(`${change} --wait`)).stderr).toContain("Rolled back");
+  // With the new password, both releases have the same objects, so the rollback cannot end the crashes.
+  expect((await shop.run(`${change} --wait`)).stderr).toContain("rolling back to release 1");
+  isCrashing = false;
+  await cluster.sleep(60_000);
   expect(await passwordInUse(shop, accounts)).not.toBe("app");
 });
 
@@ -122,4 +139,79 @@ scenario("a rollback restarts a service that an unfinished change has not reache
     await passwordInUse(shop, accounts);
     await shop.mustRun(change);
   }
+});
+
+scenario("a deploy after a rollback restarts nothing, and says to update .env", async (shop, cluster) => {
+  await start(shop);
+  await shop.mustRun(change);
+  await shop.mustRun("rollback shop 1");
+  const running = () => [...cluster.node.docker.containers.keys()];
+  await cluster.sleep(60_000);
+  const before = running();
+  const output = await shop.mustRun("deploy");
+  expect(running()).toEqual(before);
+  expect(output).toContain("update it there");
+  expect(output).not.toContain("-e WORD-");
+});
+
+scenario(
+  "copies and restores of a backup from before the first change get the current password",
+  async (shop, cluster) => {
+    const accounts = await start(shop);
+    await shop.mustRun("backup schedule @weekly --to /mnt/backups");
+    await shop.mustRun("backup now --to /mnt/backups");
+    await shop.mustRun(change);
+    await shop.mustRun(change);
+    const password = await passwordInUse(shop, accounts);
+    const refused: string[] = [];
+    const isFork = { now: true };
+    cluster.onStart(({ environment: { DB_AUTH } }) => {
+      if (isFork.now && DB_AUTH !== undefined && !accounts.accepts(DB_AUTH)) refused.push(DB_AUTH);
+    });
+    accounts.restore("app");
+    await shop.mustRun("fork shop old --at 0s");
+    isFork.now = false;
+    expect(refused).toEqual([]);
+    await shop.mustRun("env shop MORE=1 -n old");
+    for (const flags of ["--new-name copy", "--in-place"]) {
+      accounts.restore("app");
+      expect(await shop.mustRun(`restore /mnt/backups -n shop ${flags}`)).not.toContain("wherry rollback");
+      expect(accounts.accepts(password), flags).toBe(true);
+    }
+    await cluster.sleep(60_000);
+    expect(await passwordsIn(shop)).toEqual([password, password, password]);
+  },
+);
+
+scenario("a fork during an unfinished change can log in, and a deploy names the change", async (shop, cluster) => {
+  const accounts = await start(shop);
+  await shop.mustRun("backup schedule @weekly --to /mnt/backups");
+  for (let afterMs = 100; accounts.accepts("app") && afterMs < 3000; afterMs += 20)
+    await cluster.wherry(projectDir, change.split(" "), afterMs);
+  await cluster.sleep(120_000);
+  expect(await passwordsIn(shop)).toEqual(["app"]);
+  expect(await shop.mustRun("deploy")).toContain("wherry db password shop/db");
+  await shop.mustRun("fork shop copy");
+  expect((await passwordsIn(shop)).filter((one) => accounts.accepts(one))).toHaveLength(1);
+  expect(await shop.mustRun("status shop -n copy")).not.toContain("db password");
+});
+
+scenario("a password in a file that the server mounts in place is refused", async ({ cluster }) => {
+  const accounts = new Accounts(cluster, "app");
+  const onServer = { host: "node", project: "shop" } as const;
+  const db = service("db", { image: "mariadb:11", environment: { MARIADB_USER: "app", MARIADB_PASSWORD: "$WORD" } });
+  for (const mode of ["ro", "rw"]) {
+    const web = service("web", { environment: { DB_AUTH: "$WORD" }, volumes: [`./db.yml:/etc/db.yml:${mode}`] });
+    await cluster.writeProjectFiles(onServer, {
+      ...composeFile(web, db),
+      ".env": "WORD=app",
+      "db.yml": "password: app",
+    });
+    expect((await cluster.wherry(onServer, ["deploy", "--allow", "all"], 600_000)).code).toBe(0);
+    for (const from of mode === "ro" ? [onServer, projectDir] : [onServer]) {
+      const { stderr } = await cluster.wherry(from, change.split(" "), 600_000);
+      expect(stderr).toMatch(/also written in \S+\/db.yml of web/);
+    }
+  }
+  expect(accounts.accepts("app")).toBe(true);
 });
