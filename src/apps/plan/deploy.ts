@@ -116,7 +116,9 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     .map((one): KeptObject => {
       const object = refOf(one);
       const keptReason = removalPlan.kept.find((other) => keyOf(other.object) === keyOf(object))?.reason;
-      return { object, reason: whyNotPruned(comparison, one) ?? keptReason ?? "orphans are removed only on request" };
+      const reason = whyNotPruned(comparison, one) ?? keptReason;
+      if (reason !== undefined) return { object, reason };
+      return { object, reason: "orphans are removed only on request", isPrunable: true };
     });
   const { failover, ...forFailover } = planFailover(comparison, changedClasses);
   const archiving = planContinuousBackup(comparison);

@@ -139,12 +139,31 @@ export function volumesText(
   return unique.length === 0 ? undefined : `the volume${unique.length > 1 ? "s" : ""} ${unique.join(", ")}`;
 }
 
-/** Tells the owner of an existing app what a new one would do. */
+/**
+ * Whether only its volumes keep a Compose service with a domain from starting first. Other people's images get no such
+ * advice, because their volumes often hold locks or code.
+ */
+function couldStartFirst(observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest): boolean {
+  const { name, object } = manifest;
+  const { manifests, services, isDockerfileApp } = bundle;
+  if (isDockerfileApp || !isKind(manifest, "Deployment") || orderOf(bundle, name) !== undefined) return false;
+  return (
+    runsBuiltImage(manifest) &&
+    !usesHostPorts(object) &&
+    routedPorts(bundle, object).length > 0 &&
+    hasVolumes(observed, bundle, manifest) &&
+    keepsDatabaseElsewhere({ objects: manifests.map((one) => one.object), services }, name)
+  );
+}
+
+/** Names the services that stop first, although their owner may want or expect otherwise. */
 export function updateOrderNotes(observed: ClusterSnapshot, bundle: Bundle): Note[] {
   return bundle.manifests.flatMap((manifest) => {
     const { name, object } = manifest;
     if (databaseNamedToStartFirst(observed, bundle, manifest))
       return noteOf`DatabaseStopsFirst: ${name} is a database, so it stops before its new version starts, despite the saved order. Remove that ${either(`with --update-order ${name}-`, "under Settings")}`;
+    if (couldStartFirst(observed, bundle, manifest))
+      return noteOf`CouldStartFirst: ${name} stops before its new version starts, because it has a volume, so a bad version takes the site down. If two versions can share the volume, as they can for uploads, ${either(`deploy once with --update-order ${name}=start-first`, 'set "During an update" under Settings')}`;
     const isKept =
       isKind(manifest, "Deployment") &&
       !overlapsOnVolumesByDefault(observed, bundle) &&

@@ -59,6 +59,7 @@ function printEvent(cli: Cli, event: DeployEvent): Promise<void> {
   if (event.type === "error")
     return cli.events?.fail(event.code ?? "Failed", event.text) ?? cli.warn(`error: ${event.text}`);
   const { apiVersion, kind, name, namespace } = event.object;
+  if (cli.events && event.action === "unchanged") return Promise.resolve();
   if (cli.events)
     return cli.events.emit({ type: "change", action: changeActions[event.action], kind, name, namespace });
   const group = apiVersion.includes("/") ? `.${apiVersion.split("/")[0]}` : "";

@@ -8,6 +8,7 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { imageNamesOf } from "../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../client/deploy_context.ts";
+import { readCheckedOutCommit } from "../deploy/repository.ts";
 import type { PushResult } from "../images/push_image.ts";
 import { markDeployedBuilds, recordBuilds } from "./builds/history.ts";
 import { buildWithLocalDocker } from "./builds/local_docker.ts";
@@ -106,8 +107,10 @@ export async function applyProject(
   };
   const hasNewImage = ({ object }: Manifest) =>
     imageNamesOf(object).some((image) => builtImages.get(image)?.hasImageChanged);
+  const commit = target.definition.saved ? undefined : await readCheckedOutCommit(cli, deployment.project.directory);
   const deploy = {
     bundle,
+    origin: { commit },
     build: options.shouldBuild ? build : undefined,
     options: {
       allow,

@@ -4,6 +4,7 @@ import type { Bundle } from "../../apps/model/bundle.ts";
 import { isKind } from "../../apps/model/objects/workloads.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
 import { urlsOf } from "../../apps/model/urls.ts";
+import type { KeptObject } from "../../apps/plan/facts/plan.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { ipv4OnlyPortsOf, ipv6Annotation, ipv6ChoiceOf } from "../../kinds/core/service/annotations.ts";
@@ -17,7 +18,8 @@ import type { Cli } from "../cli.ts";
 import { type Notice, showNotices, warningOf } from "../output/events.ts";
 import { reportPendingCertificates } from "../output/pending_certificates.ts";
 
-export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
+/** The ports of `kept` objects are listed too, because they stay open although the files no longer have them. */
+export async function printAddresses(cli: Cli, bundle: Bundle, kept: readonly KeptObject[]): Promise<void> {
   const { api } = await cli.session();
   const urls = urlsOf(bundle, { withWildcards: true }) ?? [];
   const ingresses = bundle.manifests.filter((manifest) => isKind(manifest, "Ingress"));
@@ -25,11 +27,15 @@ export async function printAddresses(cli: Cli, bundle: Bundle): Promise<void> {
     await reportPendingCertificates(cli, namespace, urls);
   const published: string[] = [];
   let nodes: readonly Observed<Node>[] | undefined;
-  for (const manifest of bundle.manifests) {
-    const { name, namespace, object } = manifest;
-    if (!isKind(manifest, "Service") || fieldOf(object, "spec", "type") !== "LoadBalancer") continue;
+  const services = [
+    ...bundle.manifests.filter(
+      (one) => isKind(one, "Service") && fieldOf(one.object, "spec", "type") === "LoadBalancer",
+    ),
+    ...kept.map(({ object }) => object).filter(({ apiVersion, kind }) => apiVersion === "v1" && kind === "Service"),
+  ];
+  for (const { name, namespace } of services) {
     const service = await readObject(api, serviceKind, namespace, name).catch(ignoreForbiddenOrNotFound);
-    if (service === undefined) continue;
+    if (service?.spec.type !== "LoadBalancer") continue;
     nodes ??= (await readList(api, nodeKind, undefined).catch(ignoreForbiddenOrNotFound)) ?? [];
     const { addresses, remarks } = publishedAddresses(service, nodes);
     published.push(...addresses);

@@ -76,12 +76,14 @@ function changesInternalDomain({ bundle, preview }: DeployResult): boolean {
 export async function reportDeploy(cli: Cli, { name, result, variables }: DeployedApp): Promise<void> {
   const { bundle, preview, release, conclusion } = result;
   cli.events?.setResult({ release });
-  for (const { object, reason } of preview.kept)
-    if (bundle.project === undefined || isComposeWorkloadKind(object))
-      await showNotices(
-        cli,
-        warningOf`ObjectKept: ${bundle.project === undefined ? object.kind : "the service"} ${object.name} is no longer in the files. It is kept, because ${reason}`,
-      );
+  for (const { object, reason, isPrunable } of preview.kept) {
+    if (bundle.project !== undefined && !isComposeWorkloadKind(object)) continue;
+    const noun = bundle.project === undefined ? object.kind : "the service";
+    const state = isPrunable
+      ? "It is kept as it was. To remove it, add --remove-orphans, which deletes no volume"
+      : `It is kept, because ${reason}`;
+    await showNotices(cli, warningOf`ObjectKept: ${noun} ${object.name} is no longer in the files. ${state}`);
+  }
   const releaseLabel = release === undefined ? name : `release ${release} of ${name}`;
   if (conclusion?.outcome !== "failed") {
     for (const warning of conclusion?.warnings ?? []) await showNotices(cli, warningOf`TrialWarning: ${warning}`);
@@ -92,7 +94,7 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
     const continuation = continuationText(conclusion?.continues);
     if (continuation !== undefined && release !== undefined) await cli.warn(continuation);
     if (changesInternalDomain(result)) await cli.warn(trustInternalCaHint);
-    return printAddresses(cli, bundle);
+    return printAddresses(cli, bundle, preview.kept);
   }
   if (conclusion.isReplaced) throw withFailure(new Error(printableLines(conclusion.message)), { code: "Replaced" });
   const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));

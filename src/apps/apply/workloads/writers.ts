@@ -14,14 +14,18 @@ import { jobKind } from "../../../kinds/batch/job.ts";
 import { storagePathsOverlap } from "../../../kinds/core/pod/writable_data.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { type DeployContext, detailsHint } from "../../model/api/context.ts";
 import { ownersOf, phaseOf } from "../../model/objects/fields.ts";
 import { isFinished, isStopped } from "../../model/objects/stopped.ts";
 import { isOwnedBy, podTemplateOf, writableVolumeKeys } from "../../model/objects/usage.ts";
+import { containersOf } from "../../model/objects/workloads.ts";
 import type { Workload } from "./outcome.ts";
 
 const pollMs = 250;
 const marginMs = 120_000;
+/** An ordinary stop takes less than this, and needs no explanation. */
+const quietMs = 5000;
 const controllerKinds = [replicaSetKind, deploymentKind, daemonSetKind, statefulSetKind, jobKind];
 
 const isTerminating = ({ metadata }: AnyObject) => metadata?.deletionTimestamp !== undefined;
@@ -41,19 +45,23 @@ export async function waitForOldVolumeWriters(
 ): Promise<void> {
   const { clock, signal } = context;
   const startMs = clock.monotonicMs();
-  for (let hasReportedWait = false; ; hasReportedWait = true) {
+  for (let hasReportedWait = false; ;) {
     const pod = await findOldWriter(context, manifest, live);
     if (pod === undefined) return;
     const name = pod.metadata?.name;
-    if (clock.monotonicMs() - startMs > stopTimeoutMs(pod))
+    const waitedMs = clock.monotonicMs() - startMs;
+    if (waitedMs > stopTimeoutMs(pod))
       throw new Error(
         `it was not applied, because the container ${name} has not stopped and still uses its data. Its server may be down${detailsHint(context, `wherry get pods -o wide -n ${manifest.namespace}`)}`,
       );
-    if (!hasReportedWait)
+    if (!hasReportedWait && waitedMs >= quietMs) {
+      hasReportedWait = true;
+      const writer = pod.metadata?.labels?.[composeProjectLabel] ? `the old ${containersOf(pod)[0]?.name}` : name;
       await context.report({
         type: "progress",
-        text: `waiting for ${name} to stop using the data of ${manifest.name}`,
+        text: `waiting for ${writer} to stop, because it uses a volume of ${manifest.name}`,
       });
+    }
     await sleep(clock, pollMs, signal);
     signal?.throwIfAborted();
   }

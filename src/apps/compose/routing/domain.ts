@@ -75,8 +75,9 @@ export function resolveDomains(context: DomainContext, options: DomainOptions): 
  * because a wrong guess could publish an admin tool or bypass the project's own proxy.
  */
 function guessHttpService(specs: DomainContext["specs"], host: string): string {
-  const databasePorts = [3306, 5432, 6379, 27017];
+  const databasePorts = [3306, 33060, 5432, 6432, 6379, 26379, 11211, 27017];
   const mayServeHttp = (spec: ServiceSpec) => {
+    if (spec.build === undefined && lookUpImage(spec.image).engine !== undefined) return false;
     const ports = declaredTcpPorts(spec);
     // A built service may declare its port only in its Dockerfile.
     return ports.length === 0 ? spec.build !== undefined : ports.some((port) => !databasePorts.includes(port));

@@ -154,6 +154,15 @@ describe("the hostname given to a deploy", () => {
     expect((await read(files, { host, port: 8080 })).domain?.service).toBe("web");
   });
 
+  test.each([
+    { image: "mariadb:11", expose: [3306, 33060] },
+    { image: "postgres:17", expose: [5433] },
+    { image: "example.com/own-database", expose: [3306, 33060] },
+  ])("is not routed to the other ports of a database: %j", async (db) => {
+    const files = projectFiles({ db, web: { image: "shop:1", expose: [80] } });
+    expect((await read(files, { host })).domain?.service).toBe("web");
+  });
+
   test("must be written as SERVICE=HOST if several services could receive its traffic", async () => {
     const files = projectFiles({ admin: { image: "adminer", ports: ["8080:8080"] }, web: { build: "." } });
     expect((await read(files, { host })).problem).toContain("any of the services admin, web");

@@ -91,6 +91,8 @@ export interface KeptObject {
   readonly reason: string;
   /** True for a volume that the removal does not ask for, because it is external or not among the declared mounts. */
   readonly isUnrequested?: boolean;
+  /** True for an orphan that is kept only because the deploy does not prune. */
+  readonly isPrunable?: boolean;
 }
 
 export interface FailoverPlan {

@@ -1,6 +1,6 @@
 /** Tests what a deploy does whichever command starts it. */
 import { expect } from "bun:test";
-import { composeFile, image, scenario, service } from "../shop.test_support.ts";
+import { composeFile, image, projectDir, scenario, service } from "../shop.test_support.ts";
 
 const onServer = { host: "node", project: "shop" } as const;
 
@@ -36,3 +36,40 @@ for (const line of [
     expect(stderr).toContain("rules in DOCKER-USER do not cover domains");
     expect(stderr.split("--allow data:gone matches no hazard")).toHaveLength(2);
   });
+
+scenario("every command that deploys a checkout records its commit", async (shop, cluster) => {
+  const git = { id: "", status: "" };
+  cluster.clientPrograms = {
+    start: (_, args) => ({
+      output: (async function* () {
+        if (args.includes("ls-tree")) yield Buffer.from("compose.yaml\n");
+        if (args.includes("log")) yield Buffer.from(`${git.id}\nAda\nAdd a page\n`);
+        if (args.includes("status")) yield Buffer.from(git.status);
+      })(),
+      exited: Promise.resolve({ code: 0, stderr: "" }),
+    }),
+  };
+  for (const [level, line] of ["deploy", "compose up -d", "apply -f compose.yaml -n shop"].entries()) {
+    git.id = String(level).repeat(40);
+    git.status = level === 1 ? " M compose.yaml\n" : "";
+    const project = composeFile(service("web", { environment: { LEVEL: `${level}` } }));
+    await cluster.writeProjectFiles(projectDir, { ...project, ".git/HEAD": "" });
+    await shop.mustRun(line);
+    const [newest] = JSON.parse(await shop.mustRun("releases shop -o json")).items;
+    expect(newest, line).toMatchObject({ number: level + 1, commit: { id: git.id, hasUncommittedFiles: level === 1 } });
+  }
+});
+
+scenario("a deploy names what a removed service leaves open, and lists no unchanged object", async (shop, cluster) => {
+  const web = (LEVEL: string) => service("web", { environment: { LEVEL } });
+  const admin = service("admin", { ports: ["8080:80"], command: "sim listen 0.0.0.0:80 200" });
+  await cluster.writeProjectFiles(projectDir, composeFile(web("1"), admin));
+  await shop.mustRun("deploy");
+  await cluster.writeProjectFiles(projectDir, composeFile(web("2")));
+  const { stdout, stderr } = await shop.run("deploy");
+  expect(stderr).toMatch(/admin is no longer in the files.*--remove-orphans/);
+  expect(stdout).toMatch(/:8080$/m);
+  const events = await shop.mustRun("deploy --remove-orphans -o json");
+  expect(events).toContain('"action":"delete"');
+  expect(events).not.toMatch(/:8080|"action":"unchanged"/);
+});

@@ -184,3 +184,22 @@ scenario("a Compose service with a volume overlaps only if the setting names it"
   ] as const)
     expect((await deploy(shop, files(3), `--update-order ${value}`)).output).toMatch(new RegExp(`error: .*${cause}`));
 });
+
+scenario("a built Compose service that stops first only for its volume is told so once", async (shop, cluster) => {
+  cluster.node.docker.addRegistryImage("postgres:17");
+  const files = (level: number) => {
+    const built = { build: ".", volumes: ["uploads:/uploads"], depends_on: ["db"] };
+    const worker = { ...built, command: "sim sleep 9000000", environment: { SERVICE: "worker" } };
+    const services = { web: built, worker, db: { image: "postgres:17" } };
+    return {
+      ...dockerfile(level),
+      "compose.yaml": JSON.stringify({ name: "shop", services, volumes: { uploads: {} } }),
+    };
+  };
+  const first = await deploy(shop, files(1), "--host web=shop.test");
+  expect(first.output.match(/--update-order \S+/g)).toEqual(["--update-order web=start-first"]);
+  const second = await deploy(shop, files(2));
+  expect(second).toMatchObject({ code: 0, overlaps: false });
+  expect(second.output).not.toMatch(/--update-order|waiting for web-/);
+  expect(await deploy(shop, files(3), "--update-order web=start-first")).toMatchObject({ code: 0, overlaps: true });
+});
