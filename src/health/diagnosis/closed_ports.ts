@@ -76,7 +76,17 @@ export function awaitedPort(pod: Observed<Pod>, portChecks: readonly PortCheck[]
   return undefined;
 }
 
-export const listenRemedy = ({ namespace, pod, port }: PortCheck): Remedy => ({
-  text: `Make the app listen on 0.0.0.0:${port}, or deploy it with the port that it uses. To see its log`,
-  command: wherryCommand(["logs", `pod/${pod}`], namespace),
-});
+/** The start of a remedy's command. The diagnosis for an owner adds the app and its files. */
+export const portCommand = "wherry deploy --port";
+
+export function listenRemedy({ namespace, pod, port, result, listening }: PortCheck): Remedy {
+  const text = `Make the app listen on 0.0.0.0:${port}`;
+  const reachable = listening.filter(({ address }) => !/^(127\.|::1$)/.test(address));
+  const [other, ...more] = new Set(reachable.map((socket) => socket.port));
+  if (result === "loopback" || other === undefined)
+    return { text: `${text}. To see its log`, command: wherryCommand(["logs", `pod/${pod}`], namespace) };
+  return {
+    text: `${text}, or correct the port in its files, or point its domain at the port that it uses`,
+    command: `${portCommand} ${more.length === 0 ? other : "PORT"}`,
+  };
+}

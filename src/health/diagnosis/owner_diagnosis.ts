@@ -1,5 +1,6 @@
 /** Presents the diagnosis of a Compose service to its owner, with the commands for apps. It must have `ownerTerms`. */
 
+import { portCommand } from "./closed_ports.ts";
 import { appCommand, memoryCommand, serviceCommand } from "./command_text.ts";
 import type { Cause, CauseId, Diagnosis, Remedy, TimelineStep } from "./diagnosis.ts";
 import { type OwnedApp, redeployAdvice, settingCommand } from "./redeploy_advice.ts";
@@ -22,6 +23,14 @@ const fixes: Partial<Record<CauseId, string>> = {
 
 function remedyForOwner({ id, remedy: { text, command } }: Cause, app: OwnedApp, service: string): Remedy {
   if (command === "wherry deploy") return { text, command: redeployAdvice(app).command };
+  if (command.startsWith(portCommand)) {
+    const flag = ["--port", command.slice(portCommand.length + 1)];
+    const isOfDirectory = app.origin.type === "directory";
+    return {
+      text,
+      command: isOfDirectory ? [redeployAdvice(app).command, ...flag].join(" ") : settingCommand(app, ...flag),
+    };
+  }
   if (command === memoryCommand(service)) return { text, command: settingCommand(app, "--memory", `${service}=SIZE`) };
   if (/^wherry (edit|set|patch) (?!quota|pv)/.test(command)) {
     const advice = redeployAdvice(app, id);

@@ -1,11 +1,13 @@
 /** How a trial opens, and how it is decided. See DESIGN.md. */
 
+import { hasStartedWithin, startGraceMs } from "../../../health/diagnosis/closed_ports.ts";
 import { hasProblem } from "../../../health/diagnosis/diagnosis.ts";
 import { isWaitingToStart } from "../../../health/diagnosis/pod_view.ts";
 import { unfinishedSetupFailure } from "../../../health/diagnosis/unfinished_setup.ts";
 import { humanDuration } from "../../../lib/duration.ts";
 import { builtImagePrefix } from "../../../wherry_api/deploy/built_images.ts";
 import { databaseSetupOf, hasUnfinishedSetup } from "../../../wherry_api/deploy/database_setup.ts";
+import { imagePortsOf } from "../../../wherry_api/deploy/image_ports.ts";
 import { waitingToStart } from "../../../wherry_api/node/memory_short.ts";
 import type { Change } from "../../check/preview.ts";
 import type { FailureCode } from "../../model/objects/failure_code.ts";
@@ -13,8 +15,14 @@ import { keyOf, type ObjectRef } from "../../model/objects/manifest.ts";
 import { isStopped } from "../../model/objects/stopped.ts";
 import { containersOf } from "../../model/objects/workloads.ts";
 import { lastApplied } from "../../model/patch/last_applied.ts";
-import { compareDomain, comparePorts, noBaseline, withImprovements } from "../../model/readiness/baseline.ts";
-import type { CrashVerdict } from "../../model/readiness/crashes.ts";
+import {
+  compareDomain,
+  comparePorts,
+  hadSocket,
+  noBaseline,
+  withImprovements,
+} from "../../model/readiness/baseline.ts";
+import { type CrashVerdict, reachablePorts } from "../../model/readiness/crashes.ts";
 import {
   type Failure,
   faultOf,
@@ -23,7 +31,7 @@ import {
   readinessOf,
   startupGraceMs,
 } from "../../model/readiness/judge.ts";
-import type { Site } from "../../model/readiness/site.ts";
+import type { PodPorts, Site } from "../../model/readiness/site.ts";
 import { type LiveWorkload, workloadKindOf } from "../../model/readiness/workloads.ts";
 import type { DeploymentId } from "../../model/record/record.ts";
 import type { Trial } from "../../model/releases/open_trial.ts";
@@ -89,6 +97,9 @@ const slowStartMs = 180_000;
 
 /** How long a service that has become ready may respond wrongly. A slow start uses up the grace period. */
 const warmUpMs = 15_000;
+
+/** The default ports of web servers and frameworks. */
+const usualWebPorts = [80, 3000, 4000, 5000, 8000, 8080];
 
 /** The owner of a Compose app has written services and domains, and no objects. */
 export function failureText({ object, message }: RolloutIssue, app?: Pick<DeploymentId, "type">): string {
@@ -222,9 +233,10 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
       one.workload && includesRef([object], one.workload);
     const pods = observation.ports.filter(isOfWorkload);
     const [port] = pods.flatMap((pod) => comparePorts(pod.isReady ? rules.baseline : noBaseline, pod) ?? []);
+    const isCertain = port?.isLoopback || servesOnOtherPort(rules, workload, pods);
     const portIssue =
       port &&
-      failIfLate({ object, code: "WrongPort", message: port.message, isFailing: port.isLoopback && rules.isPastGrace });
+      failIfLate({ object, code: "WrongPort", message: port.message, isFailing: isCertain && rules.isPastGrace });
     const isStarting = stage === "pending" || stage === "started";
     const isNew = (isWatched(object) || sinceMs > appliedAtMs) && nowMs - sinceMs < slowStartMs;
     const isListening = pods.some(({ checks }) => checks.some(({ result }) => result === "open"));
@@ -282,6 +294,24 @@ function judgeWorkloads(rules: Rules, observation: Observation): WorkloadFinding
     );
   }
   return found;
+}
+
+/**
+ * Whether the workload has had a minute, and listens on a web server's usual port instead of its own. Any other port
+ * may be for a debugger or for metrics, and so may one that is declared or that the previous version had.
+ */
+function servesOnOtherPort({ baseline, nowMs }: Rules, workload: LiveWorkload, pods: readonly PodPorts[]): boolean {
+  const { ref, currentPods = [] } = workload;
+  const checks = pods.flatMap((pod) => pod.checks);
+  if (checks.some(({ result }) => result === "open")) return false;
+  if (hasStartedWithin(currentPods, startGraceMs.otherPorts, nowMs)) return false;
+  const declared = [
+    ...checks.map(({ port }) => port),
+    ...currentPods.flatMap(imagePortsOf).map(({ containerPort }) => containerPort),
+  ];
+  return reachablePorts(checks.flatMap(({ listening }) => listening)).some(
+    (port) => usualWebPorts.includes(port) && !declared.includes(port) && !hadSocket(baseline, ref, port),
+  );
 }
 
 function counts(failure: Failure, object: ObjectRef, { crashes }: Observation, appliedAtMs: number): boolean {

@@ -87,11 +87,14 @@ export function baselineOf({ domains, backends, ports }: Site, earlier = noBasel
   return { ...baselineOfChecks(checks, earlier), ports: merge(earlier.ports, listening), sockets };
 }
 
+export const hadSocket = ({ sockets = [] }: Baseline, workload: ObjectRef, port: number): boolean =>
+  sockets.includes(portKey(workload, port));
+
 /** Whether a service has opened only some of its usual ports so far, as Gitea opens SSH before HTTP. */
-export const isStillOpening = ({ sockets = [] }: Baseline, workload: ObjectRef, check: PortCheck): boolean =>
+export const isStillOpening = (baseline: Baseline, workload: ObjectRef, check: PortCheck): boolean =>
   check.result !== "open" &&
   check.result !== "loopback" &&
-  [check, ...check.listening].every(({ port }) => sockets.includes(portKey(workload, port)));
+  [check, ...check.listening].every(({ port }) => hadSocket(baseline, workload, port));
 
 /** Adds what works now, and keeps what has worked before. */
 export function withImprovements(before: Baseline, now = noBaseline): Baseline {

@@ -160,3 +160,20 @@ scenario("a Git source shows a crash before its verdict", async (shop, cluster) 
   await cluster.sleep(35_000);
   expect(await shop.mustRun("source show shop")).toContain("rolled back to release 1");
 });
+
+scenario("a move to another usual web port fails after a minute, and why names --port", async (shop, cluster) => {
+  const flags = " --host web=shop.example.com";
+  const late = (first: number, more = {}) => web(`sim listen 0.0.0.0:${first} 200 sleep 90000 ${serves}`, more);
+  await deploy(shop, [web(`sim ${serves}`)], flags);
+  const { stderr, seconds } = await deploy(shop, [web("sim listen 0.0.0.0:8080 200")], flags);
+  expect(stderr).toMatch(/error: .*--port 8080.*Rolled back/s);
+  expect(seconds).toBeLessThan(80);
+  expect(await deploy(shop, [late(9229)], flags), "a debugger").toMatchObject({ code: 0 });
+  const declared = late(8080, { expose: [80, 8080] });
+  expect(await deploy(shop, [declared], `${flags} --port 80`), "a declared port").toMatchObject({ code: 0 });
+  expect(await deploy(shop, [late(8080)], flags), "a port that it had").toMatchObject({ code: 0 });
+
+  await deploy(shop, [web("sim listen 0.0.0.0:3000 200")], `${flags} --no-auto-rollback`);
+  await cluster.sleep(5000);
+  expect((await shop.run("why shop")).stdout).toMatch(/wherry deploy --name shop \S+ --port 3000/);
+});
