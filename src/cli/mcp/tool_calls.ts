@@ -14,6 +14,8 @@ const readLimitMinutes = 2;
 const changeLimitMinutes = 60;
 /** Clients give up on a call that stays silent, and a build step can. */
 const heartbeatMs = 10_000;
+/** Codex stops waiting after this time by default, and does not say so. */
+const clientPatienceMs = 300_000;
 
 const adminWarning =
   "warning: wherry mcp runs as an admin, so this agent can reach every app, and delete backups from a shell. Tell the person to give it an invitation of its own: wherry manual coding-agents";
@@ -30,11 +32,20 @@ export interface ToolResult {
   readonly isError: boolean;
 }
 
+interface RunningChange {
+  /** Such as "wherry deploy of shop". */
+  readonly label: string;
+  readonly startedAtMs: number;
+  /** True once another result has said that it is running. */
+  isAnnounced: boolean;
+}
+
 export class ToolCalls {
   readonly #cli: Cli;
   readonly #flags: GivenFlags;
   readonly #values = new KnownValues();
   readonly #running = new Map<Promise<unknown>, AbortSignal>();
+  readonly #changes = new Set<RunningChange>();
   readonly #ended = new AbortController();
   readonly #notices: string[] = [];
   #hasWarned = false;
@@ -74,14 +85,40 @@ export class ToolCalls {
   async call(tool: Tool, call: Call, signal: AbortSignal, onProgress: (text: string) => void): Promise<ToolResult> {
     // A cancelled deploy finishes its writes first, and this result must tell about it.
     await Promise.allSettled([...this.#running].flatMap(([other, { aborted }]) => (aborted ? other : [])));
+    const { clock } = this.#cli.env;
+    const label = `wherry ${call.argv[0]} of ${call.app}`;
+    const change: RunningChange = { label, startedAtMs: clock.monotonicMs(), isAnnounced: false };
+    const isChange = tool.output === "change" && !call.argv.includes("--dry-run");
+    if (isChange) this.#changes.add(change);
     const running = this.#run(tool, call, AbortSignal.any([signal, this.#ended.signal]), onProgress);
     this.#running.set(running, signal);
-    const { text, isError } = await running.finally(() => this.#running.delete(running));
-    const notices = signal.aborted ? [] : this.#notices.splice(0);
+    const { text, isError, state } = await running.finally(() => {
+      this.#running.delete(running);
+      this.#changes.delete(change);
+    });
+    const notices = signal.aborted ? [] : [...this.#notices.splice(0), ...this.#announceChanges()];
+    const mayBeUnread = change.isAnnounced || clock.monotonicMs() - change.startedAtMs >= clientPatienceMs;
+    if (isChange && mayBeUnread && !signal.aborted)
+      this.#notices.push(`note: ${label} has ${isError ? "failed" : "ended"}: ${state}`);
     return { text: [...notices, text].join("\n\n").slice(0, maxResultLength), isError };
   }
 
-  async #run(tool: Tool, call: Call, cancelled: AbortSignal, onProgress: (text: string) => void): Promise<ToolResult> {
+  /** A client may abandon a call without cancelling it, and then believes that the change has stopped. */
+  #announceChanges(): string[] {
+    for (const change of this.#changes) change.isAnnounced = true;
+    return [...this.#changes].map(
+      ({ label }) =>
+        `note: ${label} is still running, even if you have stopped waiting for it. Do not repeat it: a later result reports its outcome`,
+    );
+  }
+
+  /** `state` says in one line how a change has ended. */
+  async #run(
+    tool: Tool,
+    call: Call,
+    cancelled: AbortSignal,
+    onProgress: (text: string) => void,
+  ): Promise<ToolResult & { readonly state: string }> {
     const { app, argv, variables = {} } = call;
     const isChange = tool.output === "change";
     const limitMinutes = isChange ? changeLimitMinutes : readLimitMinutes;
@@ -116,17 +153,15 @@ export class ToolCalls {
       .finally(limit.cancel);
     const masker = this.#values.masker();
     const lines = resultLines(tool, call, captured, masker, this.#flags.forPerson);
-    if (cancelled.aborted && isChange) {
-      // An interrupted command's last event says what goes on.
-      const result = captured.map(eventOf).findLast((event) => event?.type === "result");
-      const state = result?.error?.cause ?? (result ? `its outcome is ${result.outcome}` : "it had not begun");
-      const note = `note: wherry ${argv[0]} of ${app} was cancelled: ${state.replaceAll("\n", "; ")}`;
-      await this.#notify(cleanLine(masker, note));
-    }
+    // An interrupted command's last event says what goes on.
+    const result = isChange ? captured.map(eventOf).findLast((event) => event?.type === "result") : undefined;
+    const outcome = result?.error?.cause ?? (result ? `its outcome is ${result.outcome}` : "it had not begun");
+    const state = cleanLine(masker, outcome.replaceAll("\n", "; "));
+    if (cancelled.aborted && isChange) await this.#notify(`note: wherry ${argv[0]} of ${app} was cancelled: ${state}`);
     if (limit.signal.aborted) lines.push(`error: the call was interrupted after ${limitMinutes} minutes`);
     // `status` exits with 1 for an unhealthy app, but has answered the question.
     const hasReported =
       tool.output === "report" && exitCode === 1 && captured.some(({ stream }) => stream === "stdout");
-    return { text: lines.join("\n"), isError: exitCode !== 0 && !hasReported };
+    return { text: lines.join("\n"), isError: exitCode !== 0 && !hasReported, state };
   }
 }

@@ -114,3 +114,19 @@ test("a value that contains a mask is refused, and other placeholders are not", 
     expect(() => values.rejectMasks({ A })).toThrow("hides a value");
   expect(() => values.rejectMasks({ A: placeholder("level"), B: "* * * * *" })).not.toThrow();
 });
+
+test("a number or a boolean in the wrong JSON type is accepted if it has one reading", () => {
+  expect(tools.logs?.callOf({ app: "a", tail: "50", requests: "true", status: 500 })).toEqual(
+    tools.logs?.callOf({ app: "a", tail: 50, requests: true, status: "500" }),
+  );
+  expect(tools.deploy?.callOf({ app: "a", directory: "/a", cpus: 0.5, dry_run: "false" }).argv).toEqual([
+    "deploy",
+    "/a",
+    "--name=a",
+    "--cpus=0.5",
+  ]);
+  const setVariables = (set: object) => tools.set_variables?.callOf({ app: "a", set }).variables;
+  expect(setVariables({ PORT: 3000, DEBUG: false, ID: "007" })).toEqual({ PORT: "3000", DEBUG: "false", ID: "007" });
+  for (const value of [2 ** 60, 3.1, null, [1], {}]) expect(() => setVariables({ A: value })).toThrow();
+  for (const tail of ["5x", "1e2", "0", true]) expect(() => tools.logs?.callOf({ app: "a", tail })).toThrow();
+});

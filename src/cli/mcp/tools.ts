@@ -17,7 +17,7 @@ export interface Tool {
   /** A "report" may quote the app's output, a "log" is that output, and a "change" prints the events of `-o json`. */
   readonly output: "list" | "report" | "log" | "change" | "page";
   readonly arguments: z.ZodObject;
-  /** Parses `arguments`, after it has dropped the empty ones. */
+  /** Parses `arguments`, after it has dropped the empty ones and converted those with only one reading. */
   readonly input: z.ZodType;
   callOf(input: unknown): Call;
 }
@@ -29,7 +29,7 @@ function tool<Shape extends z.ZodRawShape>(
   callOf: (input: z.infer<z.ZodObject<Shape, z.core.$strict>>) => Call,
 ): Tool {
   const schema = z.strictObject(shape);
-  const input = z.preprocess(withoutEmptyArguments, schema);
+  const input = z.preprocess((given) => withExpectedTypes(schema, withoutEmptyArguments(given)), schema);
   return { output, description, arguments: schema, input, callOf: (given) => callOf(input.parse(given)) };
 }
 
@@ -37,6 +37,22 @@ function tool<Shape extends z.ZodRawShape>(
 function withoutEmptyArguments(given: unknown): unknown {
   const isEmpty = (value: unknown) => value === null || (typeof value === "string" && value.trim() === "");
   return isRecord(given) ? Object.fromEntries(Object.entries(given).filter(([, value]) => !isEmpty(value))) : given;
+}
+
+/** Agents send "50" for a number, and 3000 for a variable's value. A refusal would only cost them a call. */
+function withExpectedTypes(schema: z.core.SomeType | undefined, given: unknown): unknown {
+  if (schema instanceof z.ZodOptional || schema instanceof z.ZodDefault)
+    return withExpectedTypes(schema.unwrap(), given);
+  if (schema instanceof z.ZodNumber && typeof given === "string" && /^\d+$/.test(given)) return Number(given);
+  if (schema instanceof z.ZodBoolean && (given === "true" || given === "false")) return given === "true";
+  // JSON's parser does not keep the digits of other numbers: 3.10 has become 3.1.
+  if (schema instanceof z.ZodString && (Number.isSafeInteger(given) || typeof given === "boolean"))
+    return String(given);
+  if (!isRecord(given) || !(schema instanceof z.ZodObject || schema instanceof z.ZodRecord)) return given;
+  const schemaOf = (key: string) => (schema instanceof z.ZodObject ? schema.shape[key] : schema.valueType);
+  return Object.fromEntries(
+    Object.entries(given).map(([key, value]) => [key, withExpectedTypes(schemaOf(key), value)]),
+  );
 }
 
 /** Joins each value to its flag, so that no value is read as another flag. */
@@ -116,7 +132,7 @@ export const tools: Readonly<Record<string, Tool>> = {
       file: z.string().optional().describe("Compose file or Dockerfile in it, if not the usual one"),
       port: z.int().min(1).max(65_535).optional().describe("Change the port on which the app listens"),
       memory: z.string().optional().describe("Memory limit: 512M, SERVICE=1G, or SERVICE- to remove one"),
-      cpus: z.string().optional().describe("CPU limit in cores, written like memory"),
+      cpus: z.union([z.string(), z.number()]).optional().describe("CPU limit in cores, written like memory"),
       add_domain: z
         .string()
         .regex(/^[a-z0-9][a-z0-9.-]*[a-z0-9]$/)
