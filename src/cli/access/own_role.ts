@@ -1,10 +1,11 @@
 /** Tells an invited user in their own words what they may not do. The server decides, with or without this. */
 
+import { failureCodeOf } from "../../apps/model/api/failure_text.ts";
 import { ownApps } from "../../apps/model/record/own_apps.ts";
 import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli, Session } from "../cli.ts";
 import { jobSecretOf } from "../client/session.ts";
-import { withFailure } from "../errors.ts";
+import { failureFactsOf, withFailure } from "../errors.ts";
 import { printable } from "../output/table.ts";
 
 /** Empty for the owner, an `admin` and the users of kubeconfigs and service accounts. */
@@ -42,14 +43,30 @@ export async function requireRoleDeploy(cli: Cli, app: AppRef) {
 export async function withOwnRole(error: unknown, session: Promise<Session> | undefined, command: string) {
   if (!(error instanceof StatusError && isForbidden(error) && / cannot \w+ (resource|path) /.test(error.message)))
     return error;
-  const all = session ? await invitedApps(session) : [];
+  const isAboutNamespace = (namespace: string) => error.message.includes(`namespace "${namespace}"`);
+  return inOwnWords(error, session ? await invitedApps(session) : [], command, isAboutNamespace);
+}
+
+/** Replaces the list of rights that a deploy lacks, if the user has no invitation to its namespace. */
+export async function withOwnApps(error: unknown, cli: Cli, target: string): Promise<unknown> {
+  if ((failureFactsOf(error).code ?? failureCodeOf(error)) !== "Forbidden") return error;
+  const all = await invitedApps(cli.session());
+  return all.some(({ namespace }) => namespace === target) ? error : inOwnWords(error, all, "deploy", () => false);
+}
+
+function inOwnWords(
+  error: unknown,
+  all: Awaited<ReturnType<typeof invitedApps>>,
+  command: string,
+  isAboutNamespace: (namespace: string) => boolean,
+): unknown {
   const apps = all.filter(({ isGone }) => !isGone);
   if (all.length === 0) return error;
   if (apps.length === 0) return invitationEnded(all.map(({ app }) => app).join(" or "));
   const appsWith = (wanted: string) => apps.flatMap(({ role, app }) => (role === wanted ? app : []));
   const rights = [...new Set(apps.map(({ role }) => role))].map((role) => `${role} ${listOf(appsWith(role), "and")}`);
   const own = appsWith("deploy");
-  const isOtherApp = !apps.some(({ namespace }) => error.message.includes(`namespace "${namespace}"`));
+  const isOtherApp = !apps.some(({ namespace }) => isAboutNamespace(namespace));
   const naming =
     own.length === 1
       ? `To deploy this directory as ${own[0]}, add --name ${own[0]}`

@@ -1,7 +1,7 @@
 /** Deploys an invited user's checkout: their code, with the configuration that the app runs with. */
 
 import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
-import { isCiJob, requireRoleDeploy } from "../access/own_role.ts";
+import { isCiJob, requireRoleDeploy, withOwnApps } from "../access/own_role.ts";
 import type { Cli } from "../cli.ts";
 import { resolveTarget } from "../compose/target.ts";
 import { withAppConfiguration } from "./app_configuration.ts";
@@ -30,7 +30,9 @@ export async function deployAsInvited(
   const id = { type: "compose", name, namespace } as const;
   const deployed = await readDefinition(api, id);
   if (deployed === undefined || (!cli.env.isCodingAgent && (await isCreatorsDirectory(cli, app, request.directory))))
-    return deployProject(cli, await find(cli), request);
+    return deployProject(cli, await find(cli), request).catch(async (error: unknown) => {
+      throw await withOwnApps(error, cli, namespace);
+    });
 
   const { allow = [] } = request;
   const { deployer, target, mountSources } = await withAppConfiguration(cli, deployed, app, lookedUp, find, allow);

@@ -196,6 +196,10 @@ scenario("a checkout needs no --name in its app's repository", async (shop, clus
   await cluster.writeProjectFiles(projectDir, files(4));
   await shop.mustRun("deploy");
   await job.checkOut(files(3));
+  for (const flags of ["", " --dry-run"])
+    expect(await job.mustFail(`deploy --name shopp${flags}`)).toMatch(
+      /^error: you may only deploy shop\. .*--name shop$/m,
+    );
   await job.mustRun("deploy");
   firstCommit = "a1";
   await colleague(files(2));
