@@ -42,7 +42,7 @@ const mysqlDumpFlags = ["--no-tablespaces", "--set-gtid-purged=OFF"];
  */
 const marks = { loaded: "wherry_loaded", swapped: "wherry_swapped", undone: "wherry_undone" } as const;
 const noRootProblem =
-  'an import needs the root password in MARIADB_ROOT_PASSWORD, because it loads into a second database. If it is random or lost, see "Databases" in the manual';
+  'an import needs the root password, because it loads into a second database. MARIADB_ROOT_PASSWORD is not set, or the database refuses it. If you have changed that variable, set its earlier value again, because a database reads it only when it is created. If the password is random or lost, see "Databases" in the manual';
 const mysqlProblem =
   "Wherry cannot replace a MySQL database in one step. To load the dump by hand, save the current data with wherry db dump, stop the app's other services, and run: wherry db shell APP <dump.sql";
 const escapes: Readonly<Record<string, string>> = { n: "\n", t: "\t", 0: "\0" };

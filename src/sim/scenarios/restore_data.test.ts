@@ -350,7 +350,7 @@ test("an in-place restore of a PVC survives a failure and a power cut", async ()
     expect(await watchPodData(30_000, ({ length }) => length > 0)).toEqual(["shop/db-0 a0"]);
     const trashed = [...node.files.files.keys()].filter((file) => /\/\.trash\/.*\/last$/.test(file));
     expect(trashed.map((file) => node.files.text(file))).toEqual(["live"]);
-    expect(outputLines.at(-1)).toBe("persistentvolumeclaims/data-db-0 restored with its data (1.0 MB) on node n1");
+    expect(outputLines.at(-1)).toBe("volume data-db-0 restored with its data (1.0 MB) on node n1");
   });
 });
 

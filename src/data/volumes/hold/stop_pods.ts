@@ -2,6 +2,7 @@
  * Stops and re-creates the pods of a volume or host path that is on hold. A hold is a stored marker that keeps pods
  * from using the data during an operation such as a move or a restore.
  */
+
 import { Buffer } from "node:buffer";
 import type { Client, ObjectName } from "../../../client/client.ts";
 import { sleep } from "../../../env/clock.ts";
@@ -18,6 +19,7 @@ import {
   StatusError,
 } from "../../../kinds/meta/status_error.ts";
 import type { VolumeHold } from "../../../kinds/storage/volume_hold.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import type { VolumeCluster } from "../cluster.ts";
 import { manifestForRecreating, needsRecreating } from "./volume_pods.ts";
 
@@ -62,6 +64,17 @@ export function withSavedPods<Hold extends VolumeHold>(hold: Hold, pods: readonl
   return newEntries.length === 0 ? hold : { ...hold, pods: [...newEntries, ...(hold.pods ?? [])] };
 }
 
+/** The owner of a Compose app knows its services, which the containers are named after, and not its pods. */
+function stoppingLines(pods: readonly Observed<Pod>[]): string[] {
+  const isOfApp = ({ metadata }: Observed<Pod>) => metadata.labels?.[composeProjectLabel] !== undefined;
+  const services = new Set(pods.filter(isOfApp).flatMap(({ spec }) => spec.containers.map(({ name }) => name)));
+  const others = pods.filter((pod) => !isOfApp(pod));
+  return [
+    ...(services.size === 0 ? [] : [`stopping ${[...services].join(", ")}`]),
+    ...others.map(({ metadata }) => `stopping pod ${metadata.namespace}/${metadata.name}`),
+  ];
+}
+
 /** Deletes the pods, and waits until nothing uses the storage. Throws 504 if that takes too long. */
 export async function deletePodsOf(
   { client, clock }: Api,
@@ -71,8 +84,8 @@ export async function deletePodsOf(
   const { signal } = options;
   const allPods = heldStorage.flatMap(({ pods }) => pods);
   const { items: nodes } = await client.list(nodeKind);
+  for (const line of stoppingLines(allPods)) options.report?.(line);
   for (const { metadata, spec } of allPods) {
-    options.report?.(`stopping pod ${metadata.namespace}/${metadata.name}`);
     // Force-delete a pod whose node is no longer in the cluster, because no kubelet would confirm the deletion.
     const isOrphan = !nodes.some((node) => node.metadata.name === spec.nodeName);
     const deleteOptions = { preconditions: { uid: metadata.uid }, ...(isOrphan ? { gracePeriodSeconds: 0 } : {}) };

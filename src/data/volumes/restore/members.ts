@@ -86,12 +86,10 @@ export function partitionIntoGroups(members: readonly RestoreGroupMember[], stat
   return groups;
 }
 
-/** Returns the member's display name, such as "persistentvolumeclaims/data" or "bind mount /srv/shop/pgdata". */
+/** Returns the member's display name, such as "volume data" or "bind mount /srv/shop/pgdata". */
 export function memberDisplayName({ saved, live, claimName }: RestoreGroupMember): string {
   const item = saved ?? live;
-  return claimName === undefined
-    ? `${item?.kind.replace("-", " ")} ${item?.path}`
-    : `persistentvolumeclaims/${claimName}`;
+  return claimName === undefined ? `${item?.kind.replace("-", " ")} ${item?.path}` : `volume ${claimName}`;
 }
 
 /**

@@ -70,7 +70,7 @@ for (const [origin, deploy] of Object.entries(deployers))
     }
     const output = await shop.mustRun(restore);
     expect(output).toMatch(/^Restored 1 volume of shop to \S+Z\. shop serves again$/m);
-    expect(output).not.toMatch(/WARNING|already exists, unchanged|will be loaded/);
+    expect(output).not.toMatch(/WARNING|already exists, unchanged|will be loaded|persistentvolumeclaims|\bpod\b/);
   });
 
 scenario("a restore in place checks an app that was down before, but no stopped one", async (shop, cluster) => {
