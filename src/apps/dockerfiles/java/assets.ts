@@ -2,7 +2,7 @@
 import type { Note } from "../../../wherry_api/deploy/note.ts";
 import { nodeVersion } from "../node/node.ts";
 import { installLines, managerLines, managerOf, readPackageJson } from "../node/node_packages.ts";
-import { type Lines, type Project, runWithSecrets } from "../recipe/recipe.ts";
+import { aptInstall, type Lines, type Project, runWithSecrets } from "../recipe/recipe.ts";
 
 /** Returns the stage before the build's, and the lines that copy the project into the build. */
 export function assetsOf(project: Project, buildText: string): { stage: Lines; copy: Lines; note?: Note | false } {
@@ -13,7 +13,9 @@ export function assetsOf(project: Project, buildText: string): { stage: Lines; c
   const manager = managerOf(project, manifest);
   const { version } = nodeVersion({ ...project, earlier: undefined }, manifest);
   const base = [`FROM node:${version}${manager.needsCompiler ? "" : "-slim"} AS node`, ...managerLines(manager)];
-  if (callsNode) return { stage: [...base, ""], copy: ["COPY --from=node /usr/local /usr/local", "COPY . ."] };
+  // From version 25, Node.js needs a library that the images of Java lack.
+  const library = Number.parseInt(version, 10) >= 25 && aptInstall(["libatomic1"]);
+  if (callsNode) return { stage: [...base, ""], copy: [library, "COPY --from=node /usr/local /usr/local", "COPY . ."] };
   const build = `${runWithSecrets(project, "npmrc", "yarnrc")} ${manager.name} run build && rm -rf node_modules`;
   return {
     stage: [...base, "WORKDIR /app", ...installLines(project, manifest, manager), build, ""],

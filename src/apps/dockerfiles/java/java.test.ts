@@ -285,3 +285,16 @@ test.each<[boolean, Files, Omit<ConversionSettings, "files">]>([
 ])("an embedded database gets a warning: %p (%#)", (warns, files, settings) => {
   expect(generate(files, settings).notes.some(({ code }) => code === "EmbeddedDatabase")).toBe(warns);
 });
+
+test("only the versions of Java that may miss the memory limit are told it", () => {
+  const isTold = (version: string) => generate(pom(java(version))).dockerfile.includes("-XX:MaxRAM=$limit");
+  expect(["21", "22", "23", "24", "25"].filter(isTold)).toEqual(["22", "23", "24"]);
+});
+
+test("a build that calls Node.js 25 or later gets libatomic", () => {
+  const body =
+    "<build><plugins><plugin><configuration><executable>npm</executable></configuration></plugin></plugins></build>";
+  const hasLibrary = (node: string) =>
+    generate(pom(body, { "package.json": "{}", ".nvmrc": node })).dockerfile.includes("libatomic1");
+  expect(["24", "26"].filter(hasLibrary)).toEqual(["26"]);
+});

@@ -77,7 +77,7 @@ export function javaRecipe(project: Project): Recipe {
     // Ubuntu has a user with that ID since 24.04.
     "RUN useradd --uid 1000 --non-unique --create-home app",
     ownedDirectories(project, "app"),
-    ...entrypoint(portVariable, framework === "spring" ? consoleMatcherLines(project, config) : []),
+    ...entrypoint(Number(version), portVariable, framework === "spring" ? consoleMatcherLines(project, config) : []),
     "WORKDIR /app",
     "COPY --from=build --chown=app:app /app .",
     proxyKey !== "" && !config.has(proxyKey) && `ENV ${variableOf(proxyKey)}=${proxyValue}`,

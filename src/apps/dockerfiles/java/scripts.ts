@@ -28,7 +28,7 @@ export const linkProgram = (link: string): string =>
  * With a memory limit, the heap leaves 256 MiB or a quarter to the rest of the JVM. Without one, the app shares the
  * server, and takes at most a quarter. Options that come later win, so the owner's do.
  */
-export const entrypoint = (portVariable: string | undefined, steps: Lines): Lines => [
+export const entrypoint = (javaVersion: number, portVariable: string | undefined, steps: Lines): Lines => [
   writeFile("/usr/local/bin/java-entrypoint", [
     "limit=$(cat /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null)",
     "case $limit in max | ?????????????*) limit=; esac",
@@ -38,6 +38,8 @@ export const entrypoint = (portVariable: string | undefined, steps: Lines): Line
     `percent=$((100 - 100 * 268435456 / \${limit:-1}))`,
     "percent=$((percent < 25 ? 25 : percent > 75 ? 75 : percent))",
     'export JAVA_TOOL_OPTIONS="-XX:MaxRAMPercentage=$percent.0 -XX:+ExitOnOutOfMemoryError $JAVA_TOOL_OPTIONS"',
+    // From Linux 6.12, these versions may not find the limit themselves, and they get no more fixes.
+    [22, 23, 24].includes(javaVersion) && `JAVA_TOOL_OPTIONS="\${limit:+-XX:MaxRAM=$limit }$JAVA_TOOL_OPTIONS"`,
     portVariable && `export ${portVariable}="\${${portVariable}:-$PORT}"`,
     ...steps,
     'exec "$@"',

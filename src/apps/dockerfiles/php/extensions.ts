@@ -38,6 +38,36 @@ const fromPecl: Readonly<Record<string, string>> = {
   yaml: "libyaml-dev",
 };
 
+const snapshotSource = (archive: string, suite: string) =>
+  `deb [check-valid-until=no] http://snapshot.debian.org/archive/${archive}/20260831T000000Z ${suite} main`;
+
+/**
+ * The images of PHP 7.4 and 8.0 have Debian 11, whose packages left the mirrors after that day. Debian's archive is not
+ * enough, because the image has packages from the security suite, and their -dev packages must match them.
+ */
+export const debian11Sources: Lines = [
+  "RUN ! grep -q '^11\\.' /etc/debian_version || printf '%s\\n' \\",
+  `    '${snapshotSource("debian", "bullseye")}' \\`,
+  `    '${snapshotSource("debian", "bullseye-updates")}' \\`,
+  `    '${snapshotSource("debian-security", "bullseye-security")}' \\`,
+  "    >/etc/apt/sources.list",
+];
+
+/** Laravel loads the dump of `schema:dump` with the database's own client. The file is named after the connection. */
+const schemaClients = {
+  pgsql: "postgresql-client",
+  mysql: "default-mysql-client",
+  mariadb: "default-mysql-client",
+  sqlite: "sqlite3",
+};
+
+export function schemaClientLine({ has }: Project): string | false {
+  const hasDump = (connection: string) =>
+    ["sql", "dump"].some((type) => has(`database/schema/${connection}-schema.${type}`));
+  const packages = Object.entries(schemaClients).flatMap(([connection, name]) => (hasDump(connection) ? name : []));
+  return aptInstall([...new Set(packages)]);
+}
+
 /** The first lines are the same for every project, so no change repeats them. Two compilers at once fit in 1 GB. */
 export function extensionLines(project: Project, composer: Composer): Lines {
   return [

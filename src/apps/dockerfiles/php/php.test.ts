@@ -248,3 +248,20 @@ test.each([
 ])("PHP %s is warned of if it gets no security fixes", (php, isWarned) => {
   expect(generate(composer({ require: { php } })).notes.some(({ code }) => code === "OldPhp")).toBe(isWarned);
 });
+
+test.each([
+  ["7.4", true],
+  ["8.0", true],
+  ["8.1", false],
+])("PHP %s installs its packages from Debian's snapshot: %p", (version, isOnDebian11) => {
+  const { dockerfile } = generate(composer({ require: { php: `${version}.*` } }));
+  const beforeApt = dockerfile.slice(0, dockerfile.indexOf("apt-get"));
+  expect(/check-valid-until=no.* bullseye-security main/.test(beforeApt)).toBe(isOnDebian11);
+});
+
+test("squashed migrations get the client that loads them", () => {
+  const clientsOf = (files: Files) => generate(laravel(files)).dockerfile.match(/\S+-client\b/g);
+  expect(clientsOf({})).toBeNull();
+  expect(clientsOf({ "database/schema/pgsql-schema.sql": "" })).toEqual(["postgresql-client"]);
+  expect(clientsOf({ "database/schema/mariadb-schema.sql": "" })).toEqual(["default-mysql-client"]);
+});

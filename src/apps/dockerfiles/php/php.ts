@@ -19,7 +19,7 @@ import {
 import { versionAdviceOf } from "../recipe/versions.ts";
 import { apacheLines, htaccessLine, startOf } from "./apache.ts";
 import { allowedVersions, composerLines, readComposer } from "./composer.ts";
-import { extensionLines } from "./extensions.ts";
+import { debian11Sources, extensionLines, schemaClientLine } from "./extensions.ts";
 import { frameworkOf } from "./frameworks.ts";
 import { dotEnvLines, ignoredSettingsNote } from "./local_settings.ts";
 
@@ -40,7 +40,9 @@ export function phpRecipe(project: Project): Recipe {
     usesComposer && "FROM composer:2 AS composer",
     assets?.image,
     `FROM php:${version}-apache AS base`,
+    ...(version < "8.1" ? debian11Sources : []),
     ...extensionLines(project, composer),
+    schemaClientLine(project),
     !version.startsWith("8.5") && "RUN docker-php-ext-enable opcache",
     ...apacheLines(hasFrontController, framework !== undefined),
     usesComposer && "COPY --from=composer /usr/bin/composer /usr/bin/",
@@ -88,7 +90,7 @@ export function phpRecipe(project: Project): Recipe {
       assets?.note ?? false,
       ...(framework?.notes ?? [ignoredSettingsNote(project)]),
       version < "8.3" &&
-        noteOf`OldPhp: the app runs on PHP ${version}, which gets no security fixes${version < "8.1" ? ", and whose Debian packages may be gone" : ""}. Require 8.3 or later in composer.json, and run composer update`,
+        noteOf`OldPhp: the app runs on PHP ${version}, which gets no security fixes${version < "8.1" ? ", and neither does its Debian 11" : ""}. Require 8.3 or later in composer.json, and run composer update`,
     ],
   };
 }
