@@ -89,7 +89,7 @@ should_use_deb() {
 }
 
 describe_swap() {
-  [ -z "$swap" ] || echo "A swap file is added, unless this host has swap. Secrets in the apps' memory can then reach the disk."
+  [ -z "$swap" ] || echo "A swap file is added, unless this host has enough swap. Secrets in the apps' memory can then reach the disk."
 }
 
 # Has the executable $1 add a swap file with --swap, and otherwise offer one. --yes does not answer that question.

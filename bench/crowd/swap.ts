@@ -14,7 +14,15 @@ export const activeSwap = (): string[] => readFileSync("/proc/swaps", "utf8").ma
 export function offeredSwapBytes(directory: string, memoryBytes: number): number {
   const { bsize, blocks, bavail } = statfsSync(directory);
   const disk = { type: "ext4", devices: [], sizeBytes: blocks * bsize, availableBytes: bavail * bsize };
-  const plan = planSwap({ memoryBytes, activeSwap: [], isContainer: false, hasSystemd: true, hasZswap: true, disk });
+  const plan = planSwap({
+    memoryBytes,
+    activeSwap: [],
+    swapBytes: 0,
+    isContainer: false,
+    hasSystemd: true,
+    hasZswap: true,
+    disk,
+  });
   if (plan.kind !== "add") throw new Error(`${directory} has no room for a swap file: free some space`);
   return plan.sizeBytes;
 }

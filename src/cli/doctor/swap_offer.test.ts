@@ -8,6 +8,7 @@ const disk = { type: "ext4", devices: ["vda1", "vda"], sizeBytes: 40 * gib, avai
 const smallHost: SwapHost = {
   memoryBytes: 1.92 * gib,
   activeSwap: [],
+  swapBytes: 0,
   isContainer: false,
   hasSystemd: true,
   hasZswap: true,
@@ -94,6 +95,18 @@ test("existing swap is used as it is, and Wherry's own is made permanent again",
   expect(await doctor("--swap", { host: { activeSwap: [swapFilePath] } })).toMatchObject({ changes: ["keep"] });
 });
 
+test("the file is offered and added beside swap that is smaller than the memory", async () => {
+  const small = { activeSwap: ["/dev/sdb"], swapBytes: gib / 2 };
+  expect(await doctor("--swap", { host: small })).toMatchObject({ code: 0, changes: [6 * gib] });
+  expect((await doctor("--offer-swap", { host: small })).text).toMatch(/has only .* of swap.*doctor --swap/);
+  const unchanged: Setup[] = [
+    { host: { ...small, swapBytes: 2 * gib } },
+    { host: { ...small, isContainer: true } },
+    { host: small, files: serverFiles, servers: 3 },
+  ];
+  for (const setup of unchanged) expect(await doctor("--swap", setup)).toMatchObject({ code: 0, changes: [] });
+});
+
 test.each(["--fix --yes", "--before-install --fix --yes", ""])("doctor %s never adds swap", async (args) => {
   expect((await doctor(args, { files: serverFiles, terminal: true, input: "yes\n" })).changes).toEqual([]);
 });
@@ -112,7 +125,7 @@ test("the question names secrets, and has an answer of its own after those of th
 test("the offer changes neither the findings nor the exit code", async () => {
   for (const args of ["", "-o json"]) {
     const without = await doctor(args, { files: serverFiles });
-    const withSwap = await doctor(args, { files: serverFiles, host: { activeSwap: ["/swap"] } });
+    const withSwap = await doctor(args, { files: serverFiles, host: { activeSwap: ["/swap"], swapBytes: 2 * gib } });
     expect(without.code).toBe(withSwap.code);
     expect(without.out.startsWith(withSwap.out)).toBe(true);
     expect(without.text.includes("wherry doctor --swap")).toBe(args === "");

@@ -24,17 +24,17 @@ export async function addSwap(cli: Cli, dataDir: string | undefined): Promise<vo
   if (file === undefined || dataDir === undefined) throw serverOnlyError("adding swap");
   const host = await file.inspect();
   const plan = planSwap(host);
-  if (plan.kind === "exists") {
+  const problem = plan.kind === "exists" ? undefined : await roleProblem(cli, dataDir);
+  if (plan.kind === "exists" || (problem !== undefined && host.activeSwap.length > 0)) {
     if (host.activeSwap.includes(swapFilePath)) await file.keep();
     return printParagraph(cli, `This host already has swap, which is used as it is: ${host.activeSwap.join(", ")}.`);
   }
-  const problem = await roleProblem(cli, dataDir);
   if (problem !== undefined) throw new Error(`no swap file was added, because ${problem}`);
   if (plan.kind === "refuse") throw new Error(`no swap file was added, because ${plan.reason}`);
   await create(cli, file, plan.sizeBytes, ` ${secretsWarning}`);
 }
 
-/** If this host has no swap, asks whether to add it or, without `ask`, says how. Says why if it cannot have any. */
+/** If swap is short, asks whether to add the file or, without `ask`, says how. Says why if the host can have none. */
 export async function offerSwap(cli: Cli, dataDir: string, ask?: Ask): Promise<void> {
   const file = await cli.env.loadSwapFile?.();
   // The checks must not fail because of an offer. With --swap, the error is reported.
@@ -43,8 +43,9 @@ export async function offerSwap(cli: Cli, dataDir: string, ask?: Ask): Promise<v
   const plan = planSwap(host);
   if (plan.kind === "exists" || (await roleProblem(cli, dataDir)) !== undefined) return;
   if (plan.kind === "refuse") return printParagraph(cli, `No swap file is offered, because ${plan.reason}.`);
+  const amount = host.activeSwap.length === 0 ? "no" : `only ${formatCapacity(host.swapBytes)} of`;
   const offer =
-    `This host has no swap. With a swap file of ${formatCapacity(plan.sizeBytes)}${host.hasZswap ? " and zswap" : ""}, ` +
+    `This host has ${amount} swap. With a swap file of ${formatCapacity(plan.sizeBytes)}${host.hasZswap ? " and zswap" : ""}, ` +
     `it holds more apps, because idle ones move to the disk. ${secretsWarning}`;
   await printParagraph(cli, ask ? offer : `${offer} To add it, run: wherry doctor --swap`);
   if (await ask?.(`Add ${swapFilePath}?`)) await create(cli, file, plan.sizeBytes);

@@ -8,6 +8,8 @@ export interface SwapHost {
   readonly memoryBytes: number;
   /** The files and devices that are in use as swap, including zram. */
   readonly activeSwap: readonly string[];
+  /** Their total size. */
+  readonly swapBytes: number;
   readonly isContainer: boolean;
   readonly hasSystemd: boolean;
   readonly hasZswap: boolean;
@@ -44,9 +46,17 @@ const fileSystemReasons: Readonly<Record<string, string>> = {
   zfs: "where swapping can hang the host",
 };
 
-export function planSwap({ memoryBytes, activeSwap, isContainer, hasSystemd, disk }: SwapHost): SwapPlan {
+/** Adds the file beside swap that is smaller than the memory, but not beside zram, whose pages are compressed. */
+export function planSwap(host: SwapHost): SwapPlan {
+  const { activeSwap, swapBytes, memoryBytes } = host;
+  const plan = planFile(host);
+  if (activeSwap.length === 0) return plan;
+  const isSettled = activeSwap.some((name) => name === swapFilePath || name.startsWith("/dev/zram"));
+  return isSettled || swapBytes >= memoryBytes || plan.kind === "refuse" ? { kind: "exists" } : plan;
+}
+
+function planFile({ memoryBytes, isContainer, hasSystemd, disk }: SwapHost): SwapPlan {
   const refuse = (reason: string) => ({ kind: "refuse", reason }) as const;
-  if (activeSwap.length > 0) return { kind: "exists" };
   if (isContainer) return refuse("this is a container, and swap belongs to the kernel of its host. Add swap there");
   if (!hasSystemd) return refuse("this host does not run systemd, which Wherry needs to keep itself out of swap");
   if (disk.devices.some((name) => name.startsWith("mmcblk")))

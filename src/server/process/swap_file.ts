@@ -59,9 +59,11 @@ export class HostSwapFile implements SwapFile {
     for (const path of [swapFilePath, unfinishedPath])
       availableBytes += 512 * ((await stat(this.#path(path)).catch(() => undefined))?.blocks ?? 0);
     const devices = (await outputOf("lsblk", "-nrs", "-o", "NAME", source)).split("\n");
+    const ownPath = await realpath(this.#path(swapFilePath)).catch(() => undefined);
     return {
       memoryBytes: await this.#memoryBytes("MemTotal"),
-      activeSwap: [...(await this.#swapAreas()).keys()],
+      activeSwap: [...(await this.#swapAreas()).keys()].map((name) => (name === ownPath ? swapFilePath : name)),
+      swapBytes: await this.#memoryBytes("SwapTotal"),
       isContainer: this.#has("/.dockerenv") || (await outputOf("systemd-detect-virt", "--container")) !== "",
       hasSystemd: this.#has("/run/systemd/system"),
       hasZswap: this.#has(zswapSwitch),

@@ -93,3 +93,12 @@ test("a hungry child becomes the OOM killer's first choice", () => {
   child.kill();
   expect(score).toBe("1000\n");
 });
+
+test("a witness does not rewrite the slice's drop-in of a node on its host", async () => {
+  const { host, dropIns } = fakeHost(2);
+  await forbidSwap(true, host);
+  const ofNode = dropIns["system.slice.d"];
+  host.write("/sys/fs/cgroup/system.slice/memory.low", `${448 * 2 ** 20}\n`);
+  await forbidSwap(false, host);
+  expect([dropIns["system.slice.d"], ofNode]).toEqual(Array(2).fill("[Slice]\nMemoryLow=448M\n"));
+});

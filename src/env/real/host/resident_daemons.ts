@@ -65,7 +65,8 @@ export async function forbidSwap(runsPods: boolean, host = realHost()): Promise<
     const { wherry, other } = protectedMib;
     const dropIns: Record<string, string> = {};
     // A unit has no more protection than its slice. The others are dockerd, containerd, the proxy and the guard.
-    if (!isV1) dropIns["system.slice.d"] = `[Slice]\n${low(wherry + (runsPods ? 4 * other : 0), slice)}`;
+    // A witness asks for as much as a node, because both can be on one host, and then write this file.
+    if (!isV1) dropIns["system.slice.d"] = `[Slice]\n${low(wherry + 4 * other, slice)}`;
     // By default, systemd stops a service if the OOM killer ends any of its processes, such as restic.
     if (own?.endsWith(".service"))
       dropIns[`${basename(own)}.d`] = `[Service]\n${settings}${low(wherry, own)}OOMPolicy=continue\n`;
