@@ -211,7 +211,7 @@ const isDockerfileAppWithDatabase = ({ manifests, services }: Bundle, name: stri
   keepsDatabaseElsewhere({ objects: manifests.map(({ object }) => object), services }, name);
 
 const runsBuiltImage = ({ object }: Manifest) =>
-  containersOf(object).some(({ image }) => image?.startsWith(builtImagePrefix));
+  containersOf(object).some(({ image }) => String(image).startsWith(builtImagePrefix));
 
 const hasPortProbe = (workload: AnyObject) =>
   containersOf(workload).some(({ startupProbe }) => startupProbe?.tcpSocket);
