@@ -502,6 +502,7 @@ test.each([
   ["cpus: -1", "is not a number of CPUs"],
   ["pids_limit: 1.5", "1.5 processes is not a whole number"],
   ["deploy: {resources: {limits: {pids: 99999999}}}", "99999999 processes is not a whole number up to"],
+  ["ulimits: {nofile: 9}", "ulimit nofile 9"],
   ["ulimits: {nofile: -1}", "ulimit nofile -1"],
   ["ulimits: {nofile: {soft: 1024, hard: 9999999999}}", "ulimit nofile 9999999999"],
   ["shm_size: -1", "is not a size"],

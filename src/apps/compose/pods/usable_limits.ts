@@ -11,8 +11,8 @@ const maxCpus = 1_000_000;
 const maxPids = 4_194_304;
 /** The largest value of fs.nr_open. Even root cannot make the number of open files unlimited. */
 const maxOpenFiles = 2_147_483_584;
-/** The standard streams, and one file. */
-const minOpenFiles = 4;
+/** With fewer, runc cannot load the seccomp filter. */
+const minOpenFiles = 11;
 
 export function cpuLimitOf({ deploy, cpus, cpu_quota: quota = 0, cpu_period: period }: ServiceSpec) {
   return deploy?.resources?.limits?.cpus ?? cpus ?? (quota > 0 ? String(quota / (period || 100_000)) : undefined);
