@@ -675,7 +675,7 @@ test("a restore of two groups that fails partway prints the command to continue"
     expect(await contentsAfterRestart()).toEqual(["old", "old"]);
   }));
 
-test.each(["stopping pod", "data restored with"])(
+test.each(["stopping db", "data restored with"])(
   'after Ctrl-C at "%s", a restore of two groups prints a command that finishes both',
   (interruptAt) =>
     simulate(1, async (sim) => {
@@ -684,7 +684,7 @@ test.each(["stopping pod", "data restored with"])(
       const { stderr } = await sim.clock.complete(interrupted, 600_000);
       const [, command = stderr] = /note: the restore is unfinished.* run: wherry (.*)/.exec(stderr) ?? [];
       // The hold's command is the one that `wherry why` shows.
-      if (interruptAt === "stopping pod") expect(await wherry("get pv -o json")).toContain(`wherry ${command}\\"`);
+      if (interruptAt === "stopping db") expect(await wherry("get pv -o json")).toContain(`wherry ${command}\\"`);
       await sim.clock.advance(5000);
       expect(await wherry(command)).toMatch(/^Restored \d volumes? of shop/m);
       expect(await contentsAfterRestart()).toEqual(["old", "old"]);
