@@ -145,8 +145,10 @@ export function volumesText(
  */
 function couldStartFirst(observed: ClusterSnapshot, bundle: Bundle, manifest: Manifest): boolean {
   const { name, object } = manifest;
-  const { manifests, services, isDockerfileApp } = bundle;
-  if (isDockerfileApp || !isKind(manifest, "Deployment") || orderOf(bundle, name) !== undefined) return false;
+  const { manifests, services } = bundle;
+  if (!isKind(manifest, "Deployment") || usesRollingUpdate(manifest) || orderOf(bundle, name) !== undefined)
+    return false;
+  if (bundle.isDockerfileApp || isDockerfileAppWithDatabase(bundle, name)) return false;
   return (
     runsBuiltImage(manifest) &&
     !usesHostPorts(object) &&
