@@ -71,7 +71,11 @@ export function databasePasswordHazards(comparison: Comparison, askedAbout: read
     const users = logins.map(({ user }) => user).join(" and ");
     const password = isRollback ? "that release's password" : "the new password";
     const result = outcome === "refused" ? "refuses" : "could not be shown to accept";
-    const message = `${service} ${result} ${password} of ${users}. A database reads that variable only when it is created, so the app could not log in`;
+    const engine = comparison.changes.find(({ next }) => next.name === service)?.before?.description.engine;
+    // A login counts as refused only if the database has answered with these words.
+    const answer = engine === "postgres" ? "password authentication failed" : "Access denied";
+    const quote = outcome === "refused" ? ` ("${answer}")` : "";
+    const message = `${service} ${result} ${password} of ${users}${quote}. A database reads that variable only when it is created, so the app could not log in`;
     const app = { name: bundle.projectName ?? `${bundle.project}`, namespace: bundle.namespace };
     const command = wherryCommand(["db", "password", `${app.name}/${service}`], namespaceToName(app));
     const remedy = isRollback

@@ -12,7 +12,7 @@ scenario("a new password is a hazard until the database accepts it, and so is go
   await cluster.writeProjectFiles(projectDir, database({ POSTGRES_PASSWORD: "$WORD" }));
   await shop.mustRun("deploy -e WORD=first-word --wait");
   const refused = await shop.run("env shop WORD=second-word");
-  expect(refused.stderr).toContain("db refuses the new password of postgres");
+  expect(refused.stderr).toContain('new password of postgres ("password authentication failed")');
   expect(refused.stderr).toContain('"wherry db password shop/db"');
   expect(refused.stderr).not.toContain("second-word");
   server.login = "unknown";
