@@ -8,6 +8,7 @@ import type { Permissions } from "../project/use_project.ts";
 import { DomainsTab } from "../settings/domains_tab.tsx";
 import { EnvironmentTab } from "../settings/environment_tab.tsx";
 import { SettingsTab } from "../settings/settings_tab.tsx";
+import { HistoryTab } from "./history_tab.tsx";
 import { Logs } from "./logs.tsx";
 import { OverviewTab } from "./overview_tab.tsx";
 import type { AppTabProps } from "./tab_props.ts";
@@ -48,7 +49,7 @@ export const appTabs: readonly AppTab[] = [
     appliesTo: ({ typeName }) => typeName !== "job" && typeName !== "cronjob",
   },
   { name: "volumes", title: "Volumes", View: VolumesTab },
-  { name: "history", title: "History", View: lazyTab(async () => (await import("./history_tab.tsx")).HistoryTab) },
+  { name: "history", title: "History", View: HistoryTab },
   {
     name: "settings",
     title: "Settings",
