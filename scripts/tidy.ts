@@ -6,6 +6,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { checkClient } from "./tidy/client.ts";
+import { checkConsoleFlags } from "./tidy/console_flags.ts";
 import { checkDirectoryCycles } from "./tidy/directory_cycles.ts";
 import { checkEarlierVersions } from "./tidy/earlier_versions.ts";
 import { checkEffects } from "./tidy/effects.ts";
@@ -25,6 +26,7 @@ export function check(files: readonly SourceFile[]): Violation[] {
     ...checkClient(files),
     ...files.flatMap(checkEffects),
     ...files.flatMap(checkMessages),
+    ...files.flatMap(checkConsoleFlags),
     ...files.flatMap(checkPackedCode),
     ...files.flatMap(checkEarlierVersions),
     ...checkLayout(files),

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { z } from "zod";
 import { plainMessage, withPlainErrors } from "./plain_errors.ts";
 
 const nameRule =
@@ -22,6 +23,21 @@ test.each([
   ["a key is wrong (e.g. 'a.b', regex used for validation is '[-._a-z]+')", "a key is wrong (e.g. 'a.b')"],
   ['pods "web" is forbidden: exceeded quota', 'pods "web" is forbidden: exceeded quota'],
 ])("%s is explained", (message, expected) => expect(plainMessage(message)).toBe(expected));
+
+test.each<[z.ZodType, unknown, string]>([
+  [z.number(), null, "must be a number"],
+  [z.int(), 1.5, "must be a whole number"],
+  [z.number().min(1), 0, "must be at least 1"],
+  [z.string().max(2), "abc", "must have at most 2 characters"],
+  [z.string().regex(/^[a-z/]+$/), "A", "has the wrong format"],
+])("a schema's refusal is explained (%#)", (schema, value, expected) =>
+  expect(plainMessage(`keep: ${schema.safeParse(value).error?.issues[0]?.message}`)).toBe(`keep: ${expected}`),
+);
+
+test("a refusal with any status names a field, and no flag", async () => {
+  const refusal = Response.json({ kind: "Status", message: "Add --in-place" }, { status: 409 });
+  expect(await (await withPlainErrors(refusal)).json()).toMatchObject({ message: 'Select "In place"' });
+});
 
 test("a refusal keeps its status, reason and fields, and other responses keep their body", async () => {
   const statusWith = (message: string) => ({

@@ -4,6 +4,7 @@ import type { ApiFailure } from "./api.ts";
 import type { App, AppHealth } from "./model/apps.ts";
 import { strings } from "./strings.ts";
 import { Badge, Icon, type Tone } from "./ui/index.ts";
+import { WithCode } from "./ui/with_code.tsx";
 
 const healthStyles = {
   good: { tone: "good", icon: "good" },
@@ -51,7 +52,7 @@ export function Failure({ failure }: { readonly failure: ApiFailure | undefined 
   const text = failure.status === 0 ? strings.offline : failure.message;
   return (
     <p class={failure.status === 0 ? "failure offline" : "failure"} role="alert">
-      {text}
+      <WithCode text={text} />
     </p>
   );
 }

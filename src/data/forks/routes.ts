@@ -96,7 +96,7 @@ function backendOf(objects: readonly AnyObject[], host: string, service?: string
   if (chosen !== undefined) return serviceBackend(chosen.service, chosen.port);
   const choices = [...new Set(all.map((one) => `${one.service}:${one.port}`))].join(", ");
   throw new BackupError(
-    `it is not clear what ${host} should serve. ${choices ? `Write --host SERVICE:PORT=${host}, with one of: ${choices}` : "No service has a port, so fork without --host"}`,
+    `it is not clear what ${host} should serve. ${choices ? `Use --host SERVICE:PORT=${host}, with one of: ${choices}` : "No service has a port, so fork without --host"}`,
   );
 }
 

@@ -108,7 +108,7 @@ function forbiddenInIngress(ingress: unknown, { hosts = [] }: Fork): string | un
   if (fieldOf(ingress, "spec", "defaultBackend") || !rules.every(Boolean)) return "a route without a domain";
   const certified = listAt(ingress, "spec", "tls").flatMap((entry) => listAt(entry, "hosts"));
   const foreign = [...rules, ...certified].find((host) => !hosts.includes(String(host)));
-  if (foreign !== undefined) return `the domain ${foreign}, which --host does not name`;
+  if (foreign !== undefined) return `the domain ${foreign}, which was not given with --host`;
   const annotation = Object.keys(fieldOf(ingress, "metadata", "annotations") ?? {}).find(isOutboundAnnotation);
   return annotation && `the annotation ${annotation}`;
 }

@@ -1,6 +1,7 @@
 /** The variables that a framework reads: its databases and its key. See ../../dockerfiles/DESIGN.md. */
 
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { either } from "../../../wherry_api/deploy/wording.ts";
 import { databasesOf } from "./databases.ts";
 import { type Framework, frameworkOf, noPostgresTlsComment, recipesOf } from "./generated_dockerfile.ts";
 import { droppingVariables } from "./java_tables.ts";
@@ -205,5 +206,5 @@ const connectionNotes = (app: FrameworkApp): Note[] =>
   connectionsOf(app).flatMap(({ name, rivals }) =>
     rivals.length === 0
       ? []
-      : noteOf`DatabaseNotConnected: the app is not connected to the database of --with ${name}, because it has its own ${rivals.join(", ")}. To connect it, add ${rivals.map((one) => `-e ${one}-`).join(" ")}`,
+      : noteOf`DatabaseNotConnected: the app is not connected to the database of --with ${name}, because it has its own ${rivals.join(", ")}. To connect it, ${either(`add ${rivals.map((one) => `-e ${one}-`).join(" ")}`, `remove ${rivals.join(", ")} under Variables`)}`,
   );

@@ -260,7 +260,7 @@ function requireSameBuilds(before: ReadResult, { keptBuilds = {} }: ReadResult, 
   );
   if (changed !== undefined)
     throw new DeployError(
-      `nothing was changed, because ${changed} would have to be built again, and its source code is not stored in the cluster. Run wherry deploy in the app's directory, with the change as a flag, such as -e NAME=VALUE`,
+      `nothing was changed, because ${changed} would have to be built again, and its source code is not stored in the cluster. Run wherry deploy in the app's directory, with the change as a flag, as in "wherry deploy -e NAME=VALUE"`,
     );
 }
 

@@ -85,7 +85,7 @@ function laravelOf(project: Project): PhpFramework {
         hasDefaultStorage &&
         noteOf`LaravelStorage: the volume storage keeps Laravel's SQLite database and uploads${migrates ? ", and its migrations run before each release" : ""}`,
       losesDatabase &&
-        noteOf`LaravelDatabase: Laravel's SQLite database starts afresh at each release, and workers do not share it. To keep it and the uploads, add --volume storage:/app/storage --release-command '${migrate}'. Or add that command and --with postgres`,
+        noteOf`LaravelDatabase: Laravel's SQLite database starts afresh at each release, and workers do not share it. To keep it and the uploads, add --volume storage:/app/storage and --release-command '${migrate}'. Or add that command and --with postgres`,
       !losesDatabase &&
         !migrates &&
         lacksRelease(project) &&

@@ -45,6 +45,8 @@ export const detailsHint = ({ isTemporary }: DeployContext, command: string): st
 
 export interface ErrorEvent {
   readonly type: "error";
+  /** Set if the console words the error differently. */
+  readonly consoleText?: string | undefined;
   readonly code: FailureCode;
   readonly text: string;
 }

@@ -1,6 +1,7 @@
 import { describeError } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { backupLimitCause } from "../../../wherry_api/access/limits.ts";
+import { consoleTextOf } from "../../../wherry_api/deploy/wording.ts";
 import type { FailureCode } from "../objects/failure_code.ts";
 import { locationOf } from "../objects/location.ts";
 import type { Manifest, Target } from "../objects/manifest.ts";
@@ -85,9 +86,11 @@ export function failureCodeOf(error: unknown, otherwise: FailureCode = "ApplyFai
 }
 
 export function errorEventOf(error: unknown, otherwise?: FailureCode): ErrorEvent {
+  const consoleText = consoleTextOf(error);
   return {
     type: "error",
     code: failureCodeOf(error, otherwise),
     text: describeRbacDenial(error) ?? describeError(error),
+    ...(consoleText !== undefined && { consoleText }),
   };
 }

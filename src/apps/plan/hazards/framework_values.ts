@@ -1,3 +1,4 @@
+import { either, worded } from "../../../wherry_api/deploy/wording.ts";
 import { databasesOf } from "../../compose/source_code/databases.ts";
 import { djangoKey, frameworkKeys, keyVariables, mayBeProvided } from "../../compose/source_code/frameworks.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
@@ -32,7 +33,7 @@ export function frameworkValueHazards({ bundle, changes, liveOf, manifestsToAppl
     const flags = names.filter(isOwners).map((name) => `-e ${name}-`);
     const remedy =
       flags.length > 0
-        ? `To keep what it has, leave out your own values, as with ${flags.join(" ")}`
+        ? worded`To keep what it has, leave out your own values${either(`, as with ${flags.join(" ")}`, " under Variables")}`
         : 'To keep what it has, keep the first line and the line "# Framework" of the generated Dockerfile, or set those variables yourself';
     const message = `web would lose the ${names.join(", ")} that Wherry gave it, so ${effect}`;
     return names.length === 0 ? [] : [hazard("blank", [next.name, subject], message, remedy)];

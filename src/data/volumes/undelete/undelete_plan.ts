@@ -201,10 +201,12 @@ export function chooseDeletion(
   // A in `along`. If the user then undeletes B, the newer data would be swapped back in by accident. So reject the
   // request unless it has an explicit ID.
   const undeletedWith = first.entries.map((entry) => replacementInfoOf(entry).replacement?.along).find(Boolean);
-  if (id === undefined && undeletedWith !== undefined && undeletedWith !== name && first.kind === kind)
+  if (id === undefined && undeletedWith !== undefined && undeletedWith !== name && first.kind === kind) {
+    const command = `${undeleteCommand(first)} --replace`;
     throw new NotInTrashError(
-      `${subject} was already undeleted together with ${undeletedWith}, and the trash has only the data that was replaced then. To swap both back: ${undeleteCommand(first)} --replace`,
+      `${subject} was already undeleted together with ${undeletedWith}, and the trash has only the data that was replaced then. To swap both back: ${command}`,
     );
+  }
   return first;
 }
 

@@ -8,6 +8,7 @@ import { backupsTone, clusterRestoreCommand, keyFileNameFor } from "../../model/
 import { Empty, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { AllDrillsCard } from "../forks/fork_cards.tsx";
+import { ServerText } from "../server_text.tsx";
 import { JobCards, useJobs } from "./jobs.tsx";
 import { sendDataRequest } from "./requests.ts";
 import { strings } from "./strings.ts";
@@ -32,7 +33,7 @@ export function Backups({ nowMs }: ViewProps) {
     <>
       {[...problems, ...warnings].map((notice, index) => (
         <Notice key={notice} tone={index < problems.length ? "bad" : "warning"}>
-          {notice}
+          <ServerText text={notice} />
         </Notice>
       ))}
       <JobCards jobs={jobsState.jobs} nowMs={nowMs} />

@@ -2,12 +2,14 @@
  * Shows the progress and result of data jobs: the backups, restores and undeletes that a server runs. These are not
  * Kubernetes Jobs.
  */
+
 import { useEffect, useState } from "preact/hooks";
 import { ageOf } from "../../../../lib/duration.ts";
 import { type DataJob, dataPath } from "../../../../wherry_api/storage/data_api.ts";
 import { Card } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { Badge, Notice } from "../../ui/index.ts";
+import { ServerText } from "../server_text.tsx";
 import { strings } from "./strings.ts";
 
 const text = strings.jobs;
@@ -69,17 +71,24 @@ function JobCard({ job, nowMs }: { readonly job: DataJob; readonly nowMs: number
         </p>
       )}
       {state === "interrupted" && <Notice tone="bad">{text.interrupted}</Notice>}
-      {error !== undefined && <p class="failure">{error}</p>}
+      {error !== undefined && (
+        <p class="failure">
+          <ServerText text={error} />
+        </p>
+      )}
       {warnings.length > 0 && (
         <Notice tone="warning">
-          <div class="lines">{warnings.map((line) => line.text).join("\n")}</div>
+          <div class="lines">
+            <ServerText text={warnings.map((line) => line.text).join("\n")} />
+          </div>
         </Notice>
       )}
       {lines.length > 0 && (
         <details>
           <summary>{text.details}</summary>
           <div class="lines mono">
-            {[...(omittedLines > 0 ? [text.omitted(omittedLines)] : []), ...lines.map((line) => line.text)].join("\n")}
+            {omittedLines > 0 && `${text.omitted(omittedLines)}\n`}
+            <ServerText text={lines.map((line) => line.text).join("\n")} />
           </div>
         </details>
       )}

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import type { RestorePreview } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
@@ -32,7 +33,7 @@ function describeClaimRestore(preview: ClaimPreview, path: string | undefined): 
   // `isPath` is true for a bind mount or a host path. `oldData` describes what happens to the replaced data.
   const item = isPath ? name : `volume ${name}`;
   const actionText = action === "replace" ? text.replace(text.dataOf(item, path), oldData) : text[action](item);
-  const notes = warnings.map((warning) => `Warning: ${warning}.`);
+  const notes = warnings.map((warning) => `Warning: ${forConsole(warning)}.`);
   return [
     actionText,
     ...(time === undefined ? [] : [text.dataTime(localTime(time))]),
@@ -46,7 +47,7 @@ const changesNothing = ({ created, claims }: RestorePreview) =>
 
 /** The warnings, and the backup's origin if that is not this cluster. */
 const warningsOf = ({ origin, isOfThisCluster, warnings }: RestorePreview) =>
-  isOfThisCluster ? warnings : [origin, ...warnings];
+  (isOfThisCluster ? warnings : [origin, ...warnings]).map(forConsole);
 
 export function RestoreForm({ access, scope, isForApp, cancel }: RestoreFormProps) {
   const { namespace, claim, path } = scope;

@@ -1,5 +1,14 @@
 /** The UI strings of the Data pages: volumes, backups and the trash. */
+import { optionLabels } from "../../../../wherry_api/deploy/console_text.ts";
+
 const pluralize = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+
+/** The options that a restore and an undelete share. */
+const overrides = {
+  allowMixed: `${optionLabels["--allow-mixed"]}: continue if the same services use a volume with older or newer data.`,
+  allowSecondWriter: `${optionLabels["--allow-second-writer"]}: continue if another app now writes to its data.`,
+  allowNewUsers: `${optionLabels["--allow-new-users"]}: continue if the app was created again.`,
+};
 
 export const strings = {
   title: "Data",
@@ -46,11 +55,9 @@ export const strings = {
     undeleteReplacedText:
       "The old data takes the place of the current data, which goes to the trash. The services that use it restart.",
     moreOptions: "More options",
-    replace: "Replace volumes that exist again (--replace). Their services restart, and their data goes to the trash.",
-    partial: "Continue if some data or configuration is missing (--partial).",
-    allowMixed: "Continue if the same services also use a volume whose data is from another time (--allow-mixed).",
-    allowSecondWriter: "Continue if another app now writes to its data (--allow-second-writer).",
-    allowNewUsers: "Continue if the app was created again and has other users (--allow-new-users).",
+    replace: `${optionLabels["--replace"]}: their services restart, and their data goes to the trash.`,
+    partial: `${optionLabels["--partial"]}: continue if some data or configuration is missing.`,
+    ...overrides,
     purge: "Purge",
     purgeTitle: (name: string) => `Purge ${name}?`,
     purgeText: (contents: string) => `This permanently deletes ${contents}. Backups are not affected.`,
@@ -177,7 +184,7 @@ export const strings = {
     recoverTitle: (time: string) => `Recover to ${time}`,
     recoverScope:
       "Only the database returns to that second. If you restore the whole app, its other data returns to the last backup before it.",
-    recoverBindMount: "To recover only a database in a bind mount, use wherry restore with --volume PATH.",
+    recoverBindMount: "To recover only a database in a bind mount, run: wherry restore --volume PATH",
     recoverDatabase: (volume: string) => `Only the database (${volume})`,
     title: (time: string) => `Backup of ${time}`,
     namespace: "App",
@@ -222,10 +229,8 @@ export const strings = {
       `${subject} is replaced with the backup's.${oldData === undefined ? "" : ` The current data ${oldData}.`}`,
     dataOf: (item: string, path: string | undefined) => `${path ?? "The data"} in ${item}`,
     dataTime: (time: string) => `The restored data is of ${time}.`,
-    allowMixed: "Restore even if other volumes of the same app keep newer data (--allow-mixed)",
-    allowSecondWriter: "Restore even if another app now writes to its data (--allow-second-writer)",
-    allowNewUsers: "Restore even if the app was created again and has other users (--allow-new-users)",
-    fromOtherCluster: "Allow a backup of another installation to replace data (--from-other-cluster)",
+    ...overrides,
+    fromOtherCluster: `${optionLabels["--from-other-cluster"]} to replace data.`,
     servicesRestart: "The services that use it restart.",
     podsToRestart: (pods: readonly string[]) => `These containers restart: ${pods.join(", ")}.`,
     noChanges: "Nothing would change, so there is nothing to restore.",

@@ -17,6 +17,7 @@ import {
 import type { RemovalRequest } from "../../../../apps/plan/facts/plan.ts";
 import { movedToTemplate } from "../../../../apps/templates/newer_version.ts";
 import { type TemplateList, templatesPath } from "../../../../apps/templates/protocol.ts";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { ApiFailure, fetchJson } from "../../api.ts";
 import { type ConfigObject, decodeValue } from "../../model/settings/entries.ts";
 import { startAndFollowRun } from "./run_stream.ts";
@@ -66,7 +67,12 @@ async function previewWithHazardsConfirmed<T>(
 
 export async function previewFiles(request: DeployRequest): Promise<PreviewResponse> {
   const response = await previewWithHazardsConfirmed<PreviewResponse>("preview", request, ({ preview }) => preview);
-  return { ...response, problem: response.consoleProblem ?? response.problem };
+  const { preview, problem, consoleProblem = problem } = response;
+  return {
+    ...response,
+    problem: consoleProblem && forConsole(consoleProblem),
+    ...(preview && { preview: { ...preview, problems: preview.problems.map(forConsole) } }),
+  };
 }
 
 export const previewRemoval = (request: RemovalRequest) =>

@@ -1,4 +1,5 @@
 import type { Hazard } from "../../../../apps/model/objects/hazard.ts";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
 import { strings } from "./strings.ts";
 
@@ -24,9 +25,9 @@ export function HazardCheckboxes({ hazards, onAlternative }: HazardsProps) {
         <label key={id} class="choice hazard">
           <input type="checkbox" required />
           <span>
-            {dropped ? strings.review.dropped(dropped) : message}
+            {dropped ? strings.review.dropped(dropped) : forConsole(message)}
             <small>
-              {dropped ? strings.review.undoHint : alternativeId ? strings.review.admitHint : consoleRemedy}
+              {dropped ? strings.review.undoHint : alternativeId ? strings.review.admitHint : forConsole(consoleRemedy)}
             </small>
             {alternativeId !== undefined && onAlternative !== undefined && (
               <button type="button" class="primary" onClick={() => onAlternative(alternativeId)}>

@@ -1,6 +1,7 @@
 import type { Preview } from "../../../../apps/check/preview.ts";
 import type { ApplyEvent } from "../../../../apps/deploy/protocol/protocol.ts";
 import { equalJson } from "../../../../lib/json/fields.ts";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { useCluster } from "../../cluster.ts";
 import { AppStatus, Card } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
@@ -65,9 +66,10 @@ export function Progress({
       const noun = preview.project === undefined ? kind : texts.nouns[kind];
       return noun ? ({ icon: "check", text: `${texts.actions[event.action]}: ${noun} ${name}` } as const) : [];
     }
-    if (event.type === "progress") return { icon: "clock", text: event.text } as const;
+    if (event.type === "progress")
+      return { icon: "clock", text: event.isEvidence ? event.text : forConsole(event.text) } as const;
     return event.type === "note" && !preview.codedNotes?.some((note) => equalJson(note, event))
-      ? ({ icon: "info", text: event.consoleText ?? event.text } as const)
+      ? ({ icon: "info", text: forConsole(event.consoleText ?? event.text) } as const)
       : [];
   });
   return (

@@ -1,8 +1,10 @@
 /** The dialog for deleting an app. It is `wherry remove`, and its checkbox is `--volumes`. */
+
 import { useState } from "preact/hooks";
 import type { Preview } from "../../../../apps/check/preview.ts";
 import type { RemovalRequest } from "../../../../apps/plan/facts/plan.ts";
 import type { Source } from "../../../../apps/sources/definition/source.ts";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { linkTo } from "../../hooks.ts";
 import { confirmAction, Notice } from "../../ui/index.ts";
 import { leaveTo } from "../../unsaved_edits.ts";
@@ -38,7 +40,7 @@ interface RemovalOption {
 async function loadRemovalOption(baseRequest: RemovalRequest, volumes: boolean): Promise<RemovalOption> {
   const request = { ...baseRequest, volumes, forgets: volumes };
   const preview = await previewRemoval(request);
-  if (preview.problems.length > 0) throw new Error(texts.nothingDeleted(preview.problems.join("\n")));
+  if (preview.problems.length > 0) throw new Error(texts.nothingDeleted(forConsole(preview.problems.join("\n"))));
   return { request, preview };
 }
 
@@ -131,7 +133,7 @@ function RemovalEffects(props: EffectsProps) {
           <p>{texts.permanent}</p>
           {source && <p>{texts.sourceDeleted(source.name)}</p>}
           {trashed.length > 0 && <p>{texts.trashHint(trashed)}</p>}
-          {notes.map((note) => (
+          {notes.map(forConsole).map((note) => (
             <p key={note}>{texts.warning(note)}</p>
           ))}
         </Notice>

@@ -7,6 +7,7 @@ import { settingChangesOf } from "../../model/deploy/change_words.ts";
 import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
 import { useUnsavedEdits } from "../../unsaved_edits.ts";
 import { DiffLines } from "../diff_lines.tsx";
+import { ServerText } from "../server_text.tsx";
 import { applyFiles, confirmationFieldsOf, previewFiles } from "./deploy_api.ts";
 import { confirmHazards, HazardCheckboxes } from "./hazards.tsx";
 import { Progress } from "./progress.tsx";
@@ -180,7 +181,9 @@ export function Changes({ preview, pulls, wording = texts }: ChangesProps) {
           <strong>{texts.notes}</strong>
           <ul>
             {notes.map((note) => (
-              <li key={note}>{note}</li>
+              <li key={note}>
+                <ServerText text={note} />
+              </li>
             ))}
           </ul>
         </Notice>

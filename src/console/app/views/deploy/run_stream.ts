@@ -5,7 +5,9 @@
  * Each run has an ID, so that the page can reconnect to it. Disconnects are common if the browser runs on a cluster
  * node, because Chromium aborts all requests whenever its host's IP addresses change, and every pod start changes them.
  */
+
 import { type ApplyEvent, deployPath, operationIdParameter } from "../../../../apps/deploy/protocol/protocol.ts";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { ApiFailure, fetchApi } from "../../api.ts";
 import { linesOf } from "../../live_objects.ts";
 
@@ -66,7 +68,7 @@ export async function startAndFollowRun(
 export const hasRunSucceeded = (events: readonly ApplyEvent[]) => events.find((event) => event.type === "done")?.isOk;
 
 export const errorsOf = (events: readonly ApplyEvent[]) =>
-  events.flatMap((event) => (event.type === "error" ? [event.text] : []));
+  events.flatMap((event) => (event.type === "error" ? [forConsole(event.consoleText ?? event.text)] : []));
 
 /** Returns the unconfirmed hazards (risks such as data loss) that stopped the run before it changed anything. */
 export const hazardsOf = (events: readonly ApplyEvent[]) =>

@@ -1,4 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import type * as Api from "../../../../wherry_api/storage/fork_api.ts";
 import { fetchApi } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
@@ -42,7 +43,7 @@ export function ForkPage({ routeParams: [namespace = "", app] }: ViewProps) {
     const response = await fetchApi(forksPath, { method: "POST", body: JSON.stringify(request), signal: page.signal });
     for await (const line of linesOf(response)) {
       const event: Api.ForkEvent | undefined = line === "" ? undefined : JSON.parse(line);
-      if (event?.type === "error") throw new Error(event.consoleText ?? event.text);
+      if (event?.type === "error") throw new Error(forConsole(event.consoleText ?? event.text));
       if (event?.type === "created") return setCreated(event.fork);
       if (event?.type === "line" || event?.type === "progress") setProgress(event);
     }
@@ -117,7 +118,7 @@ export function ForkPage({ routeParams: [namespace = "", app] }: ViewProps) {
 function Created({ fork: { name, urls, password, warnings } }: { readonly fork: Api.CreatedFork }) {
   return (
     <Card title={texts.created(name)}>
-      {warnings.map((warning) => (
+      {warnings.map(forConsole).map((warning) => (
         <Notice key={warning} tone="info">
           {warning}
         </Notice>

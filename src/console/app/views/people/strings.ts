@@ -43,7 +43,7 @@ export const strings = {
       certificate: "This browser allows no passkey here, because it does not trust the console's certificate.",
       browser: "This browser has no passkeys. Use a current one.",
     },
-    trustCertificate: "If the domain has --tls internal, install the CA that this command prints:",
+    trustCertificate: "If the domain has an internal certificate, install the CA that this command prints:",
     giveDomain: "To get passkeys, the owner points a domain at a server, and runs this there:",
     domainCommand: "wherry console --host console.example.com",
   },

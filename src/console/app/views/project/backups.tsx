@@ -1,4 +1,5 @@
 /** The parts of an app's page that are about its backups. */
+
 import type { BackupListing } from "../../../../wherry_api/storage/backup_listing.ts";
 import type { BackupsOverview, VolumeSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { Card, Failure, useShowMore } from "../../components.tsx";
@@ -8,6 +9,7 @@ import { lacksBackup } from "../../model/volumes.ts";
 import { Notice, useAction } from "../../ui/index.ts";
 import { localTime, typeOf } from "../data/backups.tsx";
 import { sendDataRequest } from "../data/requests.ts";
+import { ServerText } from "../server_text.tsx";
 import { strings } from "./strings.ts";
 
 const { backups: texts } = strings;
@@ -76,7 +78,7 @@ export function BackupsCard({ project: { namespace, name, apps }, overview: { va
       {failure?.status === 403 ? <p>{texts.askToRestore}</p> : <Failure failure={failure} />}
       {[...(value?.problems ?? []), ...drills.map(({ text }) => text)].map((problem) => (
         <Notice key={problem} tone="warning">
-          {problem}
+          <ServerText text={problem} />
         </Notice>
       ))}
       {value?.problems.length === 0 && fullBackups.length === 0 && <p>{texts.none}</p>}

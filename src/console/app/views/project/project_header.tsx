@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { Failure } from "../../components.tsx";
 import { ForkBadge } from "../../fork_badge.tsx";
 import { linkTo } from "../../hooks.ts";
@@ -57,7 +58,10 @@ export function ProjectHeader({ project, cluster }: Pick<ProjectTabProps, "proje
     }
     const hasSucceeded = hasRunSucceeded(events);
     const outcome = hasSucceeded && operation === "restart" ? [strings.restarted(name)] : [];
-    setNotes([...outcome, ...events.flatMap((event) => (event.type === "note" ? event.text : []))]);
+    setNotes([
+      ...outcome,
+      ...events.flatMap((event) => (event.type === "note" ? forConsole(event.consoleText ?? event.text) : [])),
+    ]);
     if (!hasSucceeded) throw new Error(errorsOf(events).join("\n") || strings.resultUnknown);
   };
   const operate = async (operation: Operation) => {

@@ -3,6 +3,7 @@ import type { ReleaseLog } from "../../../../apps/deploy/protocol/protocol.ts";
 import type { DeploymentId } from "../../../../apps/model/record/record.ts";
 import { appliedReleases, ownerTextOf, type Release } from "../../../../apps/model/releases/release.ts";
 import { appCommand } from "../../../../health/diagnosis/command_text.ts";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { Badge, Icon, useAction } from "../../ui/index.ts";
@@ -84,7 +85,7 @@ export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
       {commit?.hasUncommittedFiles && <small>{strings.uncommitted}</small>}
       {changed.length > 0 && <small>{strings.changed(changed)}</small>}
       <small>{bylineParts.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
-      {failure && <small>{ownerTextOf(release, failure)}</small>}
+      {failure && <small>{forConsole(ownerTextOf(release, failure))}</small>}
     </span>
   );
 }
@@ -124,7 +125,7 @@ function ReleaseDetails({ id, hasLogs, release: { number, outcome, images, chang
       {logs?.log === "" && logs.buildLog === "" && <p class="quiet">{strings.noLog}</p>}
       <details open={outcome === "failed"}>
         <summary class="quiet">{strings.details}</summary>
-        {logs?.log && <LogText label={strings.log} text={logs.log} />}
+        {logs?.log && <LogText label={strings.log} text={forConsole(logs.log)} />}
         <dl>
           <Lines title={strings.images} lines={imageLines} />
           <Lines title={strings.changes} lines={changeLines} />

@@ -15,6 +15,7 @@ import { HazardCheckboxes } from "../deploy/hazards.tsx";
 import { Progress } from "../deploy/progress.tsx";
 import { Changes } from "../deploy/review.tsx";
 import { startAndFollowRun } from "../deploy/run_stream.ts";
+import { ServerText } from "../server_text.tsx";
 import { ReleaseTitle } from "./releases.tsx";
 import { strings } from "./strings.ts";
 import { useReleases } from "./use_releases.ts";
@@ -91,7 +92,7 @@ function RollbackForm({ target, nowMs }: { readonly target: ReleaseRequest; read
       </Notice>
       {problems.map((text) => (
         <Notice key={text} tone="bad">
-          {text}
+          <ServerText text={text} />
         </Notice>
       ))}
       {preview && <HazardCheckboxes hazards={preview.hazards} />}

@@ -1,3 +1,5 @@
+import { optionLabels } from "../../../../wherry_api/deploy/console_text.ts";
+
 /** The UI strings for releases, revisions and rollbacks. */
 export const strings = {
   title: "Releases",
@@ -47,8 +49,8 @@ export const strings = {
     options: "Options",
     optionLabels: {
       prune: "Remove the services that the release does not have, but not their volumes",
-      runJobs: "Also restore its one-shot services, such as a migration, which runs them if they differ (--run-jobs)",
-      byTag: "Use the images that the tags name now, instead of those that the release ran (--by-tag)",
+      runJobs: `${optionLabels["--run-jobs"]} too, such as a migration, which runs them if they differ`,
+      byTag: `${optionLabels["--by-tag"]} of the tags, instead of those that the release ran`,
     },
     checking: "Checking…",
     cancel: "Cancel",

@@ -1,6 +1,7 @@
 import type { Preview } from "../../../../apps/check/preview.ts";
 import type { NewSource, Source, SourceChange, SourceInspection } from "../../../../apps/sources/definition/source.ts";
 import { sourceInspectionPath, sourcesPath } from "../../../../apps/sources/definition/sources_path.ts";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { ApiFailure, fetchJson, loadCurrentUser } from "../../api.ts";
 import { confirmAction } from "../../ui/index.ts";
 import { confirmHazards } from "../deploy/hazards.tsx";
@@ -17,7 +18,8 @@ export function sendSourceRequest(method: string, path: readonly string[], body:
 export async function inspectSource(source: NewSource): Promise<SourceInspection> {
   const options = { method: "POST", body: JSON.stringify(source), isRead: true };
   const inspection = await fetchJson<SourceInspection>(sourceInspectionPath, options);
-  return { ...inspection, problem: inspection.consoleProblem ?? inspection.problem };
+  const problem = inspection.consoleProblem ?? inspection.problem;
+  return { ...inspection, problem: problem && forConsole(problem) };
 }
 
 /**

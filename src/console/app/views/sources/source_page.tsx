@@ -2,6 +2,7 @@ import { useEffect, useRef } from "preact/hooks";
 import type { Source } from "../../../../apps/sources/definition/source.ts";
 import { objectText } from "../../../../apps/sources/definition/source_text.ts";
 import { projectOf } from "../../../../health/diagnosis/project_of.ts";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { AppStatus, Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
@@ -243,7 +244,7 @@ function Differences({ source: { status, namespace, state } }: { readonly source
       )}
       {notes.length > 0 && (
         <Card title={strings.notes}>
-          <TextList items={notes} />
+          <TextList items={notes.map(forConsole)} />
         </Card>
       )}
     </>

@@ -8,6 +8,7 @@ import { linkTo } from "../../hooks.ts";
 import { Badge, Notice } from "../../ui/index.ts";
 import { LogText } from "../releases/log_text.tsx";
 import { useReleases } from "../releases/use_releases.ts";
+import { ServerText } from "../server_text.tsx";
 import { strings } from "./strings.ts";
 
 const tones = {
@@ -79,7 +80,9 @@ export function StateNotice({ source: { name, pausedBy, state, status }, childre
   if (state !== "Failed" || error === undefined)
     return rollouts[0] ? (
       <Notice tone="info">
-        <div class="source-message">{rollouts.map((one) => `${one.object.name}: ${one.message}`).join("\n")}</div>
+        <div class="source-message">
+          <ServerText text={rollouts.map((one) => `${one.object.name}: ${one.message}`).join("\n")} />
+        </div>
       </Notice>
     ) : null;
   // `hazards` are risks, such as data loss, that a user must approve before the commit is deployed.
@@ -91,7 +94,9 @@ export function StateNotice({ source: { name, pausedBy, state, status }, childre
         {commit === undefined && reason !== "Degraded" ? strings.syncFailed : `${title} `}
         {commit && <CommitLine commit={commit} />}
       </strong>
-      <div class="source-message">{hazards?.map((hazard) => hazard.message).join("\n") ?? message}</div>
+      <div class="source-message">
+        <ServerText text={hazards?.map((hazard) => hazard.message).join("\n") ?? message} />
+      </div>
       {reason !== "BuildFailed" && logLines.length > 0 && (
         <LogText label={strings.lastLogLines} text={logLines.join("\n")} />
       )}

@@ -1,4 +1,5 @@
 import type { Source } from "../../../../apps/sources/definition/source.ts";
+import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { Failure, TableHead } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
 import { Empty, Icon, PageHeader } from "../../ui/index.ts";
@@ -66,7 +67,9 @@ function SourceList({ namespace, ownApps, nowMs }: ViewProps) {
                   <td data-name={columns.commit}>
                     <div>
                       <RunningCommit source={source} />
-                      {state === "Failed" && <small class="source-error">{status.error?.message.split("\n")[0]}</small>}
+                      {state === "Failed" && (
+                        <small class="source-error">{forConsole(status.error?.message ?? "").split("\n")[0]}</small>
+                      )}
                     </div>
                   </td>
                   <td data-name={columns.checked}>{ago(checkedAt, nowMs)}</td>
