@@ -383,13 +383,16 @@ test.each<[string, number, number, object, HealthState]>([
   ["again after a short run", 2, 2, {}, "degraded"],
   ["again after a day", 2, 2, { startedAt: timeAgo(24 * 60) }, "healthy"],
   ["for lack of memory", 1, 2, { reason: "OOMKilled" }, "degraded"],
-])("a site that answers, and has crashed %s", (_, restartCount, minutesAgo, termination, state) => {
+])("a worker, or a site that answers, which has crashed %s", (_, restartCount, minutesAgo, termination, state) => {
   const terminated = { exitCode: 3, startedAt: timeAgo(5), finishedAt: timeAgo(minutesAgo), ...termination };
   const container = { restartCount, lastState: { terminated }, state: { running: { startedAt: timeAgo(minutesAgo) } } };
   const { objects } = cluster({ pods: [pod({}, {}, container)], services: [service()], ingresses: [ingress()] });
   const route = { namespace: "shop", name: "web" };
   const domainChecks = [{ host: "a.test", route, service: route, result: "answered" }];
   expect(clusterApps(objects, nowMs, { domainChecks } as unknown as ReachabilityEvidence)[0]?.status.state).toBe(state);
+  const worker = { ...objects, services: [], ingresses: [] };
+  expect(clusterApps(worker, nowMs)[0]?.status.state).toBe(state);
+  expect(clusterApps(worker, nowMs, { countsEveryCrash: true })[0]?.status.state).toBe("degraded");
 });
 
 test("an app stays healthy if a Service of the same name selects another app", () => {

@@ -55,6 +55,8 @@ export interface HealthInput extends ReachabilityInput {
   readonly jobs?: readonly Observed<Job>[] | undefined;
   readonly rollout?: RolloutStatus | undefined;
   readonly isStoppedByDeploy?: boolean | undefined;
+  /** Set by a deploy, for which a crash does not pass after a minute. */
+  readonly countsEveryCrash?: boolean | undefined;
 }
 
 export const stoppedByDeployReason =
@@ -108,9 +110,10 @@ export function appHealth(input: HealthInput): Health {
       : ready >= wanted && (wanted === 0 || nowMs - failedAtMs(pod) > recentRestartMs);
   const pods = input.pods.filter((pod) => !(hasFailed(pod) && isSuperseded(pod)));
   const answers = checksOfApp(input, input.domainChecks).some(({ result }) => result === "answered");
+  const mayRecover = answers || !(hasVisitors || input.countsEveryCrash);
   const failingOrStartingPods = pods.filter(
     (pod) =>
-      !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs, hasVisitors) && !(answers && hasRecovered(pod, nowMs)),
+      !isSucceededOrDeleting(pod) && isPodFailing(pod, nowMs, hasVisitors) && !(mayRecover && hasRecovered(pod, nowMs)),
   );
   const failingPods = failingOrStartingPods.filter((pod) => !isStarting(pod, input));
   const problems = reachabilityProblems({ ...input, pods });

@@ -18,7 +18,7 @@ import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { imagePullLabel, isStoppedByDeploy, oneOffLabel } from "../../wherry_api/deploy/compose_label.ts";
 import type { DomainCheck } from "../../wherry_api/networking/checks.ts";
-import { appHealth, type Health } from "./app_health.ts";
+import { appHealth, type Health, type HealthInput } from "./app_health.ts";
 import { checksOfApp } from "./causes/domain_causes.ts";
 import type { ReachabilityEvidence } from "./reachability.ts";
 import { rolloutOf } from "./rollout.ts";
@@ -87,7 +87,11 @@ const byNamespace = <T extends { readonly metadata: Metadata }>(all: readonly T[
  * Returns all apps, sorted by namespace and name. A dependent object, such as a Deployment's ReplicaSet, belongs to its
  * owner's app.
  */
-export function clusterApps(objects: ClusterObjects, nowMs: number, evidence: ReachabilityEvidence = {}): ClusterApp[] {
+export function clusterApps(
+  objects: ClusterObjects,
+  nowMs: number,
+  evidence: ReachabilityEvidence & Pick<HealthInput, "countsEveryCrash"> = {},
+): ClusterApp[] {
   const dependents = [...objects.replicaSets, ...objects.jobs];
   const ownerUidByDependent = new Map(dependents.map(({ metadata }) => [metadata.uid, controllerOf(metadata)?.uid]));
   const workloads = workloadsOf(objects);

@@ -67,6 +67,7 @@ export async function readWorkloads(
     const apps = clusterApps(
       { ...(lists as unknown as ClusterObjects), cronJobs: [], services: [], ingresses: [] },
       nowMs,
+      { countsEveryCrash: true },
     );
     const podsOf = (workload: LiveObject) => currentPodsOf(all, workload) as unknown as Observed<Pod>[];
     for (const workload of workloads) {
