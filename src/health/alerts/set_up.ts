@@ -1,4 +1,5 @@
 /** Saves and tests the alert settings with the caller's rights, for `wherry alerts` and the console. */
+
 import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { findObject, readObject } from "../../client/rest/object.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -6,6 +7,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { equalJson } from "../../lib/json/fields.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { AlertChanges, AlertTestResults } from "../../wherry_api/cluster/alerts.ts";
 import { editAlertSettings } from "./edit_settings.ts";
@@ -16,6 +18,7 @@ import {
   InvalidSettingsError,
   parseAlertSettings,
   settingsKey,
+  targetDisplayName,
 } from "./settings.ts";
 
 const { namespace, name } = alertsObjectRef;
@@ -85,9 +88,36 @@ export async function saveAlertSettings(
   return settings;
 }
 
-/** Puts back the settings that the Secret had when it was read. The result of the last test does not apply to them. */
-export async function restoreAlertSettings(api: RestClient, { data }: Observed<Secret>): Promise<void> {
-  await patchSecret(api, { metadata: { annotations: { [testAlertAnnotation]: null } }, data });
+/** The receivers and the heartbeat, each with the name that its test result has. */
+const addressesOf = ({ to, heartbeat }: AlertSettings) => [
+  ...to.map((target) => ({ name: targetDisplayName(target), value: target })),
+  ...(heartbeat ? [{ name: `heartbeat to ${new URL(heartbeat.url).host}`, value: heartbeat.url }] : []),
+];
+
+/**
+ * Puts the earlier settings back if a new address has failed its test, so that a typo cannot replace an address that
+ * works. Returns that failure.
+ */
+export async function undoFailedChange(
+  api: RestClient,
+  earlier: Observed<Secret> | undefined,
+  saved: AlertSettings,
+  results: AlertTestResults | undefined,
+): Promise<AlertTestResults[number] | undefined> {
+  if (earlier === undefined) return undefined;
+  let known: ReturnType<typeof addressesOf>;
+  try {
+    known = addressesOf(parseAlertSettings(earlier.data));
+  } catch (error) {
+    if (error instanceof InvalidSettingsError) return undefined;
+    throw error;
+  }
+  const added = addressesOf(saved).filter((one) => !known.some((other) => equalJson(one, other)));
+  const failure = results?.find(({ to, problem }) => problem !== undefined && added.some((one) => one.name === to));
+  // The result of the test does not apply to the earlier settings.
+  if (failure !== undefined)
+    await patchSecret(api, { metadata: { annotations: { [testAlertAnnotation]: null } }, data: earlier.data });
+  return failure;
 }
 
 /** Has the leader send a test message. Returns the result for each receiver, or undefined after the timeout. */

@@ -9,11 +9,16 @@ import {
   checkAlertChanges,
   findAlertReport,
   findAlertsSecret,
-  restoreAlertSettings,
   saveAlertSettings,
   testAlerts,
+  undoFailedChange,
 } from "../../health/alerts/set_up.ts";
-import { InvalidSettingsError, parseAlertSettings, targetDisplayName } from "../../health/alerts/settings.ts";
+import {
+  type AlertSettings,
+  InvalidSettingsError,
+  parseAlertSettings,
+  targetDisplayName,
+} from "../../health/alerts/settings.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { AlertSetup, AlertTestResults } from "../../wherry_api/cluster/alerts.ts";
 
@@ -27,20 +32,18 @@ export async function serveAlerts(clock: Clock, request: Request, api: RestClien
   if (request.method !== "POST") throw methodNotAllowed();
   const changes = await readJson(request, Changes);
   const earlier = await findAlertsSecret(api);
+  let saved: AlertSettings;
   try {
     checkAlertChanges(changes);
-    await saveAlertSettings(api, changes);
+    saved = await saveAlertSettings(api, changes);
   } catch (error) {
     if (!(error instanceof InvalidSettingsError)) throw error;
     throw new StatusError(422, "Invalid", error.message, { causes: [...error.causes] });
   }
   const results = await testAlerts(api, clock, testTimeoutMs);
-  // A mistyped URL must not replace one that works. Each result's name starts with the kind of its target.
-  const failure = failureOf(results?.filter(({ to }) => Object.keys(changes).some((kind) => to.startsWith(kind))));
-  if (earlier !== undefined && failure !== undefined) {
-    await restoreAlertSettings(api, earlier);
-    throw new StatusError(422, "Invalid", `Nothing was changed, because ${failure}. Check the URL`);
-  }
+  const failure = await undoFailedChange(api, earlier, saved, results);
+  if (failure !== undefined)
+    throw new StatusError(422, "Invalid", `Nothing was changed, because ${failureOf([failure])}. Check the URL`);
   if (results !== undefined) return jsonResponse(200, results);
   const message = `The settings are saved, but no test message was sent within ${testTimeoutMs / 1000} s. Run: wherry status`;
   throw new StatusError(504, "Timeout", message);

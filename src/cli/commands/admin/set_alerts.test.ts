@@ -18,7 +18,9 @@ async function setAlerts(args: string, stored?: string, problem?: string) {
     files,
     respond: ({ method, path, body }) => {
       if (path.includes("/configmaps/"))
-        return { data: { "trial.json": JSON.stringify({ asked, results: [{ to: "ntfy", problem }] }) } };
+        return {
+          data: { "trial.json": JSON.stringify({ asked, results: [{ to: "ntfy at ntfy.example", problem }] }) },
+        };
       if (method === "GET")
         return stored === undefined ? undefined : { metadata: {}, data: { "alerts.yaml": btoa(stored) } };
       const text = fieldOf(fieldOf(body, "data"), "alerts.yaml");
@@ -62,8 +64,23 @@ test.each([
 
 test("a receiver that rejects the test message fails the command, and comments are kept", async () => {
   const { code, out, written } = await setAlerts("--name shop", saved, "HTTP 403");
-  expect([code, out]).toEqual([1, expect.stringContaining("NOT sent: ntfy: HTTP 403")]);
+  expect([code, out]).toEqual([1, expect.stringContaining("NOT sent: ntfy at ntfy.example: HTTP 403")]);
   expect(written).toContain("# Ask before you change this.");
+  expect(parse(written).name).toBe("shop");
+});
+
+test.each(["--ntfy https://ntfy.example/typo", "-f windows.yaml"])(
+  "alerts set %s keeps the earlier settings if the test of its address fails",
+  async (args) => {
+    const { code, err, written } = await setAlerts(args, saved, "HTTP 404");
+    expect([code, written]).toEqual([1, saved]);
+    expect(err).toContain("the earlier settings are back");
+  },
+);
+
+test.each([undefined, "broken: ["])("an address that fails its test replaces the settings %p", async (stored) => {
+  const { code, written } = await setAlerts("-f windows.yaml", stored, "HTTP 404");
+  expect([code, written]).toEqual([1, expect.stringContaining("ntfy.example/new")]);
 });
 
 test.each([

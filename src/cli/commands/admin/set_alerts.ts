@@ -1,5 +1,11 @@
 import { Command } from "@commander-js/extra-typings";
-import { checkAlertChanges, exampleSetup, saveAlertSettings } from "../../../health/alerts/set_up.ts";
+import {
+  checkAlertChanges,
+  exampleSetup,
+  findAlertsSecret,
+  saveAlertSettings,
+  undoFailedChange,
+} from "../../../health/alerts/set_up.ts";
 import { InvalidSettingsError } from "../../../health/alerts/settings.ts";
 import type { AlertChanges } from "../../../wherry_api/cluster/alerts.ts";
 import { sendTestAlert } from "../../alerts/send_test.ts";
@@ -11,6 +17,7 @@ import { readUserFile } from "../../read_file.ts";
 const details = `
 Flags that you omit keep their values. --ntfy and --webhook replace the receivers of their kind, and can be repeated.
 Email, Microsoft Teams, credentials and quiet hours need a file.
+If the test of a new address fails, the earlier settings stay.
 
 Examples:
   wherry alerts set --ntfy https://ntfy.sh/harbour-7f3a --heartbeat https://hc-ping.com/UUID
@@ -30,12 +37,16 @@ export function define(cli: Cli) {
     .action(async ({ file, ...changes }) => {
       if (file === undefined && Object.keys(changes).length === 0)
         throw new UsageError(`specify where alerts go, for example: ${exampleSetup}`);
-      const { heartbeat } = await save(cli, changes, file).catch((error: unknown) => {
+      const { api, earlier, saved } = await save(cli, changes, file).catch((error: unknown) => {
         throw error instanceof InvalidSettingsError ? new UsageError(error.message) : error;
       });
       await cli.print("Saved. Sending a test message");
-      await sendTestAlert(cli);
-      if (heartbeat === undefined)
+      await sendTestAlert(cli, async (results) => {
+        const failure = await undoFailedChange(api, earlier, saved, results);
+        if (failure !== undefined)
+          await cli.warn(`the earlier settings are back, because the new ${failure.to} failed. Check its address`);
+      });
+      if (saved.heartbeat === undefined)
         await cli.warn("note: a cluster that is down sends no alert. To hear of that too, add --heartbeat URL");
     });
 }
@@ -43,7 +54,10 @@ export function define(cli: Cli) {
 async function save(cli: Cli, changes: AlertChanges, path: string | undefined) {
   checkAlertChanges(changes);
   const { api } = await cli.session();
-  if (path === undefined) return saveAlertSettings(api, changes);
-  const bytes = await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, path));
-  return saveAlertSettings(api, changes, { path, bytes });
+  const file =
+    path === undefined
+      ? undefined
+      : { path, bytes: await readUserFile(cli.env.disk, absolutePath(cli.env.workingDirectory, path)) };
+  const earlier = await findAlertsSecret(api);
+  return { api, earlier, saved: await saveAlertSettings(api, changes, file) };
 }
