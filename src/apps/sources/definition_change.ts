@@ -16,6 +16,7 @@ import {
 } from "../model/settings/schema.ts";
 import type { DraftDefinition } from "./commit/load_commit.ts";
 import type { Credentials, SourceChange } from "./definition/source.ts";
+import type { Definition } from "./definition/stored_source.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
 import { SourceError } from "./git/source_error.ts";
 
@@ -50,6 +51,15 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
     credentials,
     variables,
   };
+}
+
+/** Records when variables were changed, because a release does not store the values that only a build uses. */
+export function withChangeTimes(before: Definition, after: Definition, nowMs: number): Definition {
+  const times = Object.entries(after.variables).flatMap(([name, value]) => {
+    const atMs = value === before.variables[name] ? before.variablesSetAtMs?.[name] : nowMs - (nowMs % 1000);
+    return atMs === undefined ? [] : [[name, atMs] as const];
+  });
+  return { ...after, variablesSetAtMs: Object.fromEntries(times) };
 }
 
 function serverOf(url: string): string {

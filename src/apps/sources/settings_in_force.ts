@@ -11,7 +11,13 @@ export async function readSourceInForce(api: RestClient, source: StoredSource): 
   const running = status.deployment && (await readRunningDefinition(api, status.deployment));
   if (running === undefined) return undefined;
   const isApplied = status.applied?.revision === revision && status.applied.error === undefined;
-  const inForce = inForceOf(running.definition, saved.variables, isApplied && !running.isRollback);
+  const isCurrent = isApplied && !running.isRollback;
+  // An apply that changes nothing makes no release.
+  const builtAtMs = Date.parse((isCurrent ? status.applied?.at : running.builtAt) ?? "") || 0;
+  const setSinceBuild = Object.entries(saved.variablesSetAtMs ?? {}).flatMap(([name, atMs]) =>
+    atMs > builtAtMs ? name : [],
+  );
+  const inForce = inForceOf(running.definition, saved.variables, isCurrent, setSinceBuild);
   const shown = toApiSource(source).spec.passwords;
   const passwords = Object.entries(inForce.settings.passwords ?? {}).map(([host, lines]) => [
     host,

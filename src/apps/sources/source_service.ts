@@ -68,7 +68,7 @@ import {
   sourceTypeOf,
 } from "./definition/stored_source.ts";
 import { updateSource } from "./definition/update_source.ts";
-import { deploysSameObjects, withChange } from "./definition_change.ts";
+import { deploysSameObjects, withChange, withChangeTimes } from "./definition_change.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
 import { SourceError } from "./git/source_error.ts";
 import { inspectRepository } from "./inspect.ts";
@@ -193,7 +193,8 @@ export class SourceService {
   async change(name: string, change: SourceChange, signal: AbortSignal): Promise<StoredSource> {
     const request = await this.#draftOfChange(name, change, signal);
     const { source } = request;
-    const definition = await this.#validateDraft(request, signal);
+    const validated = await this.#validateDraft(request, signal);
+    const definition = withChangeTimes(source.definition, validated, this.#context.clock.now());
     if (!change.keepUser) return this.#replaceDefinition(source, definition, { revision: request.revision });
     const control = { revision: request.revision, once: { user: this.#caller.name } };
     return this.#replaceDefinition(source, { ...definition, user: source.definition.user }, control, "patch");

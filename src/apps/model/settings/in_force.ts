@@ -16,36 +16,51 @@ export interface InForce {
   readonly undeployedVariables: readonly string[];
 }
 
+interface Running {
+  readonly definition: Pick<AppDefinition, "settings" | "environment">;
+  readonly isNewest: boolean;
+  readonly isRollback: boolean;
+  readonly builtAt?: string | undefined;
+}
+
 /** Only a release that was applied completely has a `failure`. */
 const wasAppliedCompletely = (release: Release) =>
   isInPlace(release) || (release.failure !== undefined && !release.unreplaced?.length);
 
 /**
- * Reads the definition of the newest release that was applied completely. Returns undefined if there is none, or if it
- * has no definition that the user may read.
+ * Reads the definition of the newest release that was applied completely, which is empty if no release was. Returns
+ * undefined if there is no release, or no definition that the user may read. `builtAt` is the time of the release that
+ * made the images.
  */
-export async function readRunningDefinition(api: RestClient, id: DeploymentId) {
+export async function readRunningDefinition(api: RestClient, id: DeploymentId): Promise<Running | undefined> {
   const releases = appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);
   const running = releases.find(wasAppliedCompletely);
-  if (running === undefined) return undefined;
+  if (running === undefined)
+    return releases.length === 0 ? undefined : { definition: { settings: {} }, isNewest: false, isRollback: false };
   const content = await readContent(api, id, running.number).catch(ignoreForbiddenOrNotFound);
   const definition = content && definitionIn(content);
-  return definition && { definition, isNewest: running === releases[0], isRollback: running.restores !== undefined };
+  const builtAt = releases.find(({ number }) => number === (running.restores ?? running.number))?.at;
+  const isRollback = running.restores !== undefined;
+  return definition && { definition, isNewest: running === releases[0], isRollback, builtAt };
 }
 
 /**
  * `mayBeUnused` is true if the release was made from these variables. A Git source's release stores only those that
- * its services use, so a missing one then says nothing.
+ * its services use, so a missing one then says nothing. A release does not store the value of a variable that only a
+ * build uses, so such a variable counts as changed if it is among `setSinceBuild`.
  */
 export function inForceOf(
-  { settings, environment }: Pick<AppDefinition, "settings" | "environment">,
+  { settings, environment }: Running["definition"],
   saved: Readonly<Record<string, string>>,
   mayBeUnused = false,
+  setSinceBuild: readonly string[] = [],
 ): InForce {
   const deployed = new Map(Object.entries({ ...environment, ...settings.variables }));
-  const changed = Object.keys(saved).filter((name) =>
-    deployed.has(name) ? ![saved[name], unsavedBuildValue].includes(deployed.get(name)) : !mayBeUnused,
-  );
+  const changed = Object.keys(saved).filter((name) => {
+    const value = deployed.get(name);
+    if (value === undefined) return !mayBeUnused;
+    return value === unsavedBuildValue ? setSinceBuild.includes(name) : value !== saved[name];
+  });
   const removed = Object.keys(settings.variables ?? {}).filter((name) => !Object.hasOwn(saved, name));
   return {
     settings: AppSettings.parse({ ...settings, variables: undefined }),

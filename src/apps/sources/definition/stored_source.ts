@@ -28,6 +28,8 @@ const Definition = z.object({
   spec: SourceSpec,
   credentials: Credentials,
   variables: z.record(z.string(), z.string()),
+  /** When each variable was last changed, rounded down to a second as a release's time is. */
+  variablesSetAtMs: z.record(z.string(), z.number()).optional(),
   /**
    * The risky changes (hazards) that a user approved. The approval lapses when the Git commit or the source's
    * `revision` token (see `SyncControl`) changes.

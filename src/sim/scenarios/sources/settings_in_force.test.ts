@@ -51,6 +51,29 @@ scenario("the saved variables of a deploy whose release command has failed are n
   expect([request?.variables?.LEVEL, inForce?.undeployedVariables]).toEqual(["2", ["LEVEL"]]);
 });
 
+scenario("nothing is in force after a first deploy that has stopped halfway", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, files);
+  await shop.run(`deploy --name shop -e LEVEL=1 --release-command ${crash}`);
+  const { inForce }: SavedApp = JSON.parse(
+    await cluster.post(`${deployPath}/saved`, { namespace: "shop", name: "shop" }),
+  );
+  expect([inForce?.settings.releaseCommand, inForce?.undeployedVariables]).toEqual([undefined, ["LEVEL"]]);
+});
+
+scenario("a variable that only the build uses is not in force until it has been built", async (shop, cluster) => {
+  const compose = `services: { web: { build: { context: ., args: { TOKEN: "\${TOKEN}", KEPT: "\${KEPT}" } } } }`;
+  await shop.mustRun(
+    `source add ${await cluster.push("shop", { ...files, "compose.yaml": compose })} -e TOKEN=1 -e KEPT=1`,
+  );
+  await shop.mustRun("source pause shop");
+  await cluster.sleep(2000);
+  await cluster.post(`${sourcesPath}/shop`, { variables: { TOKEN: "2" } }, "PATCH");
+  expect((await inForceOfSource(shop))?.undeployedVariables).toEqual(["TOKEN"]);
+  await shop.mustRun("source resume shop");
+  await cluster.sleep(30_000);
+  expect((await inForceOfSource(shop))?.undeployedVariables).toEqual([]);
+});
+
 scenario("removing a saved variable on purpose is no hazard", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, files);
   await shop.mustRun("deploy --name shop -e LEVEL=1");
