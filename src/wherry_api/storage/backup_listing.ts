@@ -16,6 +16,8 @@ export interface BackupListing extends BackupsOverview {
   readonly builtInDirectory?: string | undefined;
   /** Without a schedule: whether an earlier one has written backups, which need its key. */
   readonly hadSchedule?: boolean | undefined;
+  /** Without a schedule: the public keys that earlier ones have used, by destination. */
+  readonly earlierKeys?: Readonly<Record<string, readonly string[]>> | undefined;
   /** The time of the oldest backup that has a namespace's data, for each namespace that has one. */
   readonly reach?: Readonly<Record<string, string>> | undefined;
   /** Why the destination cannot be listed, or has lost backups. It is also among `problems`. */

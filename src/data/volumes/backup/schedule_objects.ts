@@ -175,10 +175,11 @@ export async function removeSchedule(client: Client): Promise<void> {
 async function saveToHistory(client: Client, schedule: BackupSchedule): Promise<void> {
   // `to` is the backup destination. The settings for volume backups are in `volumes`, or in `pausedVolumes` while
   // volume backups are turned off.
-  const { to, volumes, pausedVolumes } = schedule;
+  const { to, volumes, pausedVolumes, encryption } = schedule;
   const archive = await lastArchive(client, to);
   const settings = {
     retention: policyOf(schedule),
+    recipients: "recipients" in encryption ? encryption.recipients : undefined,
     volumes: volumes || pausedVolumes,
     check: await lastIntegrityCheck(client, to),
   };

@@ -52,6 +52,8 @@ const DestinationRecord = z.object({
   isBuiltIn: z.boolean().optional(),
   /** The retention policy of the last schedule that wrote to this destination. */
   retention: BackupSchedule.shape.retention,
+  /** The public keys of that schedule. A passphrase is not kept. */
+  recipients: z.array(z.string()).optional(),
   /** The volume settings of that schedule. */
   volumes: VolumeSettings.optional(),
   /** The state of the integrity check when the schedule was last changed. */

@@ -120,9 +120,13 @@ export async function backupsOverview(context: BackupContext): Promise<BackupLis
 /** Lists the built-in backups, if there are any. */
 async function overviewWithoutSchedule(context: BackupContext, problems: readonly string[]): Promise<BackupListing> {
   const { client, clock } = context;
-  const hadSchedule = (await listDestinationRecords(client)).some(({ retention }) => retention !== undefined);
+  const records = await listDestinationRecords(client);
+  const hadSchedule = records.some(({ retention }) => retention !== undefined);
+  const earlierKeys = Object.fromEntries(
+    records.flatMap(({ to, recipients }) => (recipients ? [[to, recipients]] : [])),
+  );
   const state = await findBuiltInState(client);
-  if (state === undefined) return { problems, warnings: [], backups: [], hadSchedule };
+  if (state === undefined) return { problems, warnings: [], backups: [], hadSchedule, earlierKeys };
   const { to, obstacle, problem, volumeProblem } = state;
   const schedule = await findBuiltInSchedule(client);
   const warnings = [
@@ -133,7 +137,15 @@ async function overviewWithoutSchedule(context: BackupContext, problems: readonl
     ...(volumeProblem === undefined ? [] : [`The last built-in backup is incomplete: ${volumeProblem}`]),
   ];
   const backups = newestFirst(await builtInBackups(context), clock.now());
-  return { problems, warnings, backups, hadSchedule, builtInDirectory: schedule?.to, reach: reachOf(state) };
+  return {
+    problems,
+    warnings,
+    backups,
+    hadSchedule,
+    earlierKeys,
+    builtInDirectory: schedule?.to,
+    reach: reachOf(state),
+  };
 }
 
 /** Of the schedule's backups and the built-in ones, which are listed together. */
@@ -215,7 +227,10 @@ export async function changeSchedule(context: BackupContext, request: ScheduleRe
   const { client, disk } = context;
   const { recipient, bindMounts, acceptMissing } = request;
   const previousSchedule = await findScheduleToReplace(client);
-  const encryption = recipient === undefined ? undefined : { recipients: [recipient] };
+  // A schedule that is set up again goes on with the key of the backups in its destination.
+  const earlier = previousSchedule || !request.to ? undefined : await findDestinationRecord(client, request.to);
+  const recipients = recipient === undefined ? earlier?.recipients : [recipient];
+  const encryption = recipients && { recipients };
   const settings = await plannedSettings(client, previousSchedule, {
     ...request,
     encryption,

@@ -26,7 +26,8 @@ export interface NewKey {
 }
 
 interface KeyCardProps {
-  readonly schedule: ScheduleSummary | undefined;
+  /** The schedule, or the one that was turned off and had the same destination. */
+  readonly schedule: Pick<ScheduleSummary, "recipients"> | undefined;
   /** Whether a schedule that was turned off has written backups with another key. */
   readonly hadSchedule: boolean;
   readonly newKey: NewKey | undefined;

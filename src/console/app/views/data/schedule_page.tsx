@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import type { BackupListing } from "../../../../wherry_api/storage/backup_listing.ts";
 import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../wherry_api/storage/data_api.ts";
 import { fetchJson } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
@@ -18,6 +19,7 @@ const backupsLink = linkTo("data", "backups");
 const retentionKeys = ["last", "daily", "weekly", "monthly"] as const;
 const destinationFields = ["type", "path", "url", "endpoint", "region", "accessKeyId", "secret"] as const;
 
+const withoutEndSlash = (to: string) => to.replace(/\/+$/, "");
 const readSchedule = async () => (await fetchJson<BackupsOverview>(`${dataPath}/backups`)).schedule;
 
 export function SchedulePage() {
@@ -31,6 +33,7 @@ export function SchedulePage() {
           schedule={value.schedule}
           hasLostBackups={value.hasVanished === true}
           hadSchedule={value.hadSchedule === true}
+          earlierKeys={value.earlierKeys}
         />
       )}
     </>
@@ -59,14 +62,14 @@ function initialValues(current: ScheduleSummary | undefined) {
   };
 }
 
-interface ScheduleFormProps {
+interface ScheduleFormProps extends Pick<BackupListing, "earlierKeys"> {
   readonly schedule: ScheduleSummary | undefined;
   /** True if the last backup failed because the earlier backups have vanished from the destination. */
   readonly hasLostBackups: boolean;
   readonly hadSchedule: boolean;
 }
 
-function ScheduleForm({ schedule: polled, hasLostBackups, hadSchedule }: ScheduleFormProps) {
+function ScheduleForm({ schedule: polled, hasLostBackups, hadSchedule, earlierKeys = {} }: ScheduleFormProps) {
   // Remember the schedule as it was when the form opened. Edits are detected by comparing the form with this copy, so
   // polling must not update it.
   const [scheduleAtOpen] = useState(polled);
@@ -88,8 +91,10 @@ function ScheduleForm({ schedule: polled, hasLostBackups, hadSchedule }: Schedul
   });
   useUnsavedEdits(JSON.stringify(values) !== JSON.stringify(initialValues(scheduleAtOpen)));
   const isBucket = values.type === "bucket";
-  const hasEncryptionKey =
-    newEncryptionKey === undefined ? scheduleAtOpen !== undefined : newEncryptionKey.isSavedByUser;
+  const entered = withoutEndSlash(isBucket ? values.url : values.path);
+  const [, recipients] = Object.entries(earlierKeys).find(([to]) => withoutEndSlash(to) === entered) ?? [];
+  const currentKey = scheduleAtOpen ?? (recipients && { recipients });
+  const hasEncryptionKey = newEncryptionKey === undefined ? currentKey !== undefined : newEncryptionKey.isSavedByUser;
   const submitAndGoBack = async (request: () => Promise<unknown>) => {
     if (await run(request)) leaveTo(backupsLink);
   };
@@ -241,7 +246,7 @@ function ScheduleForm({ schedule: polled, hasLostBackups, hadSchedule }: Schedul
         </Field>
       </Card>
       <KeyCard
-        schedule={scheduleAtOpen}
+        schedule={currentKey}
         hadSchedule={hadSchedule}
         newKey={newEncryptionKey}
         onChange={setNewEncryptionKey}
