@@ -206,19 +206,19 @@ ui.test("an image becomes an ordinary app, but not for a user without permission
   await ui.kubectl(["create", "serviceaccount", "viewer"]);
   await ui.kubectl(["create", "clusterrolebinding", "viewer", "--clusterrole=view", "--serviceaccount=default:viewer"]);
   const viewer = await ui.signedIn(await ui.kubectl(["create", "token", "viewer"]));
-  for (const page of [viewer, ui.page]) {
-    await ui.open("deploy/image", page);
-    await page.getByLabel("Image", { exact: true }).fill("nginx:1.27");
-    await page.getByLabel("Domain").fill("box.example.test");
-    await page.getByLabel("Certificate").selectOption("internal");
-    await page.getByLabel("Volume path").fill("data");
-    await ui.button("Preview", page).click();
-    await shows(page.getByRole("alert"), "Enter an absolute path");
-    await page.getByLabel("Volume path").fill("/data");
-    await page.keyboard.press("Enter");
-  }
-  await shows(viewer.getByRole("alert"), "you do not have the right to");
-  await ui.checkLayout("deploy image", viewer);
+  await ui.open("deploy/image", viewer);
+  await shows(viewer.getByRole("status"), "Your role does not include this page");
+  const { page } = ui;
+  await ui.open("deploy/image");
+  await page.getByLabel("Image", { exact: true }).fill("nginx:1.27");
+  await page.getByLabel("Domain").fill("box.example.test");
+  await page.getByLabel("Certificate").selectOption("internal");
+  await page.getByLabel("Volume path").fill("data");
+  await ui.button("Preview").click();
+  await shows(page.getByRole("alert"), "Enter an absolute path");
+  await page.getByLabel("Volume path").fill("/data");
+  await page.keyboard.press("Enter");
+  await ui.checkLayout("deploy image");
   await ui.button("Deploy").click();
   await shows(ui.page.getByRole("status"), "Deployed.");
   const curl = ["-fskm", "5", "--noproxy", "*", "--resolve", "box.example.test:443:192.0.2.11"];

@@ -1,4 +1,5 @@
 /** The console's layout: the navigation and the notices around the current page. */
+
 import { useEffect } from "preact/hooks";
 import { originOfFork } from "../../health/diagnosis/outside_forks.ts";
 import { isMarkedAsCopy } from "../../wherry_api/storage/namespace_copy.ts";
@@ -10,6 +11,7 @@ import { membersPath } from "./model/first_requests.ts";
 import { isFailing, listedApps } from "./model/listed_apps.ts";
 import type { Members } from "./model/members.ts";
 import { sessionKeyStorageName } from "./model/session_key.ts";
+import { useMayDeploy } from "./permissions.ts";
 import { ForkBanner, homeRoute, type Route, routes } from "./routes.tsx";
 import { useScope } from "./scope.ts";
 import { strings } from "./strings.ts";
@@ -31,8 +33,13 @@ export function Frame({ user }: { readonly user: string }) {
   // Status 0 means that the request got no response.
   const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
   const isForbidden = cluster.failure?.status === 403 && scope.namespace === undefined;
-  const isOutOfReach = route.isFor === "editors" ? scope.isViewer : route.isFor && ownApps;
   const namespaces = useNamespaces();
+  const mayDeploy = useMayDeploy(
+    scope.namespace,
+    namespaces.items.map(({ metadata }) => metadata.name ?? ""),
+  );
+  const isClosedTo = { editors: scope.isViewer, deployers: scope.isViewer || !mayDeploy, administrators: ownApps };
+  const isOutOfReach = route.isFor && isClosedTo[route.isFor];
   const pageNamespace = linkedNamespace || (ownApps ? undefined : namespace);
   // A user who may not list namespaces may still read their own, which the banner does.
   const mayBeCopy =
@@ -53,7 +60,7 @@ export function Frame({ user }: { readonly user: string }) {
           <Icon name="boat" />
           <span>{strings.product}</span>
         </b>
-        {ownApps === undefined && (
+        {ownApps === undefined && mayDeploy && (
           <a class="button primary deploy-button" href={linkTo("deploy")}>
             <Icon name="plus" />
             {strings.deploy}
@@ -92,6 +99,7 @@ export function Frame({ user }: { readonly user: string }) {
             namespace={namespace}
             cluster={cluster}
             ownApps={ownApps}
+            mayDeploy={mayDeploy}
             members={members}
             nowMs={nowMs}
           />

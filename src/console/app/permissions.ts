@@ -29,11 +29,24 @@ export function useAccessReviews<Name extends string>(
     if (namespace === undefined) return;
     const reviews = Object.entries<object>(permissions).map(async ([name, attributes]) => [
       name,
-      await isAllowed({ ...attributes, namespace }),
+      await isAllowed({ namespace, ...attributes }),
     ]);
     void Promise.all(reviews).then((entries) => setAnswers((old) => ({ ...old, [key]: Object.fromEntries(entries) })));
   }, [key]);
   return answers[key];
+}
+
+const deploy = { verb: "patch", group: "apps", resource: "deployments" };
+
+/**
+ * Whether the user may deploy in `namespace`, or without one, in all namespaces or in one of `known`. True until the
+ * server has answered, so that a form is not taken away while the reviews run.
+ */
+export function useMayDeploy(namespace: string | undefined, known: readonly string[]): boolean {
+  const isRefused = useAccessReviews(namespace ?? "", { deploy })?.deploy === false;
+  const others = namespace === undefined ? known.map((name) => [name, { ...deploy, namespace: name }]) : [];
+  const elsewhere = useAccessReviews(isRefused ? "" : undefined, Object.fromEntries(others));
+  return !isRefused || elsewhere === undefined || Object.values(elsewhere).includes(true);
 }
 
 /** The verbs with which the user may change objects of a kind, or the named one. */

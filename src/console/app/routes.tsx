@@ -17,8 +17,8 @@ export interface Route {
   readonly nav?: { readonly title: string; readonly icon: IconName } | string;
   /** The index of the URL part that names the page's namespace. For the pages of "apps", that is always the first. */
   readonly namespaceAt?: number;
-  /** Keeps a typed address from showing an invited person a form that would fail. */
-  readonly isFor?: "editors" | "administrators";
+  /** Keeps a typed address from showing a user a form that would fail. */
+  readonly isFor?: "editors" | "deployers" | "administrators";
 }
 
 const importPages = () => import("./views/pages.ts");
@@ -50,13 +50,13 @@ export const routes: readonly Route[] = [
   },
   {
     name: "fork",
-    isFor: "editors",
+    isFor: "deployers",
     nav: "apps",
     View: lazyView<ViewProps>(async () => (await importPages()).ForkPage),
   },
   {
     name: "rollback",
-    isFor: "editors",
+    isFor: "deployers",
     nav: "apps",
     View: lazyView<ViewProps>(async () => (await importPages()).RollbackPage),
   },
@@ -106,7 +106,7 @@ export const routes: readonly Route[] = [
   },
   {
     name: "deploy",
-    isFor: "editors",
+    isFor: "deployers",
     namespaceAt: 1,
     View: lazyView<ViewProps>(async () => (await importPages()).DeployPage),
   },

@@ -12,6 +12,8 @@ export interface ViewProps {
   readonly cluster: Cluster;
   /** Set if the user was invited to some apps only. */
   readonly ownApps?: readonly OwnApp[] | undefined;
+  /** False if an access review has refused the user a deploy. */
+  readonly mayDeploy: boolean;
   /** The members of the cluster's Raft group. */
   readonly members: Polled<Members>;
   readonly nowMs: number;

@@ -47,7 +47,7 @@ function AllApps({ Deleted, ...props }: AppsProps) {
         {apps.length > 0 && <Search label={texts.filter} value={filter} onChange={setFilter} />}
       </PageHeader>
       {!cluster.loaded && <p class="loading">{strings.loading}</p>}
-      {cluster.loaded && apps.length === 0 && cluster.failure === undefined && <NoApps />}
+      {cluster.loaded && apps.length === 0 && cluster.failure === undefined && <NoApps mayDeploy={props.mayDeploy} />}
       {apps.length > 0 && matching.length === 0 && <Empty icon="search" title={texts.noMatch} />}
       {matching.length > 0 && (
         <Table hasUsage>
@@ -240,7 +240,8 @@ export function AddressLink({ address: { text, url, isInternal } }: { readonly a
   );
 }
 
-export function NoApps() {
+export function NoApps({ mayDeploy = true }: Partial<Pick<ViewProps, "mayDeploy">>) {
+  if (!mayDeploy) return <Empty icon="deploy" title={texts.emptyTitle} />;
   return (
     <Empty icon="deploy" title={texts.emptyTitle}>
       <p>{texts.emptyHint}</p>

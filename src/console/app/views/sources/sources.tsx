@@ -25,11 +25,11 @@ function RunningCommit({ source }: { readonly source: Source }) {
   return source.state === "Paused" ? <DeployedCommit source={source} /> : <CommitLine commit={applied.commit} />;
 }
 
-function SourceList({ namespace, ownApps, nowMs }: ViewProps) {
+function SourceList({ namespace, ownApps, mayDeploy, nowMs }: ViewProps) {
   const { value, failure } = usePolled<{ readonly items: readonly Source[] }>(sourcePath(), 3000);
   const sources = value?.items.filter((source) => namespace === undefined || source.namespace === namespace);
   const { columns } = strings;
-  const addButton = !ownApps && (
+  const addButton = !ownApps && mayDeploy && (
     <a class="button primary" href={linkTo("deploy", "git")}>
       <Icon name="plus" /> {strings.add}
     </a>
