@@ -4,8 +4,8 @@ import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 
 /**
- * Has the leader send a test message, and prints the result for each receiver. If one has failed, calls `onFailure`, and
- * exits with 1.
+ * Has the leader send a test message, and prints the result for each receiver. If one has failed, calls `onFailure`,
+ * and exits with 1.
  */
 export async function sendTestAlert(cli: Cli, onFailure?: (results: AlertTestResults) => Promise<void>): Promise<void> {
   const results = await testAlerts((await cli.session()).api, cli.env.clock, 60_000);
