@@ -14,6 +14,7 @@ test.each([
   ["The database of --with has no TLS", "The added database has no TLS"],
   ['Run "wherry stop shop", and add --partial', 'Run "wherry stop shop", and select "Allow missing data"'],
   ["cannot write: ENOTDIR: not a directory, mkdir '/a/b'", "cannot write: /a/b: not a directory"],
+  ["Cannot create directory /a/b: ENOTDIR", "Cannot create directory /a/b: not a directory"],
   ["ENOSPC: no space left on device, write", "no space left on device"],
   ["connect ECONNREFUSED 192.0.2.1:9", "connection refused 192.0.2.1:9"],
 ])("%s is worded for the console", (text, expected) => {

@@ -60,8 +60,18 @@ const withFields = (text: string) =>
 
 /** Node's format, such as "ENOTDIR: not a directory, mkdir '/a/b'". */
 const fileError = /\bE[A-Z]{2,}: ([a-z/ -]+), \w+(?: '(.*?)'(?: -> '.*?')?)?/g;
-const networkError = /\b(?:(?:connect|read|write|getaddrinfo) )?(E[A-Z_]{4,})\b/g;
-const networkErrors: Readonly<Record<string, string>> = {
+const errorName = /\b(?:(?:connect|read|write|getaddrinfo) )?(E[A-Z_]{2,})\b/g;
+const reasons: Readonly<Record<string, string>> = {
+  EACCES: "permission denied",
+  EDQUOT: "disk quota exceeded",
+  EEXIST: "it already exists",
+  EIO: "input/output error",
+  EISDIR: "it is a directory",
+  ENOENT: "no such file or directory",
+  ENOSPC: "no space left on device",
+  ENOTDIR: "not a directory",
+  EPERM: "operation not permitted",
+  EROFS: "read-only file system",
   ECONNREFUSED: "connection refused",
   ECONNRESET: "connection reset",
   EHOSTUNREACH: "no route to host",
@@ -74,7 +84,7 @@ const networkErrors: Readonly<Record<string, string>> = {
 const withoutErrorNames = (text: string) =>
   text
     .replace(fileError, (_, reason: string, path?: string) => (path ? `${path}: ${reason}` : reason))
-    .replace(networkError, (whole, code: string) => networkErrors[code] ?? whole);
+    .replace(errorName, (whole, code: string) => reasons[code] ?? whole);
 
 const changeOutside = (text: string, kept: RegExp, change: (part: string) => string) =>
   text
