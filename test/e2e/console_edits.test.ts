@@ -70,9 +70,22 @@ ui.test("what a paused source has only saved is marked, and a deleted app comes 
   await row("Password for all domains").waitFor();
   expect(await main().textContent()).not.toMatch(/not deployed/i);
 
+  const dialog = page.getByRole("dialog");
+  await button("Edit Password for all domains").click();
+  await button("Add another user").click();
+  await dialog.getByLabel("User name").last().fill("ada");
+  await dialog.getByLabel("Password", { exact: true }).last().fill("another-one");
+  await ui.confirm("Done");
+  await shows(dialog.getByRole("alert"), "ada is already in the list");
+  await ui.confirm("Cancel");
+  await button("Remove gate.example.com").click();
+  await button("Add a domain").click();
+  expect(await dialog.getByLabel("Certificate").inputValue()).toBe("internal");
+  await ui.confirm("Cancel");
+
   await wherry("source pause gate");
   await git.push("gate", { "compose.yaml": "services: [" }, "Break the file");
-  await tab("Settings");
+  await ui.open("project/gate/gate/settings");
   await button("Delete").click();
   await ui.confirm("Delete app", "gate");
   await ui.card("Deleted apps").getByRole("link", { name: "gate" }).click();
@@ -222,8 +235,17 @@ ui.test("errors and notes name no flag or regular expression, and a first image 
   await shows(main(), "Add one under Domains");
   expect(await main().textContent()).not.toMatch(/ --[a-z]/);
   await ui.checkLayout("notes");
+  const notices = await page.evaluateHandle(() => {
+    const seen = new Set<string>();
+    const record = () => seen.add(Array.from(document.querySelectorAll(".notice"), (one) => one.textContent).join());
+    new MutationObserver(record).observe(document.body, { subtree: true, childList: true, characterData: true });
+    return seen;
+  });
   await button("Deploy").click();
   await page.getByRole("button", { name: "Back" }).click();
+  const failures = (await notices.evaluate((seen) => [...seen])).filter((text) => text.includes("did not succeed"));
+  expect(failures).not.toBeEmpty();
+  expect(failures.join()).not.toContain("Deploying…");
   await page.getByLabel("Image", { exact: true }).fill("busybox:1.36");
   await page.getByLabel("Name", { exact: true }).fill("typo");
   await button("Preview").click();
@@ -278,4 +300,22 @@ ui.test("Objects leads from a workload to a pod's log, and offers a viewer no ac
     await ui.open(route, viewer);
     await shows(viewer.getByRole("status"), "Your role does not include this page");
   }
+});
+
+ui.test("a token that is bound to the role view gets Deploy only with a right to deploy somewhere", async () => {
+  const bind = (kind: string, role: string, ...flags: string[]) =>
+    ui.kubectl(["create", kind, "auditor", `--clusterrole=${role}`, "--serviceaccount=default:auditor", ...flags]);
+  await ui.kubectl(["create", "serviceaccount", "auditor"]);
+  await bind("clusterrolebinding", "view");
+  const page = await ui.signedIn(await ui.kubectl(["create", "token", "auditor"]));
+  await ui.open("deploy/image", page);
+  await shows(page.getByRole("status"), "Your role does not include this page");
+  expect(await page.locator(".deploy-button").count()).toBe(0);
+  await ui.checkLayout("view token", page);
+  await bind("rolebinding", "edit", "-n", "note");
+  await page.reload();
+  await page.getByLabel("Image", { exact: true }).fill("busybox:1.36");
+  await ui.button("Preview", page).click();
+  await shows(page.getByRole("alert"), "you do not have the right to");
+  expect(await page.locator(".deploy-button").count()).toBe(1);
 });
