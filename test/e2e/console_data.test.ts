@@ -110,6 +110,11 @@ ui.test("a schedule is saved only with a stored key, a destination and restic (n
   await button("Save schedule").click();
   await shows(alert(), "does not exist");
   await page.getByLabel("Create the directory").check();
+  await page.getByLabel("Path").fill(inHost("compose.yaml", "backups"));
+  await button("Save schedule").click();
+  await shows(alert(), "not a directory");
+  expect(await alert().textContent()).not.toContain("ENOTDIR");
+  await page.getByLabel("Path").fill(inHost("backups"));
   await writeFile(oldRestic(), "#!/bin/sh\necho restic 0.9.0\n", { mode: 0o755 });
   await button("Save schedule").click();
   await shows(alert(), "restic 0.9.0 is too old");
@@ -203,6 +208,13 @@ ui.test("a user of one namespace sees only its volumes and trash, and no backups
 
 ui.test("the trash is purged after a typed confirmation, and a namespace is undeleted (needs restic)", async () => {
   await open("data/trash");
+  await button("Undelete").click();
+  expect(await ui.page.getByRole("dialog").textContent()).not.toContain("--");
+  await ui.page.getByLabel("Allow other users").check();
+  await ui.checkLayout("undelete options");
+  await confirm("Undelete");
+  await shows(main().locator(".failure"), 'select "Replace existing volumes"');
+  await ui.checkLayout("refused undelete");
   await button("Purge").click();
   await confirm("Purge", "shop");
   await shows(main(), "The trash is empty");
@@ -214,7 +226,8 @@ ui.test("the trash is purged after a typed confirmation, and a namespace is unde
   await button("Undelete").click();
   await ui.picture("undelete");
   await confirm("Undelete");
-  await succeeds("Undelete of shop");
+  // The card of the refused attempt has the same title.
+  await shows(card("Undelete of shop").getByRole("status"), "Succeeded");
   expect(await orders()).toBe("anchor,rope,sail");
   await open("data/volumes");
   await shows(ui.page.getByRole("row"), "orders");
@@ -236,6 +249,42 @@ ui.test("a dump of the chosen database is downloaded, and imported after a typed
   await shows(card("Database db").getByRole("status"), /kept as the database postgres_before_.*serves again/s);
   expect(await sql("select note from visits")).toBe("saved");
   await ui.checkLayout("database");
+});
+
+ui.test("the Shell tab opens the database's client", async () => {
+  const { page } = ui;
+  await sql("create database shop");
+  await open("project/shop/shop/shell");
+  await link("Open the database's client").click();
+  await shows(page.locator(".xterm-rows"), "shop=#");
+  await page.keyboard.type("select 6 * 7 || ' knots';\n");
+  await shows(page.locator(".xterm-rows"), "42 knots");
+  await ui.checkLayout("database client");
+});
+
+ui.test("a new app is offered no earlier backup, and a schedule resumes with its key (needs restic)", async () => {
+  const { page } = ui;
+  await open("project/shop/shop/data");
+  await card("Backups").getByRole("link", { name: "Restore" }).first().waitFor();
+  await kubectl(["create", "namespace", "late"]);
+  await writeFile(inHost("late.yaml"), compose.replace("name: shop", "name: late"));
+  expect(await ui.server.wherry("apply", "-n", "late", "-f", inHost("late.yaml"))).toMatchObject({ code: 0 });
+  await open("project/late/late/data");
+  await shows(card("Backups"), "No backups yet");
+
+  await open("data/backups/schedule");
+  await button("Turn off").click();
+  await confirm("Turn off");
+  await link("Set up backups").click();
+  expect(await button("Save schedule").isDisabled()).toBe(true);
+  await page.getByLabel("Path").fill(inHost("backups"));
+  const [recipient = ""] = /age1\w+/.exec(await readFile(keyFile(), "utf8")) ?? expect.unreachable();
+  await shows(card("Encryption key"), recipient);
+  await ui.checkLayout("resumed schedule");
+  await button("Save schedule").click();
+  await button("Back up now").waitFor();
+  const { schedule } = JSON.parse(await kubectl(["get", "--raw", "/wherry/v1/data/backups"]));
+  expect(schedule.recipients).toEqual([recipient]);
 });
 
 ui.test("a join token is created and revoked, and a damaged archive is not uploaded", async () => {
