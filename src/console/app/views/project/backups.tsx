@@ -63,8 +63,10 @@ export function NoBackupNotice({
 
 export function BackupsCard({ project: { namespace, name, apps }, overview: { value, failure } }: BackupProps) {
   // An app that was deleted and deployed again has backups that are older than its services.
-  const oldest = value?.reach?.[namespace];
-  const [since = ""] = oldest === undefined ? [] : [oldest, ...apps.map(({ createdAt }) => createdAt)].sort();
+  // If the server knows no namespace's oldest backup, any backup may have the app's data.
+  const reach = value?.reach ?? {};
+  const times = [reach[namespace] ?? [], apps.map(({ createdAt }) => createdAt)].flat().sort();
+  const [since = ""] = Object.keys(reach).length === 0 ? [] : times;
   // A backup for a fork may have another app's data, and an extra one the mistake that a restore should undo.
   const usable = (value?.backups ?? []).filter(({ created, fork, releaseOf }) =>
     fork === undefined ? created >= since : releaseOf === namespace,
