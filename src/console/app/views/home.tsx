@@ -41,7 +41,7 @@ const SurvivalNotice = lazyView(async () => (await import("./forecast.tsx")).Sur
 const itemStatusPath = pathOf("v1", "configmaps", itemStatusConfigMap.namespace, itemStatusConfigMap.name);
 
 /** The overview: whether anything is wrong, then the apps, and the disks on request. */
-export function Home({ cluster, members, nowMs }: ViewProps) {
+export function Home({ cluster, members, mayDeploy, nowMs }: ViewProps) {
   const nodes = useLiveObjects<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const claims = useLiveObjects<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
   const volumes = useLiveObjects<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
@@ -156,7 +156,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     <>
       <HealthBanner findings={findings} isComplete={areChecksComplete} isEmpty={isEmpty} />
       <Findings findings={findings} />
-      {isEmpty && <NoApps />}
+      {isEmpty && <NoApps mayDeploy={mayDeploy} />}
       <dl class="facts">
         {!isEmpty && (
           <Stat name={texts.appsRunning} tone={activeApps.some(isFailing) ? "bad" : undefined}>
