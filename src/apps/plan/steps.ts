@@ -20,6 +20,7 @@ import {
 } from "./facts/external_exposure.ts";
 import type { Leftovers } from "./facts/leftovers.ts";
 import type { Step, Upgrade } from "./facts/plan.ts";
+import { ingressesOpenedBy, withoutWiderAccess } from "./facts/wider_access.ts";
 
 export type Deletion = Extract<Step, { readonly type: "delete" }>;
 
@@ -83,13 +84,17 @@ export function withUpgradesFirst(steps: readonly Step[], upgrades: readonly Upg
 const deleteStep = (target: LiveObject): Deletion => ({ type: "delete", target });
 const applyStep = (manifest: Manifest): Step => ({ type: "apply", manifest });
 
-/** Returns the project's existing workloads that the manifest would expose through a new port or route. */
-function workloadsExposedBy({ bundle, manifestsToApply, liveOf }: Comparison, manifest: Manifest): Manifest[] {
+/** Returns the project's existing workloads that the manifest would expose to other visitors. */
+function workloadsExposedBy(comparison: Comparison, manifest: Manifest): Manifest[] {
+  const { bundle, manifestsToApply, liveOf } = comparison;
+  if (bundle.project === undefined) return [];
   const { object } = manifest;
   const live = liveOf(manifest)?.object;
   const opens = opensPortOrRoute(object, live) || reopensLocalPort(manifest, live);
-  if (bundle.project === undefined || !isExternallyExposed(manifest) || !opens) return [];
-  const backends = manifestsToApply.filter((one) => isKind(one, "Service") && backendNames(object).includes(one.name));
+  const opened = opens && isExternallyExposed(manifest) ? [object] : ingressesOpenedBy(comparison, manifest);
+  if (opened.length === 0) return [];
+  const names = opened.flatMap((one) => backendNames(one));
+  const backends = manifestsToApply.filter((one) => isKind(one, "Service") && names.includes(one.name));
   return manifestsToApply
     .filter((one) => isTopLevelWorkload(one) && liveOf(one) !== undefined)
     .filter((workload) => [manifest, ...backends].some((service) => selects(service.object, workload.object)));
@@ -97,7 +102,8 @@ function workloadsExposedBy({ bundle, manifestsToApply, liveOf }: Comparison, ma
 
 /**
  * Returns the apply steps, reordered so that a new port or route opens only after the workloads behind it are updated.
- * If it opened earlier, it could expose an old version of the app that has no authentication.
+ * If it opened earlier, it could expose an old version of the app that has no authentication. A new password
+ * or a wider allow-list waits too, so that a deploy that fails before then admits the same visitors as before.
  */
 function stepsWithWorkloadsBeforeExposure(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
   const steps = manifests.map((manifest) => ({ manifest, exposedWorkloads: workloadsExposedBy(comparison, manifest) }));
@@ -118,7 +124,8 @@ function closingStep(comparison: Comparison, manifest: Manifest): Step | undefin
   // If only the hostname changes, keep serving the old hostname until the new Ingress is applied. This is safe, because
   // both hostnames expose the same routes.
   if (onlyRenamesHost(manifest.object, live, comparison.bundle.domain)) return undefined;
-  return { type: "close", manifest: { ...manifest, object: withoutNewPortsAndRoutes(manifest.object, live) } };
+  const object = withoutWiderAccess(withoutNewPortsAndRoutes(manifest.object, live), live);
+  return { type: "close", manifest: { ...manifest, object } };
 }
 
 /**

@@ -306,7 +306,11 @@ export class Execution {
     if (hasPods) await this.#awaitDependencies(manifest);
     for (const workload of step.exposedWorkloads ?? []) {
       if (this.#failedManifests.includes(workload))
-        throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
+        throw new Error(
+          manifest.kind.kind === "Secret"
+            ? `it was not applied, because ${workload.name} was not updated. The previous password stays in force`
+            : `it was not applied, because it would publish the previous version of ${workload.name}`,
+        );
       await waitForRollout(context, workload, this.#findFault, this.#options.readyTimeoutMs);
     }
     if (live !== undefined) await flushBeforeOtherData(context, { ...manifest, object: live }, manifest.object);
