@@ -4,7 +4,7 @@
  */
 
 import type { ReleaseLog } from "../../apps/deploy/protocol/protocol.ts";
-import { descriptionOf, summarizeChanges } from "../../apps/model/releases/change_summary.ts";
+import { descriptionOf, partsOfRelease } from "../../apps/model/releases/change_summary.ts";
 import type { Release } from "../../apps/model/releases/release.ts";
 import { ownerTextOf } from "../../apps/model/releases/release.ts";
 import { shortCommit } from "../../apps/sources/definition/source_text.ts";
@@ -65,7 +65,7 @@ export function releaseDetails(
     [
       "Changes",
       isProject
-        ? summarizeChanges(changes)
+        ? partsOfRelease(release)
         : changes.flatMap(({ object, action, fields }) => [`${action} ${object}`, ...fields.map((f) => `  ${f}`)]),
     ],
     ["Build log", buildLog === "" ? [] : buildLog.trimEnd().replaceAll("\t", "  ").split("\n")],

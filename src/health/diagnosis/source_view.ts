@@ -16,6 +16,8 @@ interface SourceFailure {
   readonly logLines?: readonly string[] | undefined;
   /** The reason why the failed commit was not rolled back. */
   readonly notRolledBack?: string | undefined;
+  /** Set if only settings had changed, and not the commit. */
+  readonly changedSettings?: readonly string[] | undefined;
   /** The risks of the commit, such as data loss, that a user must approve before it is applied. */
   readonly hazards?: readonly { readonly message: string }[] | undefined;
 }

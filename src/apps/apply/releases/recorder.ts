@@ -44,6 +44,7 @@ import type { PlanOptions } from "../../plan/facts/plan.ts";
 import type { Judge } from "../workloads/judge.ts";
 import { keepFailedLogs, readContainerLogs } from "./container_logs.ts";
 import { changeSummary, type Snapshot, snapshotOf } from "./snapshot.ts";
+import { readUnbuiltChanges } from "./unbuilt_changes.ts";
 
 /** Describes where a deploy comes from. */
 export interface ReleaseOrigin
@@ -314,6 +315,7 @@ export async function recordFailedBuild(
     const fields = {
       ...(await originFields(context, origin)),
       failureCode: "BuildFailed",
+      changedParts: await readUnbuiltChanges(api, id, bundle.definition),
       hasPendingSettings: pendingSettings && true,
     };
     const releases = await updateReleases(api, id, (earlier) => [

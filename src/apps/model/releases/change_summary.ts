@@ -33,30 +33,25 @@ function subjectsOf(fields: readonly string[]): string[] {
 
 const isWorkload = (kind: string) => /^(Deployment|DaemonSet|StatefulSet|Job|CronJob)$/.test(kind);
 
-/** Returns texts such as "web: image, variables" and "domains". */
-export function summarizeChanges(changes: Release["changes"]): string[] {
-  // A deploy applies the services last, but they matter most.
-  const texts = changes.toReversed().flatMap(({ object, action, fields }) => {
-    const [kind = "", name] = object.split("/");
-    if (kind === "Ingress") return "domains";
-    if (kind === "PersistentVolumeClaim") return `volume ${name}: ${actions[action] ?? "settings"}`;
-    if (!isWorkload(kind)) return [];
-    const title = kind === "CronJob" ? `schedule ${name}` : name;
-    return `${title}: ${actions[action] ?? (subjectsOf(fields).join(", ") || "replaced")}`;
-  });
-  return texts.length === 0 && changes.length > 0 ? ["settings"] : [...new Set(texts)];
-}
-
 function variablesIn(fields: readonly string[]): string[] {
   // Every reference names a new Secret if one variable is added or removed.
   const changed = fields.filter((field) => !field.endsWith(".secretKeyRef.name"));
   return changed.flatMap((field) => /\.env\[(.+?)\]/.exec(field)?.[1] ?? []);
 }
 
+export const passwordPart = "the password";
+export const allowListPart = "the allow-list";
+
+function ingressPartOf(field: string): string {
+  if (/\/auth-(type|secret)\b/.test(field)) return passwordPart;
+  return /list-source-range\b/.test(field) ? allowListPart : "domains";
+}
+
 function partsOf({ object, action, fields }: Release["changes"][number]): string[] {
   const [kind = "", name] = object.split("/");
   const suffix = actions[action] === undefined ? "" : ` (${actions[action]})`;
-  if (kind === "Ingress") return ["domains"];
+  if (kind === "Ingress") return fields.length === 0 ? ["domains"] : fields.map(ingressPartOf);
+  if (kind === "Secret" && name?.endsWith("-users")) return [passwordPart];
   if (kind === "PersistentVolumeClaim") return [`the volume ${name}${suffix}`];
   if (!isWorkload(kind)) return [];
   // A scheduled command follows its service's image, variables and limits.
@@ -75,18 +70,25 @@ export function changedPartsOf(changes: Release["changes"]): string[] {
   return parts.length === 0 && changes.length > 0 ? [otherSubject] : parts;
 }
 
+/** Prefers the stored parts, because a release's list of fields is shortened. None were stored before 0.7.0. */
+export const partsOfRelease = ({ changedParts, changes }: Release): readonly string[] =>
+  changedParts?.length ? changedParts : changedPartsOf(changes);
+
+const maxDescribedParts = 4;
+
 export function descriptionOf(release: Release, isProject: boolean): string {
-  const {
-    restores: restoredRelease,
-    source,
-    isAutomatic = source !== undefined,
-    commit,
-    changes,
-    isFailedBuild,
-  } = release;
-  if (isFailedBuild) return commit === undefined ? "build failed" : `build failed: ${commit.subject}`;
-  if (restoredRelease !== undefined) return `${isAutomatic ? "automatic rollback" : "rollback"} to ${restoredRelease}`;
-  const texts = isProject ? summarizeChanges(changes) : changes.map(({ object }) => object);
-  const summary = [...texts.slice(0, 3), ...(texts.length > 3 ? ["..."] : [])].join(isProject ? "; " : ", ");
-  return [commit?.subject, summary].filter(Boolean).join("; ") || "no changes";
+  const { restores, source, isAutomatic = source !== undefined, commit, changes, isFailedBuild } = release;
+  if (restores !== undefined) return `${isAutomatic ? "automatic rollback" : "rollback"} to ${restores}`;
+  const parts = isProject ? partsOfRelease(release) : changes.map(({ object }) => object);
+  const list = parts.slice(0, maxDescribedParts).join(", ") + (parts.length > maxDescribedParts ? " and more" : "");
+  const summary = [commit?.subject, list && `changed ${list}`].filter(Boolean).join("; ");
+  if (isFailedBuild) return summary === "" ? "build failed" : `build failed: ${summary}`;
+  return summary || "no changes";
+}
+
+/** Returns the settings that `failed` has changed, if it runs the same commit as `restored`, and otherwise nothing. */
+export function changedSettingsOf(failed: Release | undefined, restored: Release | undefined): string[] {
+  if (failed?.commit === undefined || failed.commit.id !== restored?.commit?.id) return [];
+  // A rebuild changes an image without any setting.
+  return partsOfRelease(failed).filter((part) => !part.startsWith("the image of "));
 }

@@ -3,7 +3,7 @@ import type { DeploymentId } from "../record/record.ts";
 import { descriptionOf } from "./change_summary.ts";
 import { appliedReleases, type Release } from "./release.ts";
 
-/** Tells each release as an incident, with a text such as "release 4 by ada (web: image)". */
+/** Tells each release as an incident, with a text such as "release 4 by ada (changed LEVEL)". */
 export function releaseIncidents({ type, name, namespace }: DeploymentId, releases: readonly Release[]): Incident[] {
   return appliedReleases(releases).flatMap((release) => {
     const { number, user, at, outcome } = release;

@@ -178,6 +178,8 @@ const Failure = z.object({
   logLines: z.array(z.string()).optional(),
   /** Why a failed commit was not rolled back automatically. */
   notRolledBack: z.string().optional(),
+  /** Set if the rollback has restored the same commit. It names what had changed instead, such as variables. */
+  changedSettings: z.array(z.string()).optional(),
 });
 export type Failure = z.infer<typeof Failure>;
 

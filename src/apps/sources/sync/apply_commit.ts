@@ -119,10 +119,9 @@ export async function applyCommit(
     await state.store(source);
   };
   const holder = gitSyncHolderIdentity(name, shortCommit(commit));
-  const { pull, skipRehearsal, user } = state.pendingRequest(source);
+  const { pull, skipRehearsal } = state.pendingRequest(source);
   const release = {
-    ...releaseOrigin(source, commit, buildLogForRelease(state, commit)),
-    ...(user && { user }),
+    ...releaseOrigin(state, source, commit, buildLogForRelease(state, commit)),
     followsUnrecordedDeploy: previousApply !== undefined && !previousApply.hasRelease,
   };
   // The images were built in the background, and the polls follow the trial, so that both survive a leader change.
@@ -214,8 +213,11 @@ export function recordInterruptedApply(
   });
 }
 
-export const releaseOrigin = ({ name, definition }: StoredSource, commit: Commit, buildLog: string | undefined) =>
-  ({ via: "git", user: definition.user.name, source: name, commit, buildLog }) as const;
+/** Names the user who has edited the source's settings since the last apply, or else the source's user. */
+export function releaseOrigin(state: SyncState, source: StoredSource, commit: Commit, buildLog: string | undefined) {
+  const { user = source.definition.user.name } = state.pendingRequest(source);
+  return { via: "git", user, source: source.name, commit, buildLog } as const;
+}
 
 /** Returns the log of the commit's build, unless it was already saved with a previous release of the app. */
 function buildLogForRelease({ status: { build }, builds }: SyncState, commit: Commit): string | undefined {

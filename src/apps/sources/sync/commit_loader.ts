@@ -178,6 +178,6 @@ export class CommitLoader {
     // If the commit renames the project, do not record the failure. The entry would go into the history of the project
     // with the new name, and no user has approved that name yet.
     if (projectSwitchHazards(status.deployment, bundle).length > 0) return;
-    await recordFailedBuild(attempt, bundle, releaseOrigin(source, commit, logPage(builds.log).text));
+    await recordFailedBuild(attempt, bundle, releaseOrigin(this.#state, source, commit, logPage(builds.log).text));
   }
 }

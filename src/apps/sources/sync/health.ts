@@ -19,6 +19,8 @@ import { readStoredValues } from "../../load/generated_values.ts";
 import type { DeployEvent } from "../../model/api/context.ts";
 import { keyOf, pickObjectRefFields } from "../../model/objects/manifest.ts";
 import type { LiveWorkload } from "../../model/readiness/workloads.ts";
+import { changedSettingsOf } from "../../model/releases/change_summary.ts";
+import { readReleases } from "../../model/releases/ledger.ts";
 import { savedLogsHint } from "../../model/releases/release.ts";
 import { requireNoProblems } from "../commit/commit_check.ts";
 import { driftOf } from "../commit/drift.ts";
@@ -147,17 +149,27 @@ async function rollBack(
   }
   const { result, release } = outcome;
   const { changes } = result.preview;
+  // The rollback is done, so its outcome must be stored even if this read fails.
+  const releases = await readReleases(attempt.api, id).catch(() => []);
+  const releaseOf = (number: number | undefined) => releases.find((one) => one.number === number);
+  const settings = changedSettingsOf(releaseOf(trial.release), releaseOf(release));
+  const subject = settings.length === 0 ? "it" : `the change of ${settings.join(", ")}`;
+  const advice =
+    settings.length === 0
+      ? "Push a fix, or try the commit again"
+      : `The commit itself has not changed. Change ${settings.join(", ")} back, because later commits get the saved settings too. Or try them again`;
   const message = [
     result.isComplete
-      ? `it was rolled back to release ${release}, because ${failure.message}`
+      ? `${subject} was rolled back to release ${release}, because ${failure.message}`
       : `${failure.message}, and the rollback to release ${release} failed too:`,
     ...result.errors.map(({ text }) => text),
     ...(trial.release === undefined ? [] : [savedLogsHint(id, trial.release)]),
-    `Data was left as it is. Push a fix, or try the commit again with: wherry source sync ${name}`,
+    `Data was left as it is. ${advice} with: wherry source sync ${name}`,
   ].join("\n");
   const error = {
     ...failureOf(new SourceError("RolledBack", message), secrets, applied.commit),
     logLines: failure.logLines,
+    ...(settings.length > 0 && { changedSettings: settings }),
   };
   // Report the rollback, unless that would overwrite the error of a newer, rejected commit.
   if (state.failure === undefined || state.failure === applied.error) state.failure = error;

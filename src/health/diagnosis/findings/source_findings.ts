@@ -48,7 +48,7 @@ function commitStatusFindings({ name, commitStatus }: SourceView): Finding[] {
 
 const remedies = {
   SourceFails: "Read the source's error",
-  SourceRolledBack: "Read why the commit failed",
+  SourceRolledBack: "Read what failed, and why",
   SourceWaits: "Review what the commit would lose",
   SourceOverridden: "To run what Git says again",
 } as const;
@@ -133,7 +133,11 @@ function errorProblem(name: string, error: NonNullable<SourceView["status"]["err
   if (error.reason === "NeedsApproval")
     return problem("SourceWaits", `waits for approval of ${commit}`, "changes in Git are not deployed until then");
   if (error.reason === "RolledBack")
-    return problem("SourceRolledBack", `does not run ${commit}`, "the commit's changes are not deployed");
+    return problem(
+      "SourceRolledBack",
+      `does not run ${error.changedSettings ? "its new settings" : commit}`,
+      "the changes are not deployed",
+    );
   if (error.reason === "Degraded")
     return problem("SourceDegraded", `applied ${commit}, but it does not run`, "an earlier version runs, or none");
   return problem("SourceFails", commit ? `cannot deploy ${commit}` : "fails", "changes in Git are not deployed");

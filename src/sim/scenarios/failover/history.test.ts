@@ -45,7 +45,7 @@ test("outages are told afterwards, although the leader changed during one and al
 
     const text = await why(site);
     expect(text).toMatch(
-      /: 57 of 800 requests failed .*: down for [45] min What happened .*release 2 by \S+ \(web: variables\)/,
+      /: 57 of 800 requests failed .*: down for [45] min What happened .*release 2 by \S+ \(changed \w+\)/,
     );
     expect(text).toMatch(/answers with status 500 .*the server n1 .*Uptime: \d\d(\.\d+)?% .*\(1 outage, [45] min\)/);
     expect(kubernetesTermsIn(text)).toEqual([]);

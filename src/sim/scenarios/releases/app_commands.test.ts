@@ -46,7 +46,7 @@ scenario("the daily tasks, with a failing service among them, print no Kubernete
   expect(await run("status shop")).toContain("wherry releases shop 5\n");
   await run("releases shop");
   expect(await shop.mustRun("deploy --dry-run")).not.toContain("failed deploy");
-  expect(await run("releases shop 5")).toContain("worker: command");
+  expect(await run("releases shop 5")).toContain("the command of worker");
   await run(["deploy", "--no-auto-rollback", "-e", "SCRIPT=print missing-setting exit 1", "--scale", "worker=1"], 1);
   expect(await run("apps")).toMatch(/^shop +down /m);
   expect(await run("status shop", 1)).toContain("wherry why shop/worker\n");

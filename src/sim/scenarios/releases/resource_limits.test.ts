@@ -138,7 +138,7 @@ scenario(
       expect.arrayContaining(["the schedule web-tidy (added)"]),
     ]);
     expect(await shop.mustRun("releases shop")).toMatch(
-      /schedule web-tidy: added.*memory limit.*web: variables\n.*web: volumes; volume data: added.*web: CPU limit/s,
+      /web-tidy \(added\).*changed V0.*changed A\n.*the volume data \(added\), the volumes of web.*the CPU limit of web/s,
     );
   },
 );
