@@ -6,6 +6,7 @@ import { readContent } from "../releases/content.ts";
 import { readReleases } from "../releases/ledger.ts";
 import { appliedReleases, isInPlace, type Release } from "../releases/release.ts";
 import { type AppDefinition, unsavedBuildValue } from "./definition.ts";
+import { readLiveProtections } from "./live_protections.ts";
 import { AppSettings } from "./schema.ts";
 import { definitionIn } from "./stored_definition.ts";
 
@@ -32,7 +33,7 @@ const wasAppliedCompletely = (release: Release) =>
  * undefined if there is no release, or no definition that the user may read. `builtAt` is the time of the release that
  * made the images.
  */
-export async function readRunningDefinition(api: RestClient, id: DeploymentId): Promise<Running | undefined> {
+async function readLastCompleteDefinition(api: RestClient, id: DeploymentId): Promise<Running | undefined> {
   const releases = appliedReleases((await readReleases(api, id).catch(ignoreForbiddenOrNotFound)) ?? []);
   const running = releases.find(wasAppliedCompletely);
   if (running === undefined)
@@ -42,6 +43,15 @@ export async function readRunningDefinition(api: RestClient, id: DeploymentId): 
   const builtAt = releases.find(({ number }) => number === (running.restores ?? running.number))?.at;
   const isRollback = running.restores !== undefined;
   return definition && { definition, isNewest: running === releases[0], isRollback, builtAt };
+}
+
+/** A later release that has stopped halfway may have changed the protections, so those are read from the routes. */
+export async function readRunningDefinition(api: RestClient, id: DeploymentId): Promise<Running | undefined> {
+  const running = await readLastCompleteDefinition(api, id);
+  if (running === undefined || running.isNewest) return running;
+  const { settings } = running.definition;
+  const live = await readLiveProtections(api, id, settings).catch(ignoreForbiddenOrNotFound);
+  return { ...running, definition: { ...running.definition, settings: { ...settings, ...live } } };
 }
 
 /**
