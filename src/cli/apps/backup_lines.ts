@@ -29,13 +29,13 @@ export async function readBackupLines(cli: Cli, { id, record }: AppState): Promi
   const lines = items.flatMap((item) => {
     const { lastGood, lastAttempt } = backupStatusOfItem(item, statuses) ?? {};
     // A backup before a deploy is not recorded for its items.
-    if (lastGood !== undefined || (lastAttempt === undefined && reaches.length > 0)) return [];
+    if (lastGood !== undefined || (lastAttempt === undefined && (reaches.length > 0 || own?.destinationProblem)))
+      return [];
     if (lastAttempt === undefined) return `${item.title} has no backup yet`;
     return `${item.title} has no backup: ${lastAttempt.problem ?? "backups leave it out"}`;
   });
   const nowMs = cli.env.clock.now();
   const problem = own && backupProblem(own, nowMs);
-  // It is not known how far back an app can go while its backups cannot be found.
-  const reachText = own?.destinationProblem ? [] : reachLines(reaches, (own ?? builtIn)?.to, nowMs);
+  const reachText = reachLines(reaches, (own ?? builtIn)?.to, nowMs);
   return [...(problem === undefined ? [] : [problem]), ...reachText, ...lines];
 }

@@ -30,12 +30,12 @@ export interface AppReach {
   readonly destination: string;
 }
 
-/** Lists the oldest backup of each existing namespace, in any of the destinations. */
+/** Lists the oldest backup of each existing namespace, in any of the destinations whose backups can be found. */
 export function appReaches(states: readonly (BackupState | undefined)[], namespaces: readonly string[]): AppReach[] {
   return namespaces.flatMap((namespace) => {
     const found = states.flatMap((state) => {
       const reach = reachOf(state);
-      return state && Object.hasOwn(reach, namespace)
+      return state && state.destinationProblem === undefined && Object.hasOwn(reach, namespace)
         ? { namespace, since: reach[namespace] ?? "", destination: state.to }
         : [];
     });

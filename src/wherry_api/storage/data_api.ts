@@ -39,6 +39,8 @@ export interface VolumeSummary {
   readonly usedBytes?: number | undefined;
   readonly lastGoodBackup?: string | undefined;
   readonly lastBackupResult?: string | undefined;
+  /** True if the destination no longer has the backups, or cannot be listed. */
+  readonly isBackupMissing?: boolean | undefined;
   readonly replication?:
     | {
         readonly state: string;

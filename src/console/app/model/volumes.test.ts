@@ -9,8 +9,9 @@ test("a backup that the destination no longer has is not rated as good", () => {
   const volume = { name: "data", phase: "Bound", lastGoodBackup: "2026-01-01T00:00:00Z" };
   const listing = { problems: [], warnings: [], backups: [] };
   const nowMs = Date.parse("2026-01-01T01:00:00Z");
-  const listings = [undefined, { ...listing, destinationProblem: "gone" }, { ...listing, builtInDirectory: "/b" }];
-  expect(listings.map((one) => backupRating(volume, nowMs, one).tone)).toEqual(["good", "bad", "bad"]);
+  const listings = [undefined, { ...listing, destinationProblem: "gone" }];
+  expect(listings.map((one) => backupRating(volume, nowMs, one).tone)).toEqual(["good", "bad"]);
+  expect(backupRating({ ...volume, isBackupMissing: true }, nowMs).tone).toBe("bad");
 });
 
 test("backups are rated good only if the last good backup is recent and the latest attempt succeeded", () => {

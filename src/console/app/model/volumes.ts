@@ -20,15 +20,15 @@ const staleBackupAgeMs = 8 * 86_400_000;
 export const lacksBackup = ({ lastGoodBackup, lastBackupResult }: VolumeSummary): boolean =>
   !lastGoodBackup && lastBackupResult !== "excluded";
 
-/** A volume records its last backup, but only `listing` says whether that still exists. */
+/** `listing`, which only an administrator gets, can show a loss before the server has marked the volume. */
 export function backupRating(
-  { lastGoodBackup, lastBackupResult }: VolumeSummary,
+  { lastGoodBackup, lastBackupResult, isBackupMissing }: VolumeSummary,
   nowMs: number,
   listing?: BackupListing,
 ): Rating {
   if (lastBackupResult === "excluded") return { tone: "neutral", text: "Excluded" };
   const age = lastGoodBackup === undefined ? "Never" : `${ageOf(lastGoodBackup, nowMs)} ago`;
-  const isGone = listing?.destinationProblem !== undefined || (listing?.builtInDirectory && !listing.backups[0]);
+  const isGone = isBackupMissing || listing?.destinationProblem !== undefined;
   if (lastGoodBackup !== undefined && isGone) return { tone: "bad", text: `${age}, but not found` };
   if (lastBackupResult !== undefined && lastBackupResult !== "good")
     return { tone: "bad", text: `${age}, latest ${lastBackupResult}` };

@@ -19,6 +19,7 @@ import type { Env } from "../../../env/env.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { type DataJob, dataPath } from "../../../wherry_api/storage/data_api.ts";
 import type { Caller } from "../../api/caller_routes.ts";
+import { withBackupVerdict } from "./backup_verdict.ts";
 import type { BackupContext } from "./context.ts";
 import { Destinations } from "./destinations.ts";
 import { Jobs, type JobsOptions, type JobWork } from "./jobs.ts";
@@ -72,13 +73,15 @@ export class DataService {
       this.#jobs.start({ kind, subject, user: identity.name }, work);
     const backupContext = () => this.#backupContext(caller);
     switch (route) {
-      case "GET /volumes":
-        return visibleVolumes(
+      case "GET /volumes": {
+        const volumes = await visibleVolumes(
           adminAccess,
           this.#namespaceFilterFor(identity),
           searchParams.get("namespace") || undefined,
           searchParams.get("project") || undefined,
         );
+        return withBackupVerdict(adminAccess.client, this.#destinations, volumes);
+      }
       case "GET /trash":
         return visibleTrash(adminAccess, this.#namespaceFilterFor(identity));
       case "GET /jobs": {

@@ -23,6 +23,7 @@ import {
   plannedSettings,
   setSchedule,
 } from "../../../data/volumes/backup/schedule_objects.ts";
+import { reportDestinationProblem } from "../../../data/volumes/backup/scheduler/destination_watch.ts";
 import { readInventoryInput } from "../../../data/volumes/groups/read_inventory.ts";
 import { findDestinationRecord, listDestinationRecords } from "../../../data/volumes/repository/destination_record.ts";
 import { abortAfter } from "../../../env/clock.ts";
@@ -67,6 +68,11 @@ export async function backupsOverview(context: BackupContext): Promise<BackupLis
       return [[], undefined] as const;
     });
   const destinationProblem = problems[0] ?? lossMessage;
+  // If this write fails, the leader's own check finds the problem later.
+  if (state !== undefined && destinationProblem !== undefined)
+    await reportDestinationProblem(client, schedule, state, destinationProblem.replace(/^The /, "the ")).catch(
+      () => undefined,
+    );
   const lastRunReportedLoss = state?.vanished !== undefined;
   if (lossMessage !== undefined && !lastRunReportedLoss) problems.push(`The ${lossMessage}`);
   // The listing above is newer than the leader's last look at the destination.

@@ -11,6 +11,7 @@ import { DiagnosisCard } from "../app/diagnosis_card.tsx";
 import { useEvidence } from "../app/use_evidence.ts";
 import { UptimeLine } from "../app/use_incidents.tsx";
 import { AddressLink, linkToApp, Memory } from "../apps.tsx";
+import { ListingNotices } from "../data/volumes.tsx";
 import { ReleaseTitle } from "../releases/releases.tsx";
 import { CertificateNotices, useDomainStatuses } from "../settings/certificates.tsx";
 import { StateNotice } from "../sources/source_parts.tsx";
@@ -49,6 +50,7 @@ export function OverviewTab(props: ProjectTabProps) {
       <CertificateNotices domains={useDomainStatuses(namespace, apps, nowMs)} canRetry={project.may.operate} />
       <OutsideDataNotices project={project} />
       {!project.isFork && <NoBackupNotice project={project} overview={data.backups} volumes={data.volumes ?? []} />}
+      {data.volumes?.some((one) => one.isBackupMissing) && <ListingNotices listing={data.listing} />}
       <Services project={project} />
       {current && (
         <Card title={texts.latestRelease} actions={<a href={project.linkTo("releases")}>{texts.allReleases}</a>}>

@@ -56,21 +56,31 @@ export class DestinationWatch {
     try {
       const tooSlow = untilAborted(timeout.signal).then(() => `${to} did not respond within ${timeoutMs / 1000} s`);
       const problem = await Promise.race([inspection, tooSlow]);
-      if (problem !== state.destinationProblem) await this.#record(schedule, state, problem);
+      if (problem !== state.destinationProblem) await record(client, schedule, state, problem);
     } finally {
       timeout.cancel();
       await inspection;
     }
   }
+}
 
-  /** A backup that has begun meanwhile knows better, and its own write must not meet a conflict. */
-  async #record(schedule: BackupSchedule, checked: BackupState, problem: string | undefined): Promise<void> {
-    const { client } = this.#options;
-    const { metadata, data = {} } = await client.get(configMapKind, objectRefOf(schedule));
-    if (data.running !== checked.running || data.set !== checked.set || data.last !== checked.last) return;
-    await client.patch(configMapKind, objectRefOf(schedule), "application/merge-patch+json", {
-      metadata: { resourceVersion: metadata.resourceVersion },
-      data: { destinationProblem: problem ?? null },
-    });
-  }
+/** A backup that has begun since `checked` was read knows better, and its own write must not meet a conflict. */
+async function record(client: Client, schedule: BackupSchedule, checked: BackupState, problem: string | undefined) {
+  const { metadata, data = {} } = await client.get(configMapKind, objectRefOf(schedule));
+  if (data.running !== checked.running || data.set !== checked.set || data.last !== checked.last) return;
+  await client.patch(configMapKind, objectRefOf(schedule), "application/merge-patch+json", {
+    metadata: { resourceVersion: metadata.resourceVersion },
+    data: { destinationProblem: problem ?? null },
+  });
+}
+
+/** Shares what another listing has found. The leader then checks at its next poll, and confirms or clears it. */
+export async function reportDestinationProblem(
+  client: Client,
+  schedule: BackupSchedule,
+  state: BackupState,
+  problem: string,
+): Promise<void> {
+  if ((state.destinationProblem ?? state.running ?? state.paused ?? state.problem) !== undefined) return;
+  await record(client, schedule, state, problem);
 }
