@@ -2,15 +2,8 @@
 
 import { portCommand } from "./closed_ports.ts";
 import { appCommand, memoryCommand, serviceCommand } from "./command_text.ts";
-import type { Cause, CauseId, Diagnosis, Remedy, TimelineStep } from "./diagnosis.ts";
+import type { Cause, CauseId, Diagnosis, Remedy } from "./diagnosis.ts";
 import { type OwnedApp, redeployAdvice, settingCommand } from "./redeploy_advice.ts";
-
-interface ReleaseSummary {
-  readonly number: number;
-  readonly at: string;
-  readonly user: string;
-  readonly restores?: number | undefined;
-}
 
 /** What to change in the files. The next deploy would undo a direct edit of the workload. */
 const fixes: Partial<Record<CauseId, string>> = {
@@ -50,26 +43,13 @@ function remedyForOwner({ id, remedy: { text, command } }: Cause, app: OwnedApp,
   return { text, command };
 }
 
-export function diagnosisForOwner(
-  diagnosis: Diagnosis,
-  app: OwnedApp,
-  service: string,
-  releases: readonly ReleaseSummary[] = [],
-): Diagnosis {
-  const releaseSteps = releases.slice(0, 3).map(
-    ({ number, at, user, restores }): TimelineStep => ({
-      atMs: Date.parse(at) || 0,
-      text: `${user} deployed release ${number}${restores === undefined ? "" : `, a rollback to ${restores}`}`,
-      count: 1,
-    }),
-  );
+export function diagnosisForOwner(diagnosis: Diagnosis, app: OwnedApp, service: string): Diagnosis {
   const [podLine, ...containerLines] = diagnosis.containers;
   return {
     ...diagnosis,
     subject: `${app.name}/${service}`,
     namespace: undefined,
     causes: diagnosis.causes.map((cause) => ({ ...cause, remedy: remedyForOwner(cause, app, service) })),
-    timeline: [...diagnosis.timeline, ...releaseSteps].toSorted((a, b) => a.atMs - b.atMs),
     // A service that keeps crashing has written the same lines each time.
     lastLogLines: diagnosis.lastLogLines.filter(
       ({ lines }, at, all) => all.findIndex((other) => other.lines.join() === lines.join()) === at,

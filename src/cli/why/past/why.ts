@@ -25,6 +25,7 @@ import { withSharedReads } from "../../status/shared_reads.ts";
 import { readDiagnosisInput } from "../diagnosis_input.ts";
 import { whyText } from "../why_text.ts";
 import { noFaultText } from "./past_text.ts";
+import { withReleaseSteps } from "./release_steps.ts";
 import { type AskedPeriod, tellPast } from "./tell_past.ts";
 
 async function diagnoseWorkload(
@@ -99,7 +100,11 @@ export async function explainApp(baseCli: Cli, selection: Selection, options: Wh
   const sections = [
     ...(selection.service ? [] : [`${id.name}: ${health}`]),
     ...shown.map(({ name, diagnosis }) =>
-      whyText(id.type === "compose" ? diagnosisForOwner(diagnosis, app, name, releases) : diagnosis, nowMs, width),
+      whyText(
+        id.type === "compose" ? diagnosisForOwner(withReleaseSteps(diagnosis, releases), app, name) : diagnosis,
+        nowMs,
+        width,
+      ),
     ),
     ...findings.map(({ finding, command }) =>
       [...wrapText(`${asSentence(finding)}:`, width), `  ${command}`].join("\n"),

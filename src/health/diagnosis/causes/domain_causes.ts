@@ -16,6 +16,7 @@ import { wherryCommand } from "../command_text.ts";
 import type { Cause, CauseId, Remedy } from "../diagnosis.ts";
 import { isReady, isSucceededOrDeleting, isWithinGracePeriod } from "../pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
+import { stoppedListeningRemedy } from "./stopped_listening.ts";
 
 /** A new route may be applied before its Service, and the proxy may still be opening its port. */
 const newRouteGraceMs = 10_000;
@@ -122,8 +123,9 @@ function failure(check: DomainCheck, input: ReachabilityInput): { cause: Cause; 
   const since = sinceMs !== undefined && { sinceMs };
   if (closed !== undefined) {
     const summary = `${domainText(check)} does not reach the app: ${portProblemText(closed, "it")}`;
+    const portRemedy = closed.result === "loopback" ? listenRemedy(closed) : remedy;
     return {
-      cause: { ...cause, ...since, summary, ...(closed.result === "loopback" && { remedy: listenRemedy(closed) }) },
+      cause: { ...cause, ...since, summary, remedy: since ? stoppedListeningRemedy(closed) : portRemedy },
       isStarting: !since && hasStartedWithin(pods, portGraceMs(closed), nowMs),
     };
   }

@@ -9,6 +9,7 @@ import type { Cause } from "../diagnosis.ts";
 import { isReady, isSucceededOrDeleting, isWithinGracePeriod } from "../pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
 import { expectedPorts, ingressesRoutingTo, isRouted, serviceSelects } from "../routing.ts";
+import { stoppedListeningRemedy } from "./stopped_listening.ts";
 
 /**
  * Explains why running pods cannot be reached through their Services. The app counts as down if an Ingress routes to
@@ -41,7 +42,7 @@ export function serviceProblems(input: ReachabilityInput): ReachabilityProblem[]
       // A container without a readiness probe is reported as ready before its process listens.
       const isStarting = closed && sinceMs === undefined && hasStartedWithin(input.pods, portGraceMs(closed), nowMs);
       return {
-        cause: sinceMs === undefined ? cause : { ...cause, sinceMs },
+        cause: closed && sinceMs !== undefined ? { ...cause, sinceMs, remedy: stoppedListeningRemedy(closed) } : cause,
         closedPort: closed?.port,
         impact: isStarting ? "starting" : impactOf(isRouted(service, port, ingresses)),
       };

@@ -1,6 +1,7 @@
 /** Tests whom and what a Git app's failed release names. */
 import { expect } from "bun:test";
 import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
+import { Job } from "../access/people.test_support.ts";
 import { scenario } from "../shop.test_support.ts";
 
 const files = { Dockerfile: "FROM base\nENV PROJECT=shop SERVICE=web\nEXPOSE 80\n" };
@@ -20,9 +21,11 @@ scenario("a failed build names the edit that started it", async (shop, cluster) 
   await cluster.push("shop", { Dockerfile: `${files.Dockerfile}RUN exit 1` });
   await cluster.sleep(70_000);
   const edit = { variables: { LEVEL: "2" }, passwords: { "*": `ada:$2b$10$${"A".repeat(53)}` }, keepUser: true };
-  await cluster.post(`${sourcesPath}/shop`, edit, "PATCH");
+  const colleague = await Job.invite(shop, "github --app shop --role deploy");
+  expect((await colleague.send({ method: "PATCH", path: `${sourcesPath}/shop`, body: edit })).status).toBe(200);
   await cluster.sleep(30_000);
   expect(await shop.mustRun("releases shop")).toMatch(
-    /^3 +failed .*build failed: .*; changed the password, LEVEL\n2 +failed [^;]*\n1 /m,
+    /^3 +failed .* github\S* .*build failed: .*; changed the password, LEVEL\n2 +failed [^;]*\n1 /m,
   );
+  expect((await shop.run("why shop/web")).stdout).toMatch(/github\S* started release 3, which failed to build/);
 });

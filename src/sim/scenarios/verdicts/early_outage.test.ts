@@ -34,6 +34,11 @@ for (const [title, fault, fields] of faults)
     await cluster.sleep(25_000);
     expect(await healthOf(shop)).toBe("down");
     expect((await reports.console()).isGreen).toBe(false);
+    if (fault.startsWith("close")) {
+      const { stdout } = await shop.run("why shop");
+      expect(stdout.replace(/\s+/g, " ")).toContain("It has stopped listening. Restart it, or read its log");
+      expect(stdout).not.toContain("--port");
+    }
     await cluster.sleep(240_000);
     expect(await healthOf(shop)).toBe("healthy");
     expect(await shop.mustRun("events -n shop --since 1h")).toMatch(/resolved after (2m[2-5]\ds|3m\b|3m\ds)/);
