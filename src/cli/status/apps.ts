@@ -7,8 +7,8 @@ import { readCeilings } from "../../client/rest/memory_ceilings.ts";
 import { readList } from "../../client/rest/object.ts";
 import { appStateOf, worstFirst } from "../../health/diagnosis/app_state.ts";
 import { type ClusterApp, clusterApps } from "../../health/diagnosis/apps.ts";
-import { wherryCommand } from "../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
+import { lostAccessControlFindings } from "../../health/diagnosis/findings/access_findings.ts";
 import { ceilingFindings } from "../../health/diagnosis/findings/ceiling_findings.ts";
 import type { FindingsFor } from "../../health/diagnosis/findings/finding_places.ts";
 import { healthFindings } from "../../health/diagnosis/findings/health_findings.ts";
@@ -30,7 +30,7 @@ import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
-import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
+import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Forecast, forecastPath } from "../../wherry_api/metrics/forecast.ts";
 import type { Cli } from "../cli.ts";
@@ -103,7 +103,9 @@ export async function readApps(
     const nowMs = cli.env.clock.now();
     const apps = clusterApps(objects, nowMs, { ...ingressChecks, ...checks, closedRoutes });
     // This is reported in a fork too, because a fork has production's data.
-    const unprotected = ingresses.flatMap((ingress) => lostAccessControlFindings(ingress, classes));
+    const unprotected = ingresses.flatMap((ingress) =>
+      lostAccessControlFindings(ingress, lostAccessControl(ingress, classes)),
+    );
     return {
       apps: outsideForks(apps, namespaces),
       ingresses: outsideForks(ingresses, namespaces),
@@ -117,23 +119,6 @@ export async function readApps(
     if (error instanceof StatusError) return error;
     throw error;
   }
-}
-
-function lostAccessControlFindings(ingress: Observed<Ingress>, classes: readonly Observed<IngressClass>[]): Finding[] {
-  const problem = lostAccessControl(ingress, classes);
-  if (problem === undefined) return [];
-  const { namespace, name } = ingress.metadata;
-  return [
-    {
-      id: "AccessControlLost",
-      about: `${namespace}/${name}`,
-      severity: "high",
-      finding: `Ingress ${namespace}/${name} is not protected: ${problem}`,
-      risk: "anybody may reach the app",
-      command: wherryCommand(["edit", "ingress", name], namespace),
-      autoFixable: false,
-    },
-  ];
 }
 
 /** Returns the nodes' disks and memory, or nothing if the server has no forecast or the user may not read it. */

@@ -12,6 +12,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { alertsPath } from "../../wherry_api/cluster/alerts.ts";
+import { overviewFindingsPath } from "../../wherry_api/cluster/overview.ts";
 import { limitBoundsPath } from "../../wherry_api/deploy/limit_values.ts";
 import { appsDomainPath } from "../../wherry_api/networking/apps_domain.ts";
 import { ceilingNodeOf, ceilingsPath } from "../../wherry_api/node/memory_ceiling.ts";
@@ -77,6 +78,14 @@ export function createCallerRoutes(
       path: alertsPath,
       handle: async (request, { api }) =>
         (await import("../alerts/alert_route.ts")).serveAlerts(env.clock, request, api),
+    },
+    {
+      path: overviewFindingsPath,
+      handle: async ({ method }, { api }) => {
+        if (method !== "GET") throw methodNotAllowed();
+        const { readOverviewFindings } = await import("../console/overview_findings.ts");
+        return jsonResponse(200, await readOverviewFindings(api, env.clock.now()));
+      },
     },
     {
       path: trashAppPath,

@@ -7,6 +7,7 @@ import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
 import { mountFailureSelector } from "../../../health/diagnosis/findings/cluster_findings.ts";
 import { ownAccountPath } from "../../../wherry_api/access/routes.ts";
 import { alertsPath } from "../../../wherry_api/cluster/alerts.ts";
+import { overviewFindingsPath } from "../../../wherry_api/cluster/overview.ts";
 import { forecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { domainChecksPath, portChecksPath } from "../../../wherry_api/networking/checks.ts";
 import { closedRoutesPath } from "../../../wherry_api/networking/closed_route.ts";
@@ -28,6 +29,7 @@ export const prefetchedPaths = (): string[] => [
   ownAccountPath,
   membersPath,
   alertsPath,
+  overviewFindingsPath,
   ...Object.entries(pluralsByApiVersion).flatMap(([apiVersion, plurals]) =>
     plurals.map((plural) => withStaleRead(pathOf(apiVersion, plural, undefined))),
   ),

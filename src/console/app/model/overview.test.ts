@@ -11,7 +11,6 @@ const healthy: OverviewInput = {
   objects: { services: [], ingresses: [] },
   closedRoutes: [],
   sources: [],
-  records: [],
   lazyFindings: { drills: [], continuousBackups: [], memoryWaits: [] },
   forecast: undefined,
 };
@@ -109,4 +108,11 @@ test("a second server that has ended the built-in backups does not make the miss
     }).find(({ id }) => id === "NoBackup")?.severity;
   expect(severityWith({ to: "/var/lib/wherry-backups", obstacle: "the cluster has several servers" })).toBe("high");
   expect(severityWith(undefined)).toBe("medium");
+});
+
+test("a failed release that the server reports leads to the app's releases", () => {
+  const texts = { finding: "", risk: "", command: "", autoFixable: false };
+  const releases = [{ id: "ReleaseRolledBack", about: "shop/web", severity: "medium", ...texts } as const];
+  const serverFindings = { accessControl: [], releases, passwordChanges: [], updates: [], failovers: [] };
+  expect(findingsFor({ serverFindings })).toEqual([["medium", "ReleaseRolledBack", "project shop web releases"]]);
 });

@@ -3,14 +3,13 @@
  * functions here are pure.
  */
 
-import { passwordChangeFindings } from "../../../apps/model/passwords/unfinished.ts";
 import type { Source } from "../../../apps/sources/definition/source.ts";
 import type { ClusterObjects } from "../../../health/diagnosis/apps.ts";
 import { onceForEachApp } from "../../../health/diagnosis/by_app.ts";
 import { closedRouteFindings } from "../../../health/diagnosis/closed_routes.ts";
 import { type Finding, severities } from "../../../health/diagnosis/finding.ts";
 import { type ClusterSnapshot, clusterChecks } from "../../../health/diagnosis/findings/cluster_findings.ts";
-import type { FindingsFor } from "../../../health/diagnosis/findings/finding_places.ts";
+import type { FindingsFor, ServerFindings } from "../../../health/diagnosis/findings/finding_places.ts";
 import { appFindings, healthFindings } from "../../../health/diagnosis/findings/health_findings.ts";
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import type { ClosedRoute } from "../../../health/diagnosis/observation.ts";
@@ -35,8 +34,8 @@ export interface OverviewInput {
   /** The Git repositories that apps are deployed from. */
   readonly sources: readonly Source[];
   readonly forecast: Pick<Forecast, "nodes"> | undefined;
-  /** The ConfigMaps of the deployment records. */
-  readonly records: readonly unknown[];
+  /** Undefined until the server has answered. */
+  readonly serverFindings?: ServerFindings | undefined;
   /** The findings whose code is loaded on demand. */
   readonly lazyFindings: Pick<FindingsFor<"console">, "drills" | "continuousBackups" | "memoryWaits">;
 }
@@ -69,7 +68,7 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
   const hasLocalBackups = snapshot.backups !== "none" || snapshot.builtInBackups?.last !== undefined;
   const namespaces = snapshot.backupObjects?.namespaces;
   const cluster = clusterChecks(snapshot);
-  const found: FindingsFor<"console"> = {
+  const found: Omit<FindingsFor<"console">, keyof ServerFindings> = {
     apps: outsideForks(
       [...listedApps(apps ?? []).flatMap(findingOfApp), ...health.filter((finding) => !isAppFinding(finding))],
       namespaces,
@@ -78,8 +77,8 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
     // The forecast also reports wrong clocks, which the console's snapshot cannot.
     disks: forecast ? forecastFindings(forecast) : [],
     sources: sourceFindings(sources),
-    passwordChanges: outsideForks(passwordChangeFindings(input.records), namespaces),
     ...input.lazyFindings,
+    ...input.serverFindings,
     ...cluster,
     // The findings about the apps cover their pods.
     pods: apps ? [] : cluster.pods,
@@ -127,6 +126,7 @@ export function nextStepOf({ id, about = "", command, appRoute }: OverviewFindin
   if (appRoute !== undefined) return { page: "app", route: appRoute };
   if (id === "RouteClosed" || (id === "DomainDown" && / ingress /.test(command)))
     return { page: "ingress", route: ["object", "networking.k8s.io/v1", "ingresses", namespace, name] };
+  if (id.startsWith("Release")) return { page: "app", route: ["project", namespace, name, "releases"] };
   if (id.startsWith("Source")) return { page: "source", route: ["sources", about] };
   if (/Backup|BackedUp|Drill/.test(id)) return { page: "backups", route: ["data", "backups"] };
   if (/^(Volume|Replica|Claim)/.test(id)) return { page: "volumes", route: ["data", "volumes"] };

@@ -4,6 +4,7 @@ import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
 import { itemStatusConfigMap, parseItemStatuses } from "../../../cluster/inventory/backup_status.ts";
 import { type BackupStatusSummary, backupProblem } from "../../../data/backup/backup_problem.ts";
 import type { ClusterSnapshot } from "../../../health/diagnosis/findings/cluster_findings.ts";
+import type { ServerFindings } from "../../../health/diagnosis/findings/finding_places.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
 import type { ScheduleState } from "../../../health/diagnosis/storage/volume_protection.ts";
 import type { ConfigMap } from "../../../kinds/core/config_map.ts";
@@ -14,6 +15,7 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { type AlertSetup, alertsPath } from "../../../wherry_api/cluster/alerts.ts";
+import { overviewFindingsPath } from "../../../wherry_api/cluster/overview.ts";
 import { type Forecast, forecastPath } from "../../../wherry_api/metrics/forecast.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import type { BackupListing } from "../../../wherry_api/storage/backup_listing.ts";
@@ -28,7 +30,6 @@ import { isFailing, listedApps } from "../model/listed_apps.ts";
 import { overviewFindings } from "../model/overview.ts";
 import { pathOf } from "../model/paths.ts";
 import { useNodeStorage } from "../node_storage.ts";
-import { useRecordConfigMaps } from "../origins.ts";
 import { strings } from "../strings.ts";
 import { Empty } from "../ui/index.ts";
 import type { ViewProps } from "../view_props.ts";
@@ -54,7 +55,6 @@ export function Home({ cluster, members, mayDeploy, nowMs }: ViewProps) {
   const backsUpVolumes = backupPoll.value?.data?.volumes === "on";
   const itemStatusPoll = usePolled<Observed<ConfigMap>>(backsUpVolumes ? itemStatusPath : undefined, 60_000);
   const namespaces = useNamespaces();
-  const records = useRecordConfigMaps(undefined);
   const drillProblems = useDrillFindings(namespaces.items, cluster.objects.pods);
   const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(forecastPath, 30_000);
   // Null if the code could not be loaded.
@@ -62,6 +62,7 @@ export function Home({ cluster, members, mayDeploy, nowMs }: ViewProps) {
   useEffect(() => void import("./forecast.tsx").then(setForecastView, () => setForecastView(null)), []);
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 30_000);
   const alerts = usePolled<AlertSetup>(alertsPath, 60_000);
+  const serverFindings = usePolled<ServerFindings>(overviewFindingsPath, 30_000);
   const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
   const connections = useConnections(nodes.items);
   if (nodes.failure?.status === 403) return cluster.loaded ? <Forbidden /> : null;
@@ -117,7 +118,7 @@ export function Home({ cluster, members, mayDeploy, nowMs }: ViewProps) {
     closedRoutes: cluster.reachability.closedRoutes ?? [],
     sources: sources.value?.items ?? [],
     forecast,
-    records: records.items,
+    serverFindings: serverFindings.value,
     lazyFindings: {
       ...(drillProblems ?? noDrillFindings),
       memoryWaits: forecastView?.memoryWaitFindings(forecast?.nodes ?? []) ?? [],
@@ -128,11 +129,12 @@ export function Home({ cluster, members, mayDeploy, nowMs }: ViewProps) {
       forecast ?? forecastFailure,
       backupPoll.value ?? backupPoll.failure,
       sources.value ?? sources.failure,
+      serverFindings.value ?? serverFindings.failure,
       nodeStorage,
       drillProblems,
       forecastView,
     ].every((one) => one !== undefined) &&
-    [claims, volumes, namespaces, records].every(({ loaded, failure }) => loaded || failure !== undefined) &&
+    [claims, volumes, namespaces].every(({ loaded, failure }) => loaded || failure !== undefined) &&
     (!backsUpVolumes || (itemStatusPoll.value ?? itemStatusPoll.failure) !== undefined) &&
     cluster.isHealthKnown &&
     // Status 0 means that the server is unreachable.

@@ -43,7 +43,8 @@ test.each<[FindingId, string]>([
   ["AppDown", "status appStatus doctor alerts console"],
   ["AppUnreachable", "alerts"],
   ["DiskFills", "status doctor console"],
-  ["FailedOver", "status alerts"],
+  ["FailedOver", "status alerts console"],
+  ["ReleaseRolledBack", "status appStatus alerts console"],
   ["DockerAway", "doctor"],
 ])("%s is shown in: %s", (id, expected) => {
   const places = ["status", "appStatus", "doctor", "alerts", "console"] as const;

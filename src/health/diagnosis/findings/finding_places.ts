@@ -46,7 +46,7 @@ export const findingPlaces = {
   },
   /** No alerts, because `appAlerts` reports the pods' app. */
   pods: { shownIn: ["doctor", "console"], ids: ["PodFails", "PodsFail"] },
-  accessControl: { shownIn: ["status", "appStatus", "doctor"], ids: ["AccessControlLost"] },
+  accessControl: { shownIn: ["status", "appStatus", "doctor", "console"], ids: ["AccessControlLost"] },
   appLimits: {
     shownIn: ["status", "appStatus", "doctor"],
     ids: ["ConnectionRefused", "RefusalsUnknown", "NoMemoryCeiling"],
@@ -58,7 +58,7 @@ export const findingPlaces = {
 
   // Deploys
   releases: {
-    shownIn: ["status", "appStatus", "alerts"],
+    shownIn: ["status", "appStatus", "alerts", "console"],
     ids: ["ReleaseRolledBack", "ReleaseFailed", "ReleaseInterrupted", "RollbackUnfinished"],
   },
   passwordChanges: {
@@ -66,7 +66,10 @@ export const findingPlaces = {
     ids: ["PasswordChangeUnfinished"],
   },
   unfinishedRollbacks: { shownIn: ["doctor"], ids: ["RollbackUnfinished"] },
-  updates: { shownIn: ["status", "appStatus", "alerts"], ids: ["UpdateFailed", "UpdateSkipped", "UpdateCheckFails"] },
+  updates: {
+    shownIn: ["status", "appStatus", "alerts", "console"],
+    ids: ["UpdateFailed", "UpdateSkipped", "UpdateCheckFails"],
+  },
   sources: {
     shownIn: ["status", "appStatus", "doctor", "alerts", "console"],
     ids: [
@@ -132,7 +135,7 @@ export const findingPlaces = {
       "VolumeDataStranded", "PoolNearlyFull", "PoolUnavailable", "PoolDamaged",
     ],
   },
-  failovers: { shownIn: ["status", "alerts"], ids: ["FailedOver"] },
+  failovers: { shownIn: ["status", "alerts", "console"], ids: ["FailedOver"] },
   trash: { shownIn: ["doctor"], ids: ["TrashKeepsData"] },
 
   // The host on which the command runs, also before an installation
@@ -155,6 +158,12 @@ export type Check = keyof Table;
 export type FindingsFor<P extends Place> = {
   readonly [C in Check as P extends Table[C]["shownIn"][number] ? C : never]: readonly Finding[];
 };
+
+/** The console's checks that the server runs for it. */
+export type ServerFindings = Pick<
+  FindingsFor<"console">,
+  "accessControl" | "releases" | "passwordChanges" | "updates" | "failovers"
+>;
 
 const rows: Readonly<Record<string, Row>> = findingPlaces;
 
