@@ -14,7 +14,7 @@ import { readOutsideCause, refuseSecondRollback } from "../../judge/rollback/vis
 import { applyBundle } from "../../judge/trial/apply_bundle.ts";
 import { advanceTrial, unattendedTimeoutMs } from "../../judge/trial/driver.ts";
 import { firstStartAdvice } from "../../judge/trial/first_start.ts";
-import { graceText } from "../../judge/trial/rules.ts";
+import { graceText, includesRef } from "../../judge/trial/rules.ts";
 import { readStoredValues } from "../../load/generated_values.ts";
 import type { DeployEvent } from "../../model/api/context.ts";
 import { keyOf, pickObjectRefFields } from "../../model/objects/manifest.ts";
@@ -63,7 +63,11 @@ export async function checkWorkloads(
   const advice =
     trial && issue?.isFailing ? await firstStartAdvice(attempt, state.status.deployment, trial, issue) : "";
   // A sync does not wait for a published port. The trial does.
-  const issues = [...own.filter((one) => one.isFailing || !closedPorts.includes(one)), ...others]
+  const silent = closedPorts.map(({ object }) => object);
+  const awaited = own.filter(
+    ({ object, code, isFailing }) => isFailing || code !== "WrongPort" || !includesRef(silent, object),
+  );
+  const issues = [...awaited, ...others]
     .slice(0, 100)
     .map((one) => ({ ...one, message: one.message + graceText(one) + (one === issue ? advice : "") }));
   state.update({ rollouts: issues.length === 0 ? undefined : issues });
