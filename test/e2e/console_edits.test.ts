@@ -59,10 +59,17 @@ ui.test("what a paused source has only saved is marked, and a deleted app comes 
   await ui.checkLayout("not deployed domains");
   await tab("Settings");
   await shows(row("64M"), /Not deployed\s*Still in force: 1 copy/);
+  expect(await button("Redeploy").count()).toBe(0);
   await ui.checkLayout("not deployed settings");
   await tab("Variables");
   await shows(row("GREETING"), "Not deployed");
   await ui.checkLayout("not deployed variables");
+  await page.getByLabel("Value of GREETING").fill("hello");
+  await button("Preview").click();
+  await shows(ui.card("Also deployed"), "Memory limit");
+  await ui.checkLayout("also deployed");
+  await button("Back").click();
+  await button("Undo GREETING").click();
 
   await wherry("source resume gate");
   await page.getByText("Not deployed").first().waitFor({ state: "detached" });
@@ -77,7 +84,11 @@ ui.test("what a paused source has only saved is marked, and a deleted app comes 
   await dialog.getByLabel("Password", { exact: true }).last().fill("another-one");
   await ui.confirm("Done");
   await shows(dialog.getByRole("alert"), "ada is already in the list");
-  await ui.confirm("Cancel");
+  await page.keyboard.press("Escape");
+  await page.getByRole("dialog", { name: "Discard your changes?" }).getByRole("button", { name: "Cancel" }).click();
+  await dialog.getByLabel("User name").last().fill("bob");
+  await ui.confirm("Done");
+  await shows(row("Password for all domains"), "ada, bob");
   await button("Remove gate.example.com").click();
   await button("Add a domain").click();
   expect(await dialog.getByLabel("Certificate").inputValue()).toBe("internal");
@@ -134,6 +145,60 @@ ui.test("an edit keeps another deploy's rows, and is not lost without a question
   await page.getByRole("link", { name: "till", exact: true }).waitFor();
 });
 
+ui.test("the tabs name what was changed outside a deploy, and an app that loads is not down", async () => {
+  const { page, button, confirm } = ui;
+  await ui.kubectl(["set", "env", "-n", "till", "deploy/web", "GREETING=bye"]);
+  await ui.kubectl(["scale", "-n", "till", "deploy/web", "--replicas=2"]);
+  await ui.open("project/till/till/settings");
+  await shows(page.locator(".notice"), "Changed outside a deploy: replicas of web.");
+  await tab("Variables");
+  await shows(page.locator(".notice"), "Changed outside a deploy: GREETING of web.");
+  await ui.checkLayout("drift");
+  await button("Paste .env").click();
+  await page.locator(".paste textarea").fill("A=1");
+  await tab("Domains");
+  await confirm("Discard");
+  await page.locator("summary", { hasText: "own certificate" }).click();
+  await page.getByPlaceholder("app.example.com").fill("own.example.com");
+  await tab("Overview");
+  await confirm("Discard");
+
+  const marks = JSON.stringify({ namespace: "till", passwordChange: { app: "till", service: "db" } });
+  const mark = (value: string | null) =>
+    ui.kubectl([
+      "patch",
+      "-n",
+      "till",
+      "cm/wherry-project.till",
+      "-p",
+      JSON.stringify({ data: { "marks.json": value } }),
+    ]);
+  await mark(marks);
+  await shows(page.locator(".app-page .finding"), "password of till/db has not finished");
+  await ui.checkLayout("unfinished password change");
+  await mark(null);
+
+  const pods = Promise.withResolvers<void>();
+  await page.route("**/v1/pods?*", (route) => pods.promise.then(() => route.continue()));
+  const checked = page.waitForResponse(/domain-checks/);
+  await page.reload();
+  await checked;
+  await Bun.sleep(1000);
+  expect(await main().textContent()).toBe("Loading...");
+  pods.resolve();
+  await shows(page.locator(".site"), "till is running");
+  await page.unrouteAll();
+
+  await ui.kubectl(["scale", "-n", "till", "deploy/web", "--replicas=1"]);
+  await wherry("stop till");
+  await tab("Variables");
+  await page.getByLabel("Value of GREETING").fill("hello");
+  await button("Preview").click();
+  await shows(page.locator(".notice"), "starts the stopped services");
+  await button("Deploy").click();
+  await shows(page.getByRole("status"), "Deployed.");
+});
+
 ui.test("a fork shows its own domain and password, and a restored copy says what it is", async () => {
   const { page } = ui;
   await wherry("fork till till-test --no-data --host test.example.com");
@@ -160,6 +225,13 @@ ui.test("a fork shows its own domain and password, and a restored copy says what
   await ui.button("Delete").click();
   await shows(page.getByRole("dialog"), "Type till/till to confirm");
   await ui.confirm("Cancel");
+  // A restore leaves out the releases.
+  await ui.kubectl(["patch", "-n", "till", "cm/wherry-project.till", "-p", '{"data":{"releases.json":null}}']);
+  await ui.open("project/till/till/variables");
+  await page.reload();
+  const greeting = page.getByLabel("Value of GREETING").and(page.locator("[readonly]"));
+  await until("the copy's value", async () => (await greeting.inputValue()) === "hello");
+  await ui.checkLayout("copy variables");
 });
 
 ui.test("a server that is refused as too old is not called unreachable", async () => {
@@ -286,7 +358,11 @@ ui.test("Objects leads from a workload to a pod's log, and offers a viewer no ac
   await button("Reconnect").waitFor({ state: "detached" });
   await shows(page.locator(".xterm-rows"), "/ #");
 
-  const viewer = await ui.signedIn((await wherry("invite vera --app note --role view --ci")).trim());
+  const viewer = await ui.signedIn((await wherry("invite vera --app note --app gate --role view --ci")).trim());
+  await ui.open("project/note/note", viewer);
+  await viewer.locator(".site").waitFor();
+  await ui.open("sources", viewer);
+  await shows(viewer.locator(".sources"), "gate");
   const controls = viewer.locator("main").getByText(/^(Edit|Delete|Scale|Create|Shell|Preview)$/);
   await ui.open(deployment, viewer);
   await ui.card("Pods", viewer).getByRole("link", { name: "web-" }).click();

@@ -51,6 +51,17 @@ export function editsOf(before: AppDefinition, after: AppDefinition): Edit[] {
   return [...(settings.length > 0 ? [{ action: "changed", lines: settings } as const] : []), ...files];
 }
 
+/** Lists what `saved` has changed since `running`, except for what the `own` edits change again or take back. */
+export function savedEditsOf(running: AppDefinition, saved: AppDefinition, own: readonly Edit[] = []): Edit[] {
+  return editsOf(running, saved).flatMap((edit) => {
+    const ownLines = own.find(({ path }) => path === edit.path)?.lines ?? [];
+    const lines = edit.lines.filter(
+      ({ sign, text }) => sign === " " || !ownLines.some((one) => one.sign !== " " && one.text === text),
+    );
+    return edit.lines.length > 0 && lines.every(({ sign }) => sign === " ") ? [] : { ...edit, lines };
+  });
+}
+
 /** Names what still serves a domain that has left the settings. `served` are the hostnames after the deploy. */
 export function keptDomainNotes(before: AppDefinition, after: AppDefinition, served: readonly string[]): Note[] {
   const values = { ...after.environment, ...after.settings.variables };

@@ -14,13 +14,14 @@ import { deploymentIdOf } from "../model/bundle.ts";
 import { domainsOf } from "../model/objects/exposure.ts";
 import { closingHazardId } from "../model/objects/hazard.ts";
 import { isInvitedUser } from "../model/record/current_user.ts";
+import { readRunningDefinition } from "../model/settings/in_force.ts";
 import { readDefinition } from "../model/settings/stored_definition.ts";
 import { planDeploy } from "../plan/deploy.ts";
 import type { ClusterSnapshot } from "../plan/facts/plan.ts";
 import type { Preview, PreviewOptions } from "../plan/facts/preview_types.ts";
 import { requestConversion } from "./conversion_request.ts";
 import { type CheckedPlan, checkPlan } from "./dry_run.ts";
-import { editsOf, keptDomainNotes } from "./edits.ts";
+import { editsOf, keptDomainNotes, savedEditsOf } from "./edits.ts";
 import { archiverProblems, readExtensions, tryChangedLogins } from "./inspection.ts";
 import { observe } from "./observe/observe.ts";
 import { appOf, askForData, withDataNotes } from "./outside_data/notes.ts";
@@ -54,6 +55,16 @@ export async function withEdits(api: RestClient, bundle: Bundle, result: Preview
   ]);
   const edited = { ...result, notes: textsOf(notes), codedNotes: notes, edits: editsOf(current, definition) };
   return withDataNotes(edited, bundle, data, Boolean(bundle.builtTags?.length));
+}
+
+/** Adds `savedEdits` to the result of `withEdits`, if the newest release was not applied completely. */
+export async function withSavedEdits(api: RestClient, bundle: Bundle, result: Preview): Promise<Preview> {
+  const id = deploymentIdOf(bundle);
+  const running = id && result.edits && (await readRunningDefinition(api, id));
+  const saved = id && running && !running.isNewest && (await readDefinition(api, id));
+  if (!saved) return result;
+  const before = { files: saved.files, ...running.definition };
+  return { ...result, savedEdits: savedEditsOf(before, saved, result.edits) };
 }
 
 /** A checked plan, with what it was computed from. */

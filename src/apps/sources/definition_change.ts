@@ -22,6 +22,18 @@ import { SourceError } from "./git/source_error.ts";
 
 const invalid = (message: string) => new SourceError("Invalid", message);
 
+type Passwords = Readonly<Record<string, string>>;
+
+/** The API shows a user as "NAME:", without the hash. A change that repeats such a line keeps that user's password. */
+function withKeptHashes(wanted: Passwords, saved: Passwords = {}): Passwords {
+  const entries = Object.entries(wanted).map(([host, lines]) => {
+    const savedLines = Object.hasOwn(saved, host) ? (saved[host]?.split("\n") ?? []) : [];
+    const withHash = (line: string) => (line.endsWith(":") && savedLines.find((one) => one.startsWith(line))) || line;
+    return [host, lines.split("\n").map(withHash).join("\n")];
+  });
+  return Object.fromEntries(entries);
+}
+
 /** Throws if the result is invalid. If the kind of app is not known yet, the reader checks the settings later. */
 export function withChange(before: DraftDefinition, change: SourceChange): DraftDefinition {
   const { spec } = before;
@@ -30,7 +42,10 @@ export function withChange(before: DraftDefinition, change: SourceChange): Draft
   const { buildsNamedImages = spec.buildsNamedImages } = change;
   // A Compose file replaces the settings that only a Dockerfile app has.
   const kind = before.isDockerfileApp && path !== spec.path && /\.ya?ml$/.test(path) ? "compose" : appKindOf(before);
-  const settings = mergeSettings({ ...spec, variables: before.variables }, change, kind);
+  const merged = mergeSettings({ ...spec, variables: before.variables }, change, kind);
+  const settings = merged.passwords
+    ? { ...merged, passwords: withKeptHashes(merged.passwords, spec.passwords) }
+    : merged;
   try {
     if (before.isDockerfileApp && path === spec.path) checkSettings(settings, "dockerfile");
   } catch (error) {

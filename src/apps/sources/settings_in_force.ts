@@ -1,4 +1,6 @@
 import type { RestClient } from "../../client/rest/api_connection.ts";
+import { savedEditsOf } from "../check/edits.ts";
+import type { Preview } from "../check/preview.ts";
 import { type InForce, inForceOf, readRunningDefinition } from "../model/settings/in_force.ts";
 import { type StoredSource, toApiSource } from "./definition/stored_source.ts";
 
@@ -24,4 +26,23 @@ export async function readSourceInForce(api: RestClient, source: StoredSource): 
     lines === saved.spec.passwords?.[host] ? shown?.[host] : lines,
   ]);
   return { ...inForce, settings: { ...inForce.settings, passwords: Object.fromEntries(passwords) } };
+}
+
+/** Adds the source's settings that do not run yet to the preview of a change, which deploys them too. */
+export async function withUndeployedSettings(
+  api: RestClient,
+  source: StoredSource,
+  preview: Preview,
+): Promise<Preview> {
+  const { state, spec } = toApiSource(source);
+  const inForce = state === "Synced" ? undefined : await readSourceInForce(api, source);
+  if (inForce === undefined) return preview;
+  // The preview masks every value, so the values only have to differ.
+  const variablesOf = (names: readonly string[], value: string) =>
+    Object.fromEntries(names.map((name) => [name, value]));
+  const { settings, undeployedVariables } = inForce;
+  const stillSet = undeployedVariables.filter((name) => Object.hasOwn(source.definition.variables, name));
+  const running = { files: [], settings: { ...settings, variables: variablesOf(undeployedVariables, "running") } };
+  const saved = { files: [], settings: { ...spec, variables: variablesOf(stillSet, "saved") } };
+  return { ...preview, savedEdits: savedEditsOf(running, saved, preview.edits) };
 }

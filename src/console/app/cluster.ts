@@ -146,7 +146,7 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
       (!mayHaveIngresses || (closedRoutePoll.value ?? closedRoutePoll.failure) !== undefined) &&
       [jobs, cronJobs].every(({ loaded, failure }) => loaded || failure !== undefined) &&
       (!needsCertificates || [events, secrets].every(({ value, failure }) => (value ?? failure) !== undefined)),
-    loaded: requiredLists.every(({ loaded, failure }) => loaded || failure !== undefined),
+    loaded: [...requiredLists, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined),
     failure: requiredLists.find(({ failure }) => failure !== undefined)?.failure,
   };
 }

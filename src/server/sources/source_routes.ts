@@ -25,7 +25,7 @@ import { withHistory } from "../../apps/sources/history.ts";
 import type { Poller } from "../../apps/sources/poller.ts";
 import { withPreviewLogin } from "../../apps/sources/previews/preview_login.ts";
 import { withPreviewStates } from "../../apps/sources/previews/preview_settings.ts";
-import { readSourceInForce } from "../../apps/sources/settings_in_force.ts";
+import { readSourceInForce, withUndeployedSettings } from "../../apps/sources/settings_in_force.ts";
 import { SourceService } from "../../apps/sources/source_service.ts";
 import { sessionKeyHeader } from "../../console/app/model/session_key.ts";
 import type { Env } from "../../env/env.ts";
@@ -88,7 +88,10 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     if (request.method === "PATCH" && name !== "" && action === "") {
       const { dryRun, ...change } = await readJson(request, SourcePatch, bodyOptions);
       const check = <T>(work: (signal: AbortSignal) => Promise<T>) => withTimeout(options.clock, request, work);
-      if (dryRun) return jsonResponse(200, await check((signal) => service.previewChange(name, change, signal)));
+      if (dryRun) {
+        const preview = await check((signal) => service.previewChange(name, change, signal));
+        return jsonResponse(200, await withUndeployedSettings(caller.api, await service.get(name), preview));
+      }
       return await respond(await check((signal) => service.change(name, change, signal)));
     }
     if (name === "" && request.method === "GET") {

@@ -52,6 +52,8 @@ export interface Preview {
   readonly services?: readonly ServiceOutcome[] | undefined;
   /** The differences from the newest release's files and settings. Only `withEdits` sets it. */
   readonly edits?: readonly Edit[] | undefined;
+  /** The changes that were saved earlier, do not run yet, and are deployed with `edits`. Set only for the console. */
+  readonly savedEdits?: readonly Edit[] | undefined;
   readonly notes: readonly string[];
   /** The same notes with their codes. */
   readonly codedNotes: readonly Note[];

@@ -1,5 +1,6 @@
 /** Tests what the server tells the console about the saved settings that do not run. */
 import { expect } from "bun:test";
+import type { Preview } from "../../../apps/check/preview.ts";
 import { deployPath, type PreviewResponse, type SavedApp } from "../../../apps/deploy/protocol/protocol.ts";
 import { sourcesPath } from "../../../apps/sources/definition/sources_path.ts";
 import { projectDir, type Shop, savedRequest, scenario } from "../shop.test_support.ts";
@@ -9,6 +10,33 @@ const crash = '["sim","exit","1"]';
 
 const inForceOfSource = async (shop: Shop): Promise<SavedApp["inForce"]> =>
   JSON.parse(await shop.mustRun(`get --raw ${sourcesPath}/shop?inForce`)).inForce;
+
+const savedLinesOf = (preview: Preview | undefined) =>
+  preview?.savedEdits?.flatMap(({ lines }) => lines.map(({ sign, text }) => sign + text));
+
+scenario(
+  "a Git app keeps a password that is sent without its hash, and previews what it has only saved",
+  async (shop, cluster) => {
+    const patch = (body: object) => cluster.post(`${sourcesPath}/shop`, body, "PATCH");
+    const line = (user: string) => `${user}:$2b$10$${user.charAt(0).repeat(53)}`;
+    await shop.mustRun(
+      `source add ${await cluster.push("shop", files)} --host shop.example.com --tls internal -e KEPT=1`,
+    );
+    await patch({ passwords: { "*": line("ada") } });
+    await patch({ passwords: { "*": `ada:\n${line("bob")}` } });
+    await shop.mustRun("source sync shop");
+    await shop.mustRun("source pause shop");
+    await patch({ variables: { COLOR: "green" }, startCommand: "sim serve" });
+    const preview = JSON.parse(await patch({ variables: { OTHER: "1" }, dryRun: true }));
+    expect(savedLinesOf(preview)?.sort()).toEqual([
+      "+Start command: sim serve",
+      "+Variable: COLOR=***",
+      "-Variable: COLOR=***",
+    ]);
+    await patch({ passwords: { "*": line("eve") } });
+    expect((await inForceOfSource(shop))?.settings.passwords).toEqual({ "*": `${line("ada")}\n${line("bob")}` });
+  },
+);
 
 scenario("a Git app's start command is not in force after its rollback", async (shop, cluster) => {
   await shop.mustRun(`source add ${await cluster.push("shop", files)} -e LEVEL=1`);
@@ -49,6 +77,9 @@ scenario("the saved variables of a deploy whose release command has failed are n
   const { request, inForce } = await read();
   expect(await shop.levelEnvByService()).toMatchObject({ web: "1" });
   expect([request?.variables?.LEVEL, inForce?.undeployedVariables]).toEqual(["2", ["LEVEL"]]);
+  const edit = { ...request, releaseCommand: undefined, variables: { ...request?.variables, OTHER: "1" } };
+  const { preview }: PreviewResponse = JSON.parse(await cluster.post(`${deployPath}/preview`, edit));
+  expect(savedLinesOf(preview)).toEqual(["-Variable: LEVEL=***", "+Variable: LEVEL=***"]);
 });
 
 scenario("nothing is in force after a first deploy that has stopped halfway", async (shop, cluster) => {

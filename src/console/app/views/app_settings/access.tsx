@@ -24,7 +24,10 @@ async function editPassword({ values, onChange }: Editor, hosts: readonly string
       at,
       user: draft[`user ${at}`]?.trim() ?? "",
       password: draft[`password ${at}`] ?? "",
-      // Empty for a Git source, which keeps the hashes to itself.
+      // A Git source keeps the hashes to itself, and finds one by its domain and user.
+      isKept:
+        Boolean(saved[at]?.[1]) ||
+        (draft.host === host && at < saved.length && saved[at]?.[0] === draft[`user ${at}`]?.trim()),
       hash: saved[at]?.[1] ?? "",
     }));
   const usersIn = (draft: Readonly<Record<string, string>>) =>
@@ -40,23 +43,28 @@ async function editPassword({ values, onChange }: Editor, hosts: readonly string
     problemsOf: (draft) =>
       Object.fromEntries([
         ["host", draft.host !== host && all.has(draft.host ?? "") && texts.hasPassword],
-        ...usersIn(draft).flatMap(({ at, user, password, hash }, _, rows) => [
+        ...usersIn(draft).flatMap(({ at, user, password, isKept }, _, rows) => [
           [
             `user ${at}`,
             /^[^\s:#]+$/.test(user)
               ? rows.some((row) => row.at < at && row.user === user) && strings.isListed(user)
               : texts.badUser,
           ],
-          [`password ${at}`, (password || !hash) && passwordProblem(password) && texts.badPassword(password)],
+          [`password ${at}`, (password || !isKept) && passwordProblem(password) && texts.badPassword(password)],
         ]),
       ]),
     fields: (bind, draft) => (
       <>
         <Select label={texts.scope} hint={texts.scopeHint} options={scopesOf(hosts)} {...bind("host")} />
-        {rowsIn(draft).map(({ at, hash }, _, rows) => (
+        {rowsIn(draft).map(({ at, isKept }, _, rows) => (
           <div key={at} class="fields">
             <Text label={texts.user} hint={rows.length > 1 && texts.userHint} {...bind(`user ${at}`)} />
-            <Text label={texts.password} type="password" placeholder={hash && texts.same} {...bind(`password ${at}`)} />
+            <Text
+              label={texts.password}
+              type="password"
+              placeholder={isKept ? texts.same : ""}
+              {...bind(`password ${at}`)}
+            />
           </div>
         ))}
         <p>

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { objectName } from "../../../../apps/compose/project/names.ts";
 import { showDialog } from "../../ui/dialog.ts";
 import { Field } from "../../ui/index.ts";
+import { confirmDiscard } from "../../unsaved_edits.ts";
 import { plainTextInputProps } from "../deploy/preview_button.tsx";
 import type { Service } from "./editor.ts";
 import { strings } from "./strings.ts";
@@ -43,14 +44,22 @@ function RowForm<Values extends Draft>(props: RowDialog<Values> & { readonly clo
     error: (wasSubmitted && problems[key]) || undefined,
     onChange: (value) => setDraft((before) => ({ ...before, [key]: value })),
   });
+  const isEdited = JSON.stringify(draft) !== JSON.stringify(initial);
+  const askOnEscape = (event: Event) => {
+    event.preventDefault();
+    void confirmDiscard().then((isConfirmed) => isConfirmed && close());
+  };
+  const guardDialog = (form: HTMLFormElement | null) => {
+    if (form?.parentElement) form.parentElement.oncancel = isEdited ? askOnEscape : null;
+  };
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     setSubmitted(true);
-    if (!isNew && JSON.stringify(draft) === JSON.stringify(initial)) close();
+    if (!isNew && !isEdited) close();
     else if (!Object.values(problems).some(Boolean)) close(draft);
   };
   return (
-    <form noValidate onSubmit={submit}>
+    <form ref={guardDialog} noValidate onSubmit={submit}>
       <h2>{title}</h2>
       {fields(bind, draft)}
       <div class="buttons">

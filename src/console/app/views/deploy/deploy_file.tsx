@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from "preact/hooks";
+import type { Preview } from "../../../../apps/check/preview.ts";
 import { objectName } from "../../../../apps/compose/project/names.ts";
 import type { AppRequest, Inspection } from "../../../../apps/deploy/protocol/protocol.ts";
 import { recordKey, releasesKey } from "../../../../apps/model/record/keys.ts";
@@ -89,7 +90,7 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
   const [hasNewVariables, setHasNewVariables] = useState(false);
   const [plan, setPlan] = useState<Plan>();
   const [isUpgrade, setIsUpgrade] = useState(false);
-  const hasClusterDrifted = useHasClusterDrifted(plan === undefined ? readSaved : undefined);
+  const hasClusterDrifted = revertsChanges(useUneditedPreview(plan === undefined ? readSaved : undefined));
   const rehearsesNewImages = updatesOf(useNamespace(initial.namespace)).some(({ schedule }) => schedule);
   const action = useAction();
   const rowProblem = useRowProblem(form);
@@ -316,20 +317,20 @@ function FileFormView({ initial, readSaved, step, backLink, nowMs, namespaceFilt
 }
 
 /**
- * Returns whether the objects in the cluster differ from the saved files. While `readSaved` is undefined, the hook
+ * Previews the saved files, which shows how the cluster differs from them. While `readSaved` is undefined, the hook
  * keeps its last result. It checks again when `readSaved` becomes defined.
  */
-export function useHasClusterDrifted(readSaved: (() => Promise<FileForm>) | undefined): boolean {
-  const [hasClusterDrifted, setHasClusterDrifted] = useState(false);
+export function useUneditedPreview(readSaved: (() => Promise<FileForm>) | undefined): Preview | undefined {
+  const [preview, setPreview] = useState<Preview>();
   useEffect(() => {
     const check = async () => {
       const request = readSaved && requestOf(await readSaved());
-      if (request !== undefined) setHasClusterDrifted(revertsChanges((await previewFiles(request)).preview));
+      if (request !== undefined) setPreview((await previewFiles(request)).preview);
     };
     // Ignore failures here, because the user's own preview reports them.
     check().catch(() => undefined);
   }, [readSaved === undefined]);
-  return hasClusterDrifted;
+  return preview;
 }
 
 /**

@@ -114,7 +114,9 @@ export function Review(props: ReviewProps) {
       {events === undefined ? (
         <form onSubmit={deploy}>
           <HazardCheckboxes hazards={preview.hazards} onAlternative={leaveOut} />
-          {revertsClusterChanges && <Notice tone="warning">{texts.revertWarning}</Notice>}
+          {revertsClusterChanges && !preview.savedEdits?.length && (
+            <Notice tone="warning">{texts.revertWarning}</Notice>
+          )}
           {request.pull && <Notice tone="info">{texts.pullNotice}</Notice>}
           {request.recreate && <Notice tone="info">{texts.recreateNotice}</Notice>}
           {servicesToBuild.length > 0 && <Notice tone="info">{texts.buildNotice(servicesToBuild)}</Notice>}
@@ -168,11 +170,9 @@ interface ChangesProps {
 }
 
 export function Changes({ preview, pulls, wording = texts }: ChangesProps) {
-  const { namespace, project, changes, codedNotes = [], kept, services = [], edits = [] } = preview;
+  const { namespace, project, changes, codedNotes = [], kept, services = [] } = preview;
   const notes = preview.notes.map((note) => codedNotes.find(({ text }) => text === note)?.consoleText ?? note);
   const changed = changes.filter(({ action }) => action !== "unchanged").sort((a, b) => rank(a) - rank(b));
-  const settings = settingChangesOf(edits.find(({ path }) => path === undefined)?.lines ?? []);
-  const files = edits.filter(({ path }) => path !== undefined);
   const isUnchanged = !pulls && changed.length === 0 && services.every(({ action }) => action === "unchanged");
   return (
     <>
@@ -188,30 +188,9 @@ export function Changes({ preview, pulls, wording = texts }: ChangesProps) {
           </ul>
         </Notice>
       )}
-      {edits.length > 0 && (
-        <Card title={texts.edits}>
-          <ul class="deploy-changes">
-            {settings.map(({ action, text }) => (
-              <li key={action + text} class="row">
-                <Badge tone={tones[action]}>{texts.settingActions[action]}</Badge>
-                <span>{text}</span>
-              </li>
-            ))}
-          </ul>
-          {files.map(({ path, action, lines }) => (
-            <div key={path} class="edit">
-              <p>
-                <strong>{path}</strong>{" "}
-                <span class="quiet">
-                  {texts.editActions[action]}
-                  {lines.length === 0 && action !== "removed" && texts.linesHidden}
-                </span>
-              </p>
-              {lines.length > 0 && <DiffLines lines={lines} />}
-            </div>
-          ))}
-        </Card>
-      )}
+      {services.some(({ text }) => /^starts(;|$)/.test(text)) && <Notice tone="warning">{texts.startsNotice}</Notice>}
+      <Edits title={texts.edits} edits={preview.edits} />
+      <Edits title={texts.savedEdits} hint={texts.savedEditsHint} edits={preview.savedEdits} />
       <Card title={texts.title(project ?? namespace)}>
         {isUnchanged && <p>{wording.noChanges}</p>}
         <ul class="deploy-changes services">
@@ -250,6 +229,43 @@ export function Changes({ preview, pulls, wording = texts }: ChangesProps) {
         </details>
       </Card>
     </>
+  );
+}
+
+interface EditsProps {
+  readonly title: string;
+  readonly hint?: string;
+  readonly edits: Preview["edits"];
+}
+
+function Edits({ title, hint, edits = [] }: EditsProps) {
+  if (edits.length === 0) return null;
+  const settings = settingChangesOf(edits.find(({ path }) => path === undefined)?.lines ?? []);
+  const files = edits.filter(({ path }) => path !== undefined);
+  return (
+    <Card title={title}>
+      {hint && <p class="quiet">{hint}</p>}
+      <ul class="deploy-changes">
+        {settings.map(({ action, text }) => (
+          <li key={action + text} class="row">
+            <Badge tone={tones[action]}>{texts.settingActions[action]}</Badge>
+            <span>{text}</span>
+          </li>
+        ))}
+      </ul>
+      {files.map(({ path, action, lines }) => (
+        <div key={path} class="edit">
+          <p>
+            <strong>{path}</strong>{" "}
+            <span class="quiet">
+              {texts.editActions[action]}
+              {lines.length === 0 && action !== "removed" && texts.linesHidden}
+            </span>
+          </p>
+          {lines.length > 0 && <DiffLines lines={lines} />}
+        </div>
+      ))}
+    </Card>
   );
 }
 

@@ -100,6 +100,9 @@ export const strings = {
   review: {
     title: (name: string) => `Changes to ${name}`,
     edits: "Your changes",
+    savedEdits: "Also deployed",
+    savedEditsHint: "These changes were saved earlier, but not deployed. Changes made outside a deploy are reverted.",
+    startsNotice: "This deploy starts the stopped services.",
     settingActions: { create: "Added", change: "Changed", delete: "Removed" },
     mayUpdate: "updates if there is a newer image",
     editActions: { added: "is added", changed: "", removed: "is removed" },

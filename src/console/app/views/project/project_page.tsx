@@ -13,6 +13,7 @@ import { DataTab } from "./data_tab.tsx";
 import { DeletedApp } from "./deleted_app.tsx";
 import { DomainsTab } from "./domains_tab.tsx";
 import { OverviewTab } from "./overview_tab.tsx";
+import { PasswordChangeNotice } from "./password_change_notice.tsx";
 import { ProjectHeader } from "./project_header.tsx";
 import { ReleasesTab } from "./releases_tab.tsx";
 import { SettingsTab } from "./settings_tab.tsx";
@@ -50,6 +51,8 @@ export function ProjectPage(props: ViewProps) {
   const projects = projectsOf(cluster.apps);
   const project = projects.find((one) => one.namespace === namespace && (one.name === name || name === ""));
   const deletedApps = useDeletedApps(namespace, cluster);
+  // Until every list has arrived, an app seems to have no containers or domains.
+  if (!cluster.loaded) return <p class="loading">{sharedStrings.loading}</p>;
   if (project !== undefined) return <ProjectView key={project.key} {...props} project={project} />;
   const deleted = deletedApps?.find(({ id }) => id.name === name || name === "");
   if (deleted !== undefined) return <DeletedApp record={deleted} />;
@@ -88,6 +91,7 @@ function ProjectView({ routeParams, cluster, nowMs, ...props }: ViewProps & { re
           isCurrent: one === tab,
         }))}
       />
+      {tab === overviewTab && <PasswordChangeNotice project={project} />}
       {tab.edits && !project.isLoaded ? (
         <p class="loading">{sharedStrings.loading}</p>
       ) : (

@@ -15,7 +15,7 @@ import { DeleteCard } from "./delete_card.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
 import { RunningSettings, SetInFiles } from "./running_settings.tsx";
 import { strings } from "./strings.ts";
-import { UndeployedNotice } from "./undeployed_notice.tsx";
+import { DriftNotice, UndeployedNotice } from "./undeployed_notice.tsx";
 import { UpdatesCard } from "./updates.tsx";
 import type { ProjectDetails, ProjectTabProps } from "./use_project.ts";
 import { isDomainSetting, useSettingsForm } from "./use_settings_form.ts";
@@ -29,7 +29,9 @@ export function SettingsTab({ project, params: [step], cluster, nowMs }: Project
   const [typedImage, setTypedImage] = useState<string>();
   const newImage = typedImage?.trim() === savedImage ? undefined : typedImage?.trim();
   const isImageValid = newImage === undefined || isImageReference(newImage);
-  const { editor, undeployed, review, saveBar } = useSettingsForm(project, nowMs, () => setTypedImage(undefined));
+  const { editor, undeployed, drift, review, saveBar } = useSettingsForm(project, nowMs, () =>
+    setTypedImage(undefined),
+  );
   if (step && saved)
     return (
       <div class="deploy">
@@ -49,6 +51,7 @@ export function SettingsTab({ project, params: [step], cluster, nowMs }: Project
   return (
     <>
       {hasUndeployed && <UndeployedNotice project={project} />}
+      <DriftNotice names={drift.settings} />
       {savedImage === undefined && <SourceCard project={project} />}
       {project.isEditable && (
         <div>
@@ -109,7 +112,7 @@ function SourceCard({ project }: { readonly project: ProjectDetails }) {
           {texts.redeploy}
         </a>
       )}
-      {sources[0] && may.sync && (
+      {sources[0] && may.sync && !sources.some(({ pausedBy }) => pausedBy) && (
         <button type="button" disabled={isBusy} onClick={() => run(sync)}>
           {texts.redeploy}
         </button>

@@ -29,3 +29,12 @@ export function UndeployedNotice({ project }: { readonly project: ProjectDetails
     </Notice>
   );
 }
+
+/** Names the values of a tab that were changed outside a deploy, for example with kubectl. */
+export const DriftNotice = ({ names }: { readonly names: readonly string[] }) =>
+  names.length === 0 ? null : (
+    <Notice tone="warning">
+      <b>Changed outside a deploy:</b> {names.join(", ")}. This tab shows the saved values, which the next deploy
+      restores.
+    </Notice>
+  );

@@ -7,11 +7,11 @@ import type { Source, SourceChange } from "../../../../apps/sources/definition/s
 import { ApiFailure } from "../../api.ts";
 import { Failure } from "../../components.tsx";
 import { type AppEdit, editedRequest, sourceChangeOf } from "../../model/deploy/app_edit.ts";
-import { formOf } from "../../model/deploy/file_form.ts";
+import { formOf, revertedValues, revertsChanges } from "../../model/deploy/file_form.ts";
 import { Notice, useAction } from "../../ui/index.ts";
 import { leaveTo, useUnsavedEdits } from "../../unsaved_edits.ts";
 import { previewFiles, problemOf, readSavedRequest } from "../deploy/deploy_api.ts";
-import { useHasClusterDrifted } from "../deploy/deploy_file.tsx";
+import { useUneditedPreview } from "../deploy/deploy_file.tsx";
 import { HazardCheckboxes } from "../deploy/hazards.tsx";
 import { Changes, type Plan, Review, ReviewButtons, useFocusAtTop } from "../deploy/review.tsx";
 import { previewSourceChange, saveSource } from "../sources/source_api.ts";
@@ -33,7 +33,7 @@ export function useEdit(project: ProjectDetails, nowMs: number, onDeployed: () =
   const [plan, setPlan] = useState<Plan | SourcePlan>();
   // The edit is put on top of the newest release, because another user may have deployed meanwhile.
   const readLatest = (): Promise<DeployRequest> => readSavedRequest(namespace, saved?.name ?? "");
-  const hasDrifted = useHasClusterDrifted(saved && !plan ? async () => formOf(await readLatest()) : undefined);
+  const unedited = useUneditedPreview(saved && !plan ? async () => formOf(await readLatest()) : undefined);
   const planOf = async (edit: AppEdit): Promise<Plan | SourcePlan> => {
     if (source !== undefined) {
       const change = { ...sourceChangeOf(edit), keepUser: true };
@@ -52,9 +52,17 @@ export function useEdit(project: ProjectDetails, nowMs: number, onDeployed: () =
     ("source" in plan ? (
       <SourceReview {...plan} onBack={onBack} onSaved={() => leaveTo(project.linkTo("releases"))} />
     ) : (
-      <Review {...plan} revertsClusterChanges={hasDrifted} nowMs={nowMs} onBack={onBack} onDeployed={onDeployed} />
+      <Review
+        {...plan}
+        revertsClusterChanges={revertsChanges(unedited)}
+        nowMs={nowMs}
+        onBack={onBack}
+        onDeployed={onDeployed}
+      />
     ));
-  return { planOf, showPreview, review: review && <div class="deploy">{review}</div>, action: useAction() };
+  // After a failed deploy, the saved files differ from what runs for a reason that the tabs already show.
+  const drift = revertedValues(project.inForce ? undefined : unedited);
+  return { planOf, showPreview, drift, review: review && <div class="deploy">{review}</div>, action: useAction() };
 }
 
 interface SourceReviewProps extends SourcePlan {

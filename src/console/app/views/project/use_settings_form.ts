@@ -35,7 +35,7 @@ export function useSettingsForm(project: ProjectDetails, nowMs: number, onDiscar
     edits.discard();
     onDiscard?.();
   };
-  const { planOf, showPreview, review, action } = useEdit(project, nowMs, discard);
+  const { planOf, showPreview, drift, review, action } = useEdit(project, nowMs, discard);
   const isDockerfileApp = isDockerfileAppOf(project);
   const inForce = settingsInForce(project, before);
   const editor: Editor = {
@@ -57,5 +57,11 @@ export function useSettingsForm(project: ProjectDetails, nowMs: number, onDiscar
   };
   const unsavedCount = editedEntries(before, after).length;
   const undeployed = editedEntries(inForce, before).map(([name]) => name);
-  return { editor, undeployed, review, saveBar: { action, discard, save, unsavedCount, saveLabel: strings.preview } };
+  return {
+    editor,
+    undeployed,
+    drift,
+    review,
+    saveBar: { action, discard, save, unsavedCount, saveLabel: strings.preview },
+  };
 }

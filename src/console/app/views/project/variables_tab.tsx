@@ -2,7 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import { databasesOf } from "../../../../apps/compose/source_code/databases.ts";
 import type { Inspection } from "../../../../apps/deploy/protocol/protocol.ts";
 import { Card } from "../../components.tsx";
-import { looksSecret } from "../../model/settings/environment.ts";
+import { looksSecret, sourcesOf, variablesOf } from "../../model/settings/environment.ts";
 import type * as FileVariables from "../../model/settings/file_variables.ts";
 import { containersOf } from "../../model/settings/workload.ts";
 import { strings as sharedStrings } from "../../strings.ts";
@@ -10,12 +10,13 @@ import { Undeployed } from "../app_settings/rows.tsx";
 import { strings as appSettingsStrings } from "../app_settings/strings.ts";
 import { inspectFiles } from "../deploy/deploy_api.ts";
 import { hintOf } from "../deploy/variables.tsx";
+import { useConfigObjects } from "../settings/config_objects.ts";
 import { AddRow, SaveBar, ValueRow } from "../settings/form_parts.tsx";
 import { strings as settingsStrings } from "../settings/strings.ts";
 import { PasteForm } from "../settings/variables.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
 import { strings } from "./strings.ts";
-import { UndeployedNotice } from "./undeployed_notice.tsx";
+import { DriftNotice, UndeployedNotice } from "./undeployed_notice.tsx";
 import { useEdit } from "./use_edit.tsx";
 import type { ProjectDetails, ProjectTabProps } from "./use_project.ts";
 
@@ -26,7 +27,11 @@ export function VariablesTab(props: ProjectTabProps) {
   if (project.isEditable) return <Editor {...props} />;
   return (
     <Card title={strings.tabs.variables}>
-      <NamesByService project={project} />
+      {project.isCopy && project.may.readSecrets ? (
+        <RunningValues project={project} />
+      ) : (
+        <NamesByService project={project} />
+      )}
       <EditElsewhere project={project} tab="environment" />
     </Card>
   );
@@ -45,6 +50,27 @@ function NamesByService({ project }: { readonly project: ProjectDetails }) {
         );
       })}
     </dl>
+  );
+}
+
+/** A restored copy has no saved files, so its values are read from its services. */
+function RunningValues({ project: { namespace, apps } }: { readonly project: ProjectDetails }) {
+  const containers = apps.flatMap(({ template }) => containersOf(template));
+  const { objectOf } = useConfigObjects(namespace, containers.flatMap(sourcesOf));
+  return (
+    <ul class="value-rows">
+      {containers.flatMap((container, index) =>
+        variablesOf(container, objectOf).map(({ name, value }) => (
+          <ValueRow
+            key={`${index} ${name}`}
+            name={name}
+            note={container.name}
+            value={value}
+            isMasked={looksSecret(name, value ?? "")}
+          />
+        )),
+      )}
+    </ul>
   );
 }
 
@@ -80,7 +106,7 @@ function Editor({ project, nowMs }: ProjectTabProps) {
   const [edits, setEdits] = useState<ReadonlyMap<string, string | null>>(new Map());
   const [isPasting, setPasting] = useState(false);
   const discard = () => setEdits(new Map());
-  const { showPreview, review, action } = useEdit(project, nowMs, discard);
+  const { showPreview, drift, review, action } = useEdit(project, nowMs, discard);
   const details = useFileDetails(project);
   if (review) return review;
   if (details === undefined) return <p class="loading">{sharedStrings.loading}</p>;
@@ -151,6 +177,7 @@ function Editor({ project, nowMs }: ProjectTabProps) {
   return (
     <div>
       {undeployed.length > 0 && <UndeployedNotice project={project} />}
+      <DriftNotice names={drift.variables} />
       <Card title={strings.tabs.variables} actions={pasteButton}>
         {isPasting && <PasteForm paste={paste} hint={texts.pasteHint} />}
         {rows.length + databases.length === 0 && <p class="quiet">{texts.none}</p>}

@@ -9,6 +9,7 @@ import { pathOf } from "../../model/paths.ts";
 import { domainProblem, planDomain, portsOf } from "../../model/settings/domains.ts";
 import { encodeValue } from "../../model/settings/entries.ts";
 import { Field, useAction } from "../../ui/index.ts";
+import { useUnsavedEdits } from "../../unsaved_edits.ts";
 import { noTextAssistance } from "./form_parts.tsx";
 import { createAll, mergePatch, type NewObject, randomSuffix, readWorkload } from "./requests.ts";
 import { strings } from "./strings.ts";
@@ -49,6 +50,7 @@ export function AddDomain({ app, cluster, secretNames, isOnlyForOwnCertificate =
   // Preselect a port if it is clearly the app's HTTP port.
   const { ports, defaultPort } = portsOf(app);
   const { issuer, chain, key, port = `${defaultPort ?? ""}` } = draft;
+  useUnsavedEdits(draft.host + chain + key !== "");
   const usesPastedCertificate = issuer === "own" && draft.secretName === "";
   const inputProps = (field: keyof Draft) => ({
     value: field === "port" ? port : draft[field],

@@ -27,12 +27,12 @@ interface ValueRowProps {
   readonly placeholder?: string;
   readonly isMasked: boolean;
   /** The kind of unsaved change to this row. Undefined if the row is unchanged. */
-  readonly state: keyof typeof texts.states | undefined;
+  readonly state?: keyof typeof texts.states | undefined;
   /** Undefined if the value cannot be changed. */
-  readonly onChange: ((value: string) => void) | undefined;
+  readonly onChange?: ((value: string) => void) | undefined;
   /** Undefined if the row cannot be removed. */
-  readonly onRemove: (() => void) | undefined;
-  readonly onUndo: () => void;
+  readonly onRemove?: (() => void) | undefined;
+  readonly onUndo?: () => void;
 }
 
 export const changeTones = { new: "good", changed: "info", removed: "bad" } as const;

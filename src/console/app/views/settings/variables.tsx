@@ -7,6 +7,7 @@ import { pluralOf } from "../../model/settings/entries.ts";
 import { isVariableName, looksSecret, type Variable, type VariableEdit } from "../../model/settings/environment.ts";
 import { hasEditableContainers } from "../../model/settings/workload.ts";
 import { Field, useAction } from "../../ui/index.ts";
+import { useUnsavedEdits } from "../../unsaved_edits.ts";
 import { AddRow, noTextAssistance, ValueRow } from "./form_parts.tsx";
 import { strings } from "./strings.ts";
 
@@ -136,6 +137,7 @@ interface PasteFormProps {
 export function PasteForm({ paste, hint }: PasteFormProps) {
   const [text, setText] = useState("");
   const { run, failure } = useAction();
+  useUnsavedEdits(text !== "");
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {

@@ -27,7 +27,8 @@ function RunningCommit({ source }: { readonly source: Source }) {
 
 function SourceList({ namespace, ownApps, mayDeploy, nowMs }: ViewProps) {
   const { value, failure } = usePolled<{ readonly items: readonly Source[] }>(sourcePath(), 3000);
-  const sources = value?.items.filter((source) => namespace === undefined || source.namespace === namespace);
+  // An invited person has no namespace filter, and the server lists only the sources of their apps.
+  const sources = value?.items.filter((source) => ownApps || namespace === undefined || source.namespace === namespace);
   const { columns } = strings;
   const addButton = !ownApps && mayDeploy && (
     <a class="button primary" href={linkTo("deploy", "git")}>
