@@ -26,6 +26,7 @@ import { archiverProblems, readExtensions, tryChangedLogins } from "./inspection
 import { observe } from "./observe/observe.ts";
 import { appOf, askForData, withDataNotes } from "./outside_data/notes.ts";
 import { areSameInputs, inputsOf, type PlanInputs } from "./plan_inputs.ts";
+import { replacedValuesOf } from "./replaced_values.ts";
 
 export type { Change, Preview, PreviewOptions } from "../plan/facts/preview_types.ts";
 
@@ -57,12 +58,12 @@ export async function withEdits(api: RestClient, bundle: Bundle, result: Preview
   return withDataNotes(edited, bundle, data, Boolean(bundle.builtTags?.length));
 }
 
-/** Adds `savedEdits` to the result of `withEdits`, if the newest release was not applied completely. */
-export async function withSavedEdits(api: RestClient, bundle: Bundle, result: Preview): Promise<Preview> {
+/** Says how the saved files differ from what runs: by an incomplete release, or by changes outside a deploy. */
+export async function withSavedDifferences(api: RestClient, bundle: Bundle, result: Preview): Promise<Preview> {
   const id = deploymentIdOf(bundle);
   const running = id && result.edits && (await readRunningDefinition(api, id));
   const saved = id && running && !running.isNewest && (await readDefinition(api, id));
-  if (!saved) return result;
+  if (!saved) return { ...result, replacedValues: replacedValuesOf(result.changes) };
   const before = { files: saved.files, ...running.definition };
   return { ...result, savedEdits: savedEditsOf(before, saved, result.edits) };
 }

@@ -5,7 +5,7 @@ import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import { previewWithImages } from "../../apply/images/resolve.ts";
-import { type Preview, withEdits, withSavedEdits } from "../../check/preview.ts";
+import { type Preview, withEdits, withSavedDifferences } from "../../check/preview.ts";
 import {
   type FindOwningSource,
   planManualRollback,
@@ -121,7 +121,7 @@ export class DeployService {
         const { bundle, options, buildPlan } = await this.#load(context, request, { seed, onRead });
         const { notes } = await resolvePolicy(context, bundle, request);
         const planned = await previewWithImages(context, { ...bundle, notes: [...bundle.notes, ...notes] }, options);
-        const result = await withSavedEdits(context.api, bundle, await withEdits(context.api, bundle, planned));
+        const result = await withSavedDifferences(context.api, bundle, await withEdits(context.api, bundle, planned));
         const hasGenerated = Object.keys(bundle.generated ?? {}).length > 0;
         return {
           ...inspection,

@@ -54,6 +54,8 @@ export interface Preview {
   readonly edits?: readonly Edit[] | undefined;
   /** The changes that were saved earlier, do not run yet, and are deployed with `edits`. Set only for the console. */
   readonly savedEdits?: readonly Edit[] | undefined;
+  /** For unedited saved files, these were changed outside a deploy. Set only for the console. */
+  readonly replacedValues?: ReplacedValues | undefined;
   readonly notes: readonly string[];
   /** The same notes with their codes. */
   readonly codedNotes: readonly Note[];
@@ -90,4 +92,10 @@ export interface PreviewOptions extends PlanOptions {
    * The objects of the previously applied version. Not needed for a Compose project, whose objects are found by label.
    */
   readonly previous?: readonly RecordedObject[] | undefined;
+}
+
+/** Each entry is a text such as "GREETING of web". */
+export interface ReplacedValues {
+  readonly variables: readonly string[];
+  readonly settings: readonly string[];
 }

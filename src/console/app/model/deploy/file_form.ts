@@ -147,24 +147,6 @@ export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): b
       action !== "create" && !fields.every(undoesStop) && !object.name.startsWith(savedSettingsSecretName("")),
   ) === true;
 
-/** Names the variables, and the other settings, whose running value that preview would revert. */
-export function revertedValues(preview: Pick<Preview, "changes"> | undefined) {
-  const namesOf = (pattern: RegExp) => {
-    const names = preview?.changes.flatMap(({ action, fields, object }) =>
-      fields.flatMap((field) => {
-        const name = pattern.exec(field.path)?.[1];
-        if (name === undefined || action === "create" || undoesStop(field)) return [];
-        return `${name} of ${object.name}${name === "image" ? ` (${field.before} runs)` : ""}`;
-      }),
-    );
-    return [...new Set(names)];
-  };
-  return {
-    variables: namesOf(/\.env\[(.+?)]/),
-    settings: namesOf(/(?:]|^spec)\.(image|command|args|resources|replicas)\b/),
-  };
-}
-
 export function formOf(request: DeployRequest): FileForm {
   const { files, variables = {}, name = "", namespace = "", profiles = [], buildsNamedImages = false } = request;
   const settings = { name, namespace, profiles: profiles.join(", "), buildsNamedImages, ...settingsFormOf(request) };

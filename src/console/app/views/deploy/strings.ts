@@ -101,7 +101,7 @@ export const strings = {
     title: (name: string) => `Changes to ${name}`,
     edits: "Your changes",
     savedEdits: "Also deployed",
-    savedEditsHint: "These changes were saved earlier, but not deployed. Changes made outside a deploy are reverted.",
+    savedEditsHint: "These changes are saved, but not deployed. Changes made outside a deploy are reverted.",
     startsNotice: "This deploy starts the stopped services.",
     settingActions: { create: "Added", change: "Changed", delete: "Removed" },
     mayUpdate: "updates if there is a newer image",

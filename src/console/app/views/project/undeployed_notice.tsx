@@ -31,7 +31,7 @@ export function UndeployedNotice({ project }: { readonly project: ProjectDetails
 }
 
 /** Names the values of a tab that were changed outside a deploy, for example with kubectl. */
-export const DriftNotice = ({ names }: { readonly names: readonly string[] }) =>
+export const DriftNotice = ({ names = [] }: { readonly names: readonly string[] | undefined }) =>
   names.length === 0 ? null : (
     <Notice tone="warning">
       <b>Changed outside a deploy:</b> {names.join(", ")}. This tab shows the saved values, which the next deploy

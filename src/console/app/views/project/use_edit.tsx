@@ -7,7 +7,7 @@ import type { Source, SourceChange } from "../../../../apps/sources/definition/s
 import { ApiFailure } from "../../api.ts";
 import { Failure } from "../../components.tsx";
 import { type AppEdit, editedRequest, sourceChangeOf } from "../../model/deploy/app_edit.ts";
-import { formOf, revertedValues, revertsChanges } from "../../model/deploy/file_form.ts";
+import { formOf, revertsChanges } from "../../model/deploy/file_form.ts";
 import { Notice, useAction } from "../../ui/index.ts";
 import { leaveTo, useUnsavedEdits } from "../../unsaved_edits.ts";
 import { previewFiles, problemOf, readSavedRequest } from "../deploy/deploy_api.ts";
@@ -60,8 +60,7 @@ export function useEdit(project: ProjectDetails, nowMs: number, onDeployed: () =
         onDeployed={onDeployed}
       />
     ));
-  // After a failed deploy, the saved files differ from what runs for a reason that the tabs already show.
-  const drift = revertedValues(project.inForce ? undefined : unedited);
+  const drift = unedited?.replacedValues;
   return { planOf, showPreview, drift, review: review && <div class="deploy">{review}</div>, action: useAction() };
 }
 

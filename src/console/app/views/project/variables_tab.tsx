@@ -177,7 +177,7 @@ function Editor({ project, nowMs }: ProjectTabProps) {
   return (
     <div>
       {undeployed.length > 0 && <UndeployedNotice project={project} />}
-      <DriftNotice names={drift.variables} />
+      <DriftNotice names={drift?.variables} />
       <Card title={strings.tabs.variables} actions={pasteButton}>
         {isPasting && <PasteForm paste={paste} hint={texts.pasteHint} />}
         {rows.length + databases.length === 0 && <p class="quiet">{texts.none}</p>}
