@@ -303,8 +303,11 @@ class TrialRun {
     if ("obstacle" in outcome) return { conclusion: { ...failure, noRollbackReason: outcome.obstacle } };
     const { result, release } = outcome;
     const request = { ...this.#request, release: result.release, objects: [], waitsForVerdict: undefined };
+    // If the fallback had not passed, it may have broken the path itself, and only the rest of its trial shows that.
+    const resumed = releases.find(({ number }) => number === trial.fallback)?.trial;
+    const goal = issue?.code === "RequestsFail" && resumed?.fallback !== undefined ? "passed" : "serving";
     const restored = result.isComplete
-      ? await new TrialRun(this.#context, request, this.#options).until("serving")
+      ? await new TrialRun(this.#context, request, this.#options).until(goal)
       : failed("ApplyFailed", result.errors[0]?.text ?? "");
     const { conclusion, finish } = restored;
     if (conclusion.outcome === "deployed" || conclusion.rolledBackTo !== undefined) {

@@ -9,7 +9,7 @@ import { fieldOf } from "../../../lib/record.ts";
 import { releasesKey } from "../../model/record/keys.ts";
 import { parseMarks } from "../../model/record/marks.ts";
 import { parseRecord } from "../../model/record/store.ts";
-import { appliedReleases, ownerTextOf, parseReleases } from "../../model/releases/release.ts";
+import { appliedReleases, ownerTextOf, parseReleases, releaseWithOpenPath } from "../../model/releases/release.ts";
 import { failedApplyText, interruptedApplyText } from "./conclusion.ts";
 import { findInterruptedRelease, interruptedFinding } from "./interrupted.ts";
 
@@ -24,9 +24,12 @@ function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding
     const app = interrupted && parseRecord(record)?.id;
     if (interrupted && app) return [interruptedFinding(app, interrupted, interrupted !== current)];
     const isRolledBack = current?.isAutomatic === true && current.outcome === "deployed";
-    const failed = isRolledBack ? previous : current?.notRolledBack === undefined ? undefined : current;
-    const hasOwnReport = failed?.source !== undefined || failed?.via === "auto-update";
-    const isReported = failed !== undefined && !hasOwnReport && isWithinGracePeriod(current?.at, nowMs, reportedForMs);
+    const newestFailed = isRolledBack ? previous : current?.notRolledBack === undefined ? undefined : current;
+    const open = newestFailed === undefined ? releaseWithOpenPath(releases) : undefined;
+    const failed = newestFailed ?? open;
+    const hasOwnReport = newestFailed?.source !== undefined || newestFailed?.via === "auto-update";
+    const isRecent = isWithinGracePeriod((open ?? current)?.at, nowMs, reportedForMs);
+    const isReported = failed !== undefined && !hasOwnReport && isRecent;
     const id = isReported ? parseRecord(record)?.id : undefined;
     if (id === undefined || failed === undefined) return [];
     const result = isRolledBack
@@ -34,9 +37,12 @@ function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding
       : failed.unreplaced
         ? `the previous version of ${failed.unreplaced.join(", ")} still runs`
         : `was not rolled back, because ${failed.notRolledBack}`;
+    const unanswered = `Wherry has not seen that path work in release ${current?.number}`;
     // A deploy that reaches its end saves its log, which has the error.
     const cause =
       failed.failure ?? failed.applyFailure ?? (failed.isSaved === undefined ? interruptedApplyText : failedApplyText);
+    const risk =
+      isRolledBack || failed.unreplaced ? "the newest changes are not deployed" : "the failed release stays in place";
     return [
       {
         id: isRolledBack ? "ReleaseRolledBack" : "ReleaseFailed",
@@ -44,14 +50,11 @@ function rollbackFindings(records: readonly AnyObject[], nowMs: number): Finding
         severity: "medium",
         // The editors of the namespace can write these texts.
         finding:
-          `release ${failed.number} of ${id.name} has failed (${id.type === "compose" ? ownerTextOf(failed, cause) : cause}), and ${result}`.replace(
+          `release ${failed.number} of ${id.name} has failed (${id.type === "compose" ? ownerTextOf(failed, cause) : cause}), and ${open ? unanswered : result}`.replace(
             /\p{Cc}/gu,
             " ",
           ),
-        risk:
-          isRolledBack || failed.unreplaced
-            ? "the newest changes are not deployed"
-            : "the failed release stays in place",
+        risk: open ? "visitors may still get errors" : risk,
         command: appCommand("releases", id, failed.number),
         autoFixable: false,
       },

@@ -294,3 +294,12 @@ export function recentFailure(releases: readonly Release[]): Release | undefined
   const newest = appliedReleases(releases).find(({ restores, outcome }) => !restores || outcome === "failed");
   return newest?.outcome === "failed" ? newest : undefined;
 }
+
+/** The earlier release that stayed in place with a failed path, until that path answers or a rollback follows. */
+export function releaseWithOpenPath(applied: readonly Release[]): Release | undefined {
+  for (const [index, release] of applied.entries()) {
+    if (release.visitors?.failedPath !== undefined) return index === 0 ? undefined : release;
+    if (release.restores !== undefined || release.visitors?.hasRepairedPath) return undefined;
+  }
+  return undefined;
+}

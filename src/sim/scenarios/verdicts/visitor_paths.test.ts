@@ -85,6 +85,36 @@ for (const entry of entryPoints)
     expect(release).not.toContain(outsideCause);
   });
 
+for (const entry of entryPoints)
+  scenario(`${entry.name} judges a release together with the one whose trial it interrupts`, async (shop, cluster) => {
+    new Visitors(shop);
+    const deployInTurn = async (waitMs: number, ...versions: object[]) => {
+      for (const version of versions) {
+        await entry.deploy(shop, composeFile(version));
+        await cluster.sleep(8000);
+      }
+      await cluster.sleep(waitMs);
+    };
+    await deployInTurn(80_000, web(1));
+    await deployInTurn(80_000, web(2, 500), web(3));
+    expect(await newest(shop)).toBe("3 deployed");
+    await deployInTurn(180_000, web(4, 500), web(5, 500));
+    expect(await shop.releaseOutcomes()).toContain("5 failed");
+    expect(await shop.levelEnvByService()).toEqual({ web: entry.rollsBack ? "3" : "5" });
+    if (entry.rollsBack) expect(await shop.releaseOutcomes()).toContain("4 failed");
+  });
+
+scenario("a change of a variable right after a broken deploy goes back to the last good release", async (shop) => {
+  await open(shop);
+  await shop.cluster.writeProjectFiles(
+    projectDir,
+    composeFile(web(2, 500), service("worker", { environment: { LOG: "$LOG" } })),
+  );
+  await shop.mustRun("deploy -e LOG=a");
+  const { code, stdout, stderr } = await shop.run("env shop LOG=b --wait");
+  expect({ code, output: stdout + stderr }).toEqual(failed("Rolled back to the images and settings of release 1"));
+});
+
 scenario("a version is rolled back once, then stays as failed, until its path has answered again", async (shop) => {
   const visitors = await open(shop);
   const first = await deploy(shop, web(2, 500));
@@ -101,6 +131,18 @@ scenario("a version is rolled back once, then stays as failed, until its path ha
   visitors.areOrdering = true;
   await shop.cluster.sleep(40_000);
   expect(await newest(shop)).toMatch(/deployed/);
+});
+
+scenario("the warning about a failed path outlasts another deploy, until the path answers", async (shop, cluster) => {
+  const visitors = await open(shop);
+  for (const text of ["Rolled back", "not rolled back"]) expect(await deploy(shop, web(2, 500))).toEqual(failed(text));
+  visitors.areOrdering = false;
+  await cluster.writeProjectFiles(projectDir, composeFile(web(3)));
+  await shop.mustRun("deploy");
+  expect((await shop.run("status shop")).stdout).toMatch(failedOrders);
+  visitors.areOrdering = true;
+  await cluster.sleep(20_000);
+  expect((await shop.run("status shop")).stdout).not.toMatch(failedOrders);
 });
 
 scenario("a step that runs again does not let a failed version pass", async (shop) => {
@@ -183,7 +225,8 @@ scenario("a release that changes only a worker is not blamed for the web server'
   await cluster.sleep(20_000);
   expect(await deploy(shop, web(2, 500), worker(3))).toEqual(failed("Rolled back"));
   expect(await deploy(shop, web(2, 500), worker(3))).toEqual(failed("not rolled back"));
-  expect(await deploy(shop, web(2, 500), worker(4))).toEqual(passed);
+  // The failed web server is still on trial, so a pass would make it the release that rollbacks restore.
+  expect(await deploy(shop, web(2, 500), worker(4))).toEqual(failed("POST /orders"));
 });
 
 scenario("the counts of all nodes add up, and decide nothing while those of one are missing", async (shop, cluster) => {

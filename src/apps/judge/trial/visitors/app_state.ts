@@ -121,3 +121,21 @@ export function switchTimeMs(app: AppState, release: Release, previous: Release 
   // The release's own time is by its client's clock.
   return Math.max(startedAtMs, Math.min(timeMs(release.at) ?? 0, ...pods.map(createdAtMs)));
 }
+
+/**
+ * Returns the switch times of the releases that the first one builds on, and that have not passed: those whose trial it
+ * continues or resumes, and a fallback that was still on trial. Any of them may have broken a path.
+ */
+export function earlierSwitchTimes([release, ...older]: readonly Release[]): number[] {
+  const times: number[] = [];
+  let trial = release?.trial;
+  for (const one of older) {
+    if (one.trial === undefined || (one.trial.startedAt !== trial?.startedAt && one.number !== trial?.fallback))
+      continue;
+    trial = one.trial;
+    // The release may have been replaced before a step had stored its switch.
+    const switchedAtMs = one.visitors?.switchedAtMs ?? timeMs(trial.startedAt);
+    if (switchedAtMs !== undefined) times.push(switchedAtMs);
+  }
+  return times;
+}

@@ -6,13 +6,14 @@ import type { ObjectRef } from "../../../model/objects/manifest.ts";
 import type { DeploymentId } from "../../../model/record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../../../model/record/store.ts";
 import { updateReleases } from "../../../model/releases/ledger.ts";
-import { maxFailureLength, type Release } from "../../../model/releases/release.ts";
+import { maxFailureLength, type Release, releaseWithOpenPath } from "../../../model/releases/release.ts";
 import type { FailedPath, VisitorRecord } from "../../../model/releases/visitors.ts";
 import {
   type AppState,
   blamedWorkload,
   changesNoService,
   countedFromMs,
+  earlierSwitchTimes,
   isSettled,
   judgedWorkloads,
   routedWorkloads,
@@ -50,14 +51,24 @@ export async function judgeVisitors(step: VisitorStep): Promise<VisitorVerdict> 
   const isInherited = earlier && changesNoService(release);
   const failedPath = isInherited ? { ...earlier, isInherited } : release.visitors?.failedPath;
   if (failedPath !== undefined) return awaitRecovery(step, failedPath);
+  await noteRepair(step);
   // A first release has nothing to be compared with.
   if (previous === undefined || routed.size === 0) return {};
   const { switchedAtMs, settledAtMs } = await recordTimes(step);
   if (settledAtMs === undefined) return {};
   const fromMs = countedFromMs(step, settledAtMs);
   if (release.isAutomatic) await lookAfterRollback(step, fromMs);
-  else if (switchedAtMs !== undefined) return findFailure(step, switchedAtMs, fromMs);
-  return {};
+  // An automatic rollback answers only for the release whose trial it resumes.
+  const own = release.isAutomatic || switchedAtMs === undefined ? [] : [switchedAtMs];
+  const switchTimes = [...own, ...earlierSwitchTimes(step.releases)];
+  return switchTimes.length > 0 ? findFailure(step, switchTimes, fromMs) : {};
+}
+
+/** Ends the warning about a path that failed an earlier release. */
+async function noteRepair(step: VisitorStep): Promise<void> {
+  const open = releaseWithOpenPath(step.releases)?.visitors?.failedPath;
+  if (open !== undefined && hasAnsweredAgain((await readPath(step, open)).counts, open.atMs))
+    await store(step, { hasRepairedPath: true });
 }
 
 /** A step that counts no crashes cannot see whether a database listens, and may run by a client's clock. */
@@ -74,18 +85,19 @@ async function recordTimes(step: VisitorStep): Promise<VisitorRecord> {
   return times;
 }
 
-async function findFailure(step: VisitorStep, switchedAtMs: number, fromMs: number): Promise<VisitorVerdict> {
+async function findFailure(step: VisitorStep, switchTimes: readonly number[], fromMs: number): Promise<VisitorVerdict> {
   const judged = judgedWorkloads(step);
   if (judged.size === 0) return {};
   const isEarly = step.nowMs - fromMs < minCountedMs;
-  const failingSinceMs = isEarly ? switchedAtMs : fromMs;
+  const failingSinceMs = isEarly ? Math.max(...switchTimes) : fromMs;
   const { items, isComplete } = await readPathAnswers(step.api, step.id.namespace, { failingSinceMs });
   const skipped = withdrawnPeriods(step.releases);
   // The path that failed the previous release worked before that one, so an attempted fix must repair it.
-  const open = step.releases[1]?.visitors?.failedPath;
+  const open = step.releases[0].isAutomatic ? undefined : step.releases[1]?.visitors?.failedPath;
   const isOpen = ({ service, pattern }: PathName) => service === open?.service && pattern === open.pattern;
   const suspects = items.filter(
-    (one) => judged.has(one.service) && (isOpen(one) || hasWorkedBefore(one.counts, switchedAtMs, skipped)),
+    (one) =>
+      judged.has(one.service) && (isOpen(one) || switchTimes.some((ms) => hasWorkedBefore(one.counts, ms, skipped))),
   );
   const [worst] = suspects
     .flatMap(({ counts, ...name }) => {
@@ -110,18 +122,20 @@ function withdrawnPeriods(releases: readonly Release[]): Period[] {
     if (visitors?.failedPath === undefined || rollback?.restores === undefined) return [];
     if (visitors.failedPath.afterRollback === "fails") return [];
     const toMs = rollback.visitors?.settledAtMs ?? visitors.failedPath.atMs;
-    return { fromMs: visitors.switchedAtMs ?? visitors.failedPath.atMs, toMs };
+    const switchedAtMs = visitors.switchedAtMs ?? visitors.failedPath.atMs;
+    return { fromMs: Math.min(switchedAtMs, ...earlierSwitchTimes(releases.slice(index))), toMs };
   });
 }
 
 async function awaitRecovery(step: VisitorStep, failedPath: FailedPath): Promise<VisitorVerdict> {
   const { counts } = await readPath(step, failedPath);
   if (hasAnsweredAgain(counts, failedPath.atMs)) {
-    await store(step, { failedPath: undefined, settledAtMs: step.nowMs });
+    await store(step, { failedPath: undefined, hasRepairedPath: true, settledAtMs: step.nowMs });
     return {};
   }
   const [release, previous] = step.releases;
-  if (release.visitors === undefined) await store(step, { ...previous?.visitors, failedPath });
+  if (release.visitors === undefined)
+    await store(step, { ...previous?.visitors, hasRepairedPath: undefined, failedPath });
   return failing(step, failedPath);
 }
 
@@ -130,7 +144,7 @@ function failing(step: VisitorStep, failedPath: FailedPath): VisitorVerdict {
   return { failure: object && { object, message: failureText(failedPath) } };
 }
 
-/** Visitors' errors never fail an automatic rollback. They show whether the withdrawn release was their cause. */
+/** The answers after an automatic rollback show whether the withdrawn release was the cause of the errors. */
 async function lookAfterRollback(step: VisitorStep, fromMs: number): Promise<void> {
   const [, withdrawn] = step.releases;
   const failedPath = withdrawn?.visitors?.failedPath;
