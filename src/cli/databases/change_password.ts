@@ -17,7 +17,7 @@ import { rethrowPlainly } from "./select.ts";
 export async function changePassword(
   cli: Cli,
   app: Selection,
-  { variable, accounts, keys, current }: PasswordPlan,
+  { variable, accounts, keys, prefixes = [], current }: PasswordPlan,
   password: string,
   options: Pick<DeployRequest, "allow" | "timeoutMs" | "waitsForVerdict">,
 ): Promise<void> {
@@ -52,6 +52,7 @@ export async function changePassword(
     ...(entry.pending === password ? entry : withPasswordInForce(entry, current)),
     accounts,
     keys: [...new Set([...entry.keys, ...keys])],
+    prefixes: [...new Set([...(entry.prefixes ?? []), ...prefixes])],
     pending: password,
   }));
   const stopListening = cli.env.onInterrupt?.(() => [unfinished]);

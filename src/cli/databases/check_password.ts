@@ -6,6 +6,7 @@ import { readInThisProcess } from "../../apps/load/resolve_bundle.ts";
 import type { Bundle } from "../../apps/model/bundle.ts";
 import { containersOf } from "../../apps/model/objects/workloads.ts";
 import type { PasswordEntry } from "../../apps/model/passwords/history.ts";
+import { placesOf } from "../../apps/model/passwords/objects.ts";
 import { breaksUrl, hasPassword } from "../../apps/model/passwords/replace.ts";
 import type { DeploymentRecord } from "../../apps/model/record/record.ts";
 import { decodedDataOf, variablesOf } from "../../apps/model/record/variables.ts";
@@ -19,7 +20,7 @@ import { composeContext } from "../compose/progress.ts";
 import { printableLines } from "../output/printable_lines.ts";
 import { readMountedFiles } from "./mounted_files.ts";
 
-export interface PasswordPlan extends Pick<PasswordEntry, "variable" | "accounts" | "keys"> {
+export interface PasswordPlan extends Pick<PasswordEntry, "variable" | "accounts" | "keys" | "prefixes"> {
   /** The password in the app's newest release. */
   readonly current: string;
 }
@@ -55,9 +56,10 @@ export async function checkPassword(
     });
 
   // MariaDB's own user comes before root.
-  const main = loginsIn((await load({})).bundle).find((one) => one.service === service);
+  const { bundle: saved } = await load({});
+  const main = loginsIn(saved).find((one) => one.service === service);
   if (main === undefined) throw refusal(`${service} gets no password from a variable, such as POSTGRES_PASSWORD`);
-  const { variable, accounts } = await findVariable();
+  const { variable, accounts, places } = await findVariable();
   const { bundle, options } = await load({ [variable]: password });
   const values = valuesIn(bundle);
   const isOfDatabase = (place: string) => accounts.some((one) => one.service === place);
@@ -82,18 +84,18 @@ export async function checkPassword(
   const ownHazards = accounts.map((one) => `blank:${one.service}:password`);
   const allowed = [...allow, ...ownHazards];
   checkPreview(await preview(context, bundle, { ...options, allow: allowed }), allowed);
-  const secrets = bundle.manifests.filter(({ object }) => object.kind === "Secret");
-  const keys = secrets.flatMap(({ object }) => [...decodedDataOf(object)].filter(([, text]) => text === password));
-  return { variable, accounts, keys: [...new Set(keys.map(([key]) => key))], current: main.password };
+  return { variable, accounts, ...places, current: main.password };
 
   /** Tries each variable of the service with a value that nothing else has. */
   async function findVariable() {
-    for (const variable of record.services.find(({ name }) => name === service)?.interpolated ?? []) {
+    for (const variable of Object.keys(saved.services.find(({ name }) => name === service)?.variables ?? {})) {
       // The value is no valid port or size, and such a variable is not the password.
       const loaded = await load({ [variable]: seed }).catch(() => undefined);
       const logins = loaded ? loginsIn(loaded.bundle).filter((one) => one.password === seed) : [];
-      if (logins.some((one) => one.service === service && one.user === main?.user))
-        return { variable, accounts: logins.map((one) => ({ service: one.service, user: one.user })) };
+      if (!loaded || !logins.some((one) => one.service === service && one.user === main?.user)) continue;
+      const objects = loaded.bundle.manifests.map(({ object }) => object);
+      const accounts = logins.map((one) => ({ service: one.service, user: one.user }));
+      return { variable, accounts, places: placesOf(objects, seed) };
     }
     throw refusal(
       `the password of ${service} is written in the app's files. Replace it everywhere with a variable, such as \${DB_PASSWORD}, and deploy with its current value first`,

@@ -14,7 +14,8 @@ import {
   type PasswordEntry,
   withPasswordInForce,
 } from "../../model/passwords/history.ts";
-import { isSettings, withPassword } from "../../model/passwords/secrets.ts";
+import { hasPasswordInSecret, withPassword } from "../../model/passwords/objects.ts";
+import { isSettings, textsOf } from "../../model/passwords/texts.ts";
 import { lastApplied, lastAppliedAnnotation, withLastApplied } from "../../model/patch/last_applied.ts";
 import { marksKey } from "../../model/record/keys.ts";
 import type { DeploymentRecord } from "../../model/record/record.ts";
@@ -71,7 +72,9 @@ function withEntry(objects: readonly SavedObject[], record: DeploymentRecord, en
   const { variable } = entry;
   const password = newestPassword(entry);
   // A release that has the password written in its files may have it in places that cannot be changed.
-  const isUsed = record.services.some(({ interpolated }) => interpolated?.includes(variable));
+  const isUsed = record.services.some(
+    (one) => one.interpolated?.includes(variable) || one.defaulted?.includes(variable),
+  );
   if (password === undefined || !isUsed) return [...objects];
   // The backup may be older than the history.
   const passwords = [...savedPasswords(objects, record, entry), ...entry.passwords];
@@ -87,7 +90,8 @@ function withEntry(objects: readonly SavedObject[], record: DeploymentRecord, en
   };
   const inContent = (content: ReleaseContent) => {
     const { definition, services } = content;
-    if (!services.some(({ variables }) => Object.hasOwn(variables, variable))) return content;
+    const isListed = services.some(({ variables }) => Object.hasOwn(variables, variable));
+    if (!isListed && !hasPasswordInSecret(content.objects.map(anyObject), settled)) return content;
     const variables = Object.assign({}, fieldOf(definition, "settings", "variables"), { [variable]: password });
     const settings = Object.assign({}, fieldOf(definition, "settings"), { variables });
     return {
@@ -98,7 +102,7 @@ function withEntry(objects: readonly SavedObject[], record: DeploymentRecord, en
   };
   const change = (object: AnyObject): AnyObject => {
     if (object.kind === "ConfigMap" && parseRecord(object)?.id.name === record.id.name) return withoutMark(object);
-    if (object.kind !== "Secret") return object;
+    if (object.kind !== "Secret" && textsOf(object).length === 0) return object;
     if (hasLabel(object, releaseLabel, record)) return withChangedContent(object, inContent);
     if (hasLabel(object, composeProjectLabel, record)) return withAppliedCopy(object, inRelease);
     if (!hasLabel(object, generatedValuesLabel, record)) return object;

@@ -8,7 +8,8 @@ import { environmentSecretName } from "../../compose/service/environment.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import type { Manifest } from "../../model/objects/manifest.ts";
 import { newestPassword, type PasswordEntry, readHistory } from "../../model/passwords/history.ts";
-import { isSettings, withPassword } from "../../model/passwords/secrets.ts";
+import { hasPasswordInSecret, withPassword } from "../../model/passwords/objects.ts";
+import { isSettings } from "../../model/passwords/texts.ts";
 import type { DeploymentId } from "../../model/record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../../model/record/store.ts";
 import { parseSettingsSecret } from "../../model/settings/saved.ts";
@@ -19,7 +20,10 @@ export async function withKeptPasswords(api: RestClient, id: DeploymentId, resto
   let bundle = restored;
   for (const entry of history ?? []) {
     const password = newestPassword(entry);
-    const isUsed = bundle.services.some(({ variables }) => Object.hasOwn(variables, entry.variable));
+    const objects = bundle.manifests.map(({ object }) => object);
+    const isUsed =
+      bundle.services.some(({ variables }) => Object.hasOwn(variables, entry.variable)) ||
+      hasPasswordInSecret(objects, entry);
     if (password === undefined || !isUsed) continue;
     const manifests = await withNewSecrets(id.name, bundle.manifests, entry, password);
     const saved = parseSettingsSecret(manifests.find(({ object }) => isSettings(object))?.object);

@@ -18,6 +18,8 @@ const PasswordEntry = z.object({
   accounts: z.array(z.object({ service: z.string(), user: z.string() })),
   /** The keys of the app's Secrets whose whole value is the password. */
   keys: z.array(z.string()),
+  /** The words that come before the password in a longer text or in a command, such as "-p". */
+  prefixes: z.optional(z.array(z.string())),
   /** The last one is in force. */
   passwords: z.array(z.string()),
   pending: z.optional(z.string()),

@@ -7,14 +7,28 @@ const settingName = "(?:[Pp]ass(?:wor|w)d|PASS(?:WOR|W)D|_PASS|[Pp]wd|PWD)";
 /** As in `password=x`, `password: x`, `"password": "x"`, `'password' => 'x'` and `define('DB_PASSWORD', 'x')`. */
 const assignment = `(?:["']?[ \\t]*(?:=>|[:=])[ \\t]*["']?|["'],[ \\t]*["'])`;
 
-/** Replaces the password within a longer text: in a URL, in a setting, or anywhere if it is long. */
-export function replaceWithin(text: string, old: string, password: string): string {
-  if (text === old) return text;
+const escapeRegExp = (text: string) => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+
+interface Context {
+  /** The words after which the app is known to have the password. */
+  readonly prefixes?: readonly string[];
+  /** For an argument, the one before it. It is only read. */
+  readonly before?: string | undefined;
+}
+
+/** Replaces the password within a text or a command: in a URL or a setting, after a prefix, or anywhere if long. */
+export function replaceWithin(text: string, old: string, password: string, context: Context = {}): string {
+  const { prefixes = [], before = "" } = context;
+  if (before + text === old) return text;
   if (old.length >= minUniqueLength) return text.replaceAll(old, () => password);
-  const escaped = old.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
-  const inUrl = `(?<=:)${escaped}(?=@)`;
-  const inSetting = `(?<=${settingName}${assignment})${escaped}(?=["';&,}\\s]|$)`;
-  return text.replace(new RegExp(`${inUrl}|${inSetting}`, "g"), () => password);
+  const escaped = escapeRegExp(old);
+  const patterns = [
+    `(?<=:)${escaped}(?=@)`,
+    `(?<=${settingName}${assignment})${escaped}(?=["';&,}\\s]|$)`,
+    ...prefixes.map((prefix) => `(?<=(?:^|[\\s"'])${escapeRegExp(prefix)})${escaped}(?![\\w-])`),
+  ];
+  const replace = (found: string, index: number) => (index < before.length ? found : password);
+  return (before + text).replace(new RegExp(patterns.join("|"), "g"), replace).slice(before.length);
 }
 
 /** Whether the variable or file `name` still has the password. */

@@ -62,6 +62,46 @@ scenario("a new password outlasts rollbacks, deploys of the directory and older 
   expect(await passwordInUse(shop, accounts)).toBe(second);
 });
 
+for (const [word, dotEnv] of [
+  ["$DB_PASSWORD", "DB_PASSWORD=app"],
+  [`\${DB_PASSWORD:-app}`, ""],
+] as const)
+  scenario(
+    `no workload gets the old value of ${word} back from a rollback, a fork or a restore`,
+    async (shop, cluster) => {
+      const accounts = new Accounts(cluster, "app");
+      const web = service("web", {
+        environment: { PROJECT: "shop", SERVICE: "web", DB_AUTH: word },
+        command: `sim sleep 99999999 -uapp --login ${word}`,
+        healthcheck: { test: ["CMD", "sim", "exit", "0", "-uapp", `-p${word}`] },
+      });
+      const db = service("db", {
+        image: "mariadb:11",
+        environment: { MARIADB_USER: "app", MARIADB_PASSWORD: word },
+        volumes: ["./data:/var/lib/mysql"],
+      });
+      await cluster.writeProjectFiles(projectDir, { ...composeFile(web, db), ".env": dotEnv });
+      for (const line of ["deploy", "backup schedule @weekly --to /mnt/backups", "backup now --to /mnt/backups"])
+        await shop.mustRun(line);
+      // The schedule's first backup must be older than the change too.
+      await cluster.sleep(60_000);
+      await shop.mustRun(change);
+      const [password = ""] = await passwordsIn(shop);
+      expect([password === "app", accounts.accepts(password)]).toEqual([false, true]);
+      for (const [line, namespace] of [
+        ["fork shop old --at 0s", "old"],
+        ["restore /mnt/backups -n shop --new-name copy", "copy"],
+        ["rollback shop 1", "shop"],
+      ] as const) {
+        await shop.mustRun(line);
+        const { spec } = JSON.parse(await shop.mustRun(`get deployment web -n ${namespace} -o json`));
+        const [{ args, readinessProbe }] = spec.template.spec.containers;
+        expect(args.slice(-3), line).toEqual(["-uapp", "--login", password]);
+        expect(readinessProbe.exec.command.slice(-2), line).toEqual(["-uapp", `-p${password}`]);
+      }
+    },
+  );
+
 scenario("a second run finishes a change that was interrupted at any moment", async (shop, cluster) => {
   const accounts = await start(shop);
   let previous = "app";
