@@ -103,6 +103,7 @@ export async function runManualRollback(
   if (finishDataRollback === undefined) await requireNoDataRollback(context, rollback.id, options.allow);
   const result = await applyRollback(context, rollback, origin, {
     ...options,
+    readyTimeoutMs: timeoutMs || undefined,
     onPreviewed: async (checkedPreview) => {
       if (source !== undefined) await pauseSource(context, source);
       await onPreviewed?.(checkedPreview);

@@ -118,6 +118,8 @@ function lostVariables(
 ): LostVariable[] {
   const container = containersOf(manifest.object).find(({ name }) => name === next.name);
   const used = bundle.services.find(({ name }) => name === next.name)?.variables;
+  // A rollback is meant to restore its release's variables, and a note names those that change.
+  if (bundle.copyOf === "release") return [];
   if (before === undefined || container === undefined || used === undefined) return [];
   const oldContainer = observed.objects
     .filter((one) => isTopLevelWorkload(one) && one.name === before.workload && one.namespace === before.namespace)
