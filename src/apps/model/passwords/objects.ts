@@ -33,7 +33,7 @@ export function placesOf(objects: readonly AnyObject[], marker: string): Pick<Pa
   const texts = objects.flatMap(textsOf);
   const keys = texts.flatMap(({ name, text }) => (text === marker && name) || []);
   const prefixes = texts.flatMap(({ text, before = "" }) => {
-    // An earlier release may have had such an argument in the workload itself.
+    // A restored release may have such an argument in the workload itself.
     const argument = keys.some((key) => text === `$(${key})`) ? marker : text;
     const leadingParts = (before + argument).split(marker).slice(0, -1);
     return leadingParts.flatMap((part) => /[^\s"']*\w\W*$/.exec(part.slice(-200))?.[0] ?? []);

@@ -295,7 +295,7 @@ export function recentFailure(releases: readonly Release[]): Release | undefined
   return newest?.outcome === "failed" ? newest : undefined;
 }
 
-/** The earlier release that stayed in place with a failed path, until that path answers or a rollback follows. */
+/** The replaced release that stayed in place with a failed path, until that path answers or a rollback follows. */
 export function releaseWithOpenPath(applied: readonly Release[]): Release | undefined {
   for (const [index, release] of applied.entries()) {
     if (release.visitors?.failedPath !== undefined) return index === 0 ? undefined : release;

@@ -26,7 +26,7 @@ export const VisitorRecord = z.object({
   settledAtMs: z.optional(z.number()),
   /** The path that has failed the release, until it answers again in that release. */
   failedPath: z.optional(FailedPath),
-  /** True once the path that failed an earlier release has answered in this one. */
+  /** True once the path that failed a previous release has answered in this one. */
   hasRepairedPath: z.optional(z.boolean()),
 });
 export type VisitorRecord = z.infer<typeof VisitorRecord>;

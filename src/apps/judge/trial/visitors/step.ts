@@ -64,7 +64,7 @@ export async function judgeVisitors(step: VisitorStep): Promise<VisitorVerdict> 
   return switchTimes.length > 0 ? findFailure(step, switchTimes, fromMs) : {};
 }
 
-/** Ends the warning about a path that failed an earlier release. */
+/** Ends the warning about a path that failed a previous release. */
 async function noteRepair(step: VisitorStep): Promise<void> {
   const open = releaseWithOpenPath(step.releases)?.visitors?.failedPath;
   if (open !== undefined && hasAnsweredAgain((await readPath(step, open)).counts, open.atMs))
