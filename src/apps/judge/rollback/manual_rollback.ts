@@ -98,7 +98,7 @@ export class NotServingError extends Error {
 export async function runManualRollback(
   context: DeployContext,
   { rollback, source, options }: ManualRollback,
-  { origin, timeoutMs = defaultTrialTimeoutMs, onPreviewed, finishDataRollback }: RunOptions,
+  { origin, timeoutMs, onPreviewed, finishDataRollback }: RunOptions,
 ): Promise<ApplyResult> {
   if (finishDataRollback === undefined) await requireNoDataRollback(context, rollback.id, options.allow);
   const result = await applyRollback(context, rollback, origin, {
@@ -114,7 +114,13 @@ export async function runManualRollback(
   if (!result.isOk || timeoutMs === 0) return result;
   const { id, bundle } = rollback;
   const objects = bundle.manifests.filter(rollback.options.only).map(refOf);
-  const request = { id, release: result.release, objects, timeoutMs, rollsBack: false };
+  const request = {
+    id,
+    release: result.release,
+    objects,
+    timeoutMs: timeoutMs ?? defaultTrialTimeoutMs,
+    rollsBack: false,
+  };
   const { conclusion } = await runTrial(context, request, origin);
   if (conclusion.outcome === "failed") throw new NotServingError(result.release, conclusion);
   for (const text of conclusion.warnings) await context.report({ type: "note", code: "TrialWarning", text });
