@@ -162,7 +162,11 @@ scenario("a password that is written in the files is refused", async (shop, clus
 scenario("a password in a command, or one that no other service gets, is refused", async (shop, cluster) => {
   const accounts = await start(shop, files({ command: "sim sleep 99999999 mysql://app:app@db/app" }));
   expect((await shop.run(change)).stderr).toContain("the current password is also written in the command of web");
-  const db = service("db", { image: "mariadb:11", environment: { MARIADB_USER: "app", MARIADB_PASSWORD: "$WORD" } });
+  const db = service("db", {
+    image: "mariadb:11",
+    environment: { MARIADB_USER: "app", MARIADB_PASSWORD: "$WORD" },
+    volumes: ["./data:/var/lib/mysql"],
+  });
   await cluster.writeProjectFiles(projectDir, { ...composeFile(service("web"), db), ".env": "WORD=app" });
   await shop.mustRun("deploy --allow all");
   expect((await shop.run(change)).stderr).toContain("no other service gets");
