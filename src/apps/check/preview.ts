@@ -14,6 +14,8 @@ import { deploymentIdOf } from "../model/bundle.ts";
 import { domainsOf } from "../model/objects/exposure.ts";
 import { closingHazardId } from "../model/objects/hazard.ts";
 import { isInvitedUser } from "../model/record/current_user.ts";
+import type { DeploymentId } from "../model/record/record.ts";
+import type { AppDefinition } from "../model/settings/definition.ts";
 import { readRunningDefinition } from "../model/settings/in_force.ts";
 import { readDefinition } from "../model/settings/stored_definition.ts";
 import { planDeploy } from "../plan/deploy.ts";
@@ -26,7 +28,7 @@ import { archiverProblems, readExtensions, tryChangedLogins } from "./inspection
 import { observe } from "./observe/observe.ts";
 import { appOf, askForData, withDataNotes } from "./outside_data/notes.ts";
 import { areSameInputs, inputsOf, type PlanInputs } from "./plan_inputs.ts";
-import { replacedValuesOf } from "./replaced_values.ts";
+import { driftOf, undeployedFileVariables } from "./replaced_values.ts";
 
 export type { Change, Preview, PreviewOptions } from "../plan/facts/preview_types.ts";
 
@@ -38,12 +40,20 @@ export async function preview(context: DeployContext, bundle: Bundle, options: P
   return (await checkBundle(context, bundle, options)).preview;
 }
 
-/** Adds the changed lines and more notes, for a person to read. Not if the caller may not read the newest release. */
-export async function withEdits(api: RestClient, bundle: Bundle, result: Preview): Promise<Preview> {
+/**
+ * Adds the changed lines and more notes, for a person to read. Not if the caller may not read the newest release.
+ * `readBase` reads what the bundle is compared with.
+ */
+export async function withEdits(
+  api: RestClient,
+  bundle: Bundle,
+  result: Preview,
+  readBase: (api: RestClient, id: DeploymentId) => Promise<AppDefinition | undefined> = readDefinition,
+): Promise<Preview> {
   const id = deploymentIdOf(bundle);
   const { definition } = bundle;
   const [current, data] = await Promise.all([
-    id && definition && readDefinition(api, id),
+    id && definition && readBase(api, id),
     askForData(api, appOf(bundle), 250),
   ]);
   if (!current || !definition) return result;
@@ -63,9 +73,13 @@ export async function withSavedDifferences(api: RestClient, bundle: Bundle, resu
   const id = deploymentIdOf(bundle);
   const running = id && result.edits && (await readRunningDefinition(api, id));
   const saved = id && running && !running.isNewest && (await readDefinition(api, id));
-  if (!saved) return { ...result, replacedValues: replacedValuesOf(result.changes) };
+  if (!saved) return { ...result, drift: driftOf(result.changes) };
   const before = { files: saved.files, ...running.definition };
-  return { ...result, savedEdits: savedEditsOf(before, saved, result.edits) };
+  return {
+    ...result,
+    savedEdits: savedEditsOf(before, saved, result.edits),
+    drift: { undeployed: undeployedFileVariables(result.changes, saved) },
+  };
 }
 
 /** A checked plan, with what it was computed from. */

@@ -2,6 +2,7 @@ import type { RestClient } from "../../client/rest/api_connection.ts";
 import { savedEditsOf } from "../check/edits.ts";
 import type { Preview } from "../check/preview.ts";
 import { type InForce, inForceOf, readRunningDefinition } from "../model/settings/in_force.ts";
+import { readRouteDrift } from "../model/settings/route_drift.ts";
 import { type StoredSource, toApiSource } from "./definition/stored_source.ts";
 
 /**
@@ -26,6 +27,14 @@ export async function readSourceInForce(api: RestClient, source: StoredSource): 
     lines === saved.spec.passwords?.[host] ? shown?.[host] : lines,
   ]);
   return { ...inForce, settings: { ...inForce.settings, passwords: Object.fromEntries(passwords) } };
+}
+
+export async function readSourceRouteDrift(
+  api: RestClient,
+  { status: { deployment } }: StoredSource,
+): Promise<string | undefined> {
+  const running = deployment && (await readRunningDefinition(api, deployment));
+  return deployment && running && readRouteDrift(api, deployment, running.definition.settings);
 }
 
 /** Adds the source's settings that do not run yet to the preview of a change, which deploys them too. */

@@ -25,7 +25,11 @@ import { withHistory } from "../../apps/sources/history.ts";
 import type { Poller } from "../../apps/sources/poller.ts";
 import { withPreviewLogin } from "../../apps/sources/previews/preview_login.ts";
 import { withPreviewStates } from "../../apps/sources/previews/preview_settings.ts";
-import { readSourceInForce, withUndeployedSettings } from "../../apps/sources/settings_in_force.ts";
+import {
+  readSourceInForce,
+  readSourceRouteDrift,
+  withUndeployedSettings,
+} from "../../apps/sources/settings_in_force.ts";
 import { SourceService } from "../../apps/sources/source_service.ts";
 import { sessionKeyHeader } from "../../console/app/model/session_key.ts";
 import type { Env } from "../../env/env.ts";
@@ -83,8 +87,11 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     }
     if (request.method === "GET" && action === "build-log")
       return jsonResponse(200, await readBuildLogPage(options, await service.getForBuildLog(name), searchParams));
-    if (request.method === "GET" && name !== "" && action === "" && searchParams.has("inForce"))
-      return jsonResponse(200, { inForce: await readSourceInForce(caller.api, await service.get(name)) });
+    if (request.method === "GET" && name !== "" && action === "" && searchParams.has("inForce")) {
+      const source = await service.get(name);
+      const inForce = await readSourceInForce(caller.api, source);
+      return jsonResponse(200, { inForce, routeDrift: await readSourceRouteDrift(caller.api, source) });
+    }
     if (request.method === "PATCH" && name !== "" && action === "") {
       const { dryRun, ...change } = await readJson(request, SourcePatch, bodyOptions);
       const check = <T>(work: (signal: AbortSignal) => Promise<T>) => withTimeout(options.clock, request, work);

@@ -71,6 +71,8 @@ export interface SavedApp {
   readonly request?: DeployRequest | undefined;
   /** Set if the release with those files was not applied completely. */
   readonly inForce?: InForce | undefined;
+  /** The notice for passwords and allow-lists that were changed outside a deploy. */
+  readonly routeDrift?: string | undefined;
 }
 
 /**

@@ -3,6 +3,7 @@
 import { defaultTrialTimeoutMs } from "../../judge/rollback/follow_trial.ts";
 import { continuationText, failureDetails } from "../../judge/trial/conclusion.ts";
 import type { DeployContext } from "../../model/api/context.ts";
+import type { Release } from "../../model/releases/release.ts";
 import { deployApp } from "../deploy_app.ts";
 import type { ApplyEvent, PolicyChange } from "../protocol/protocol.ts";
 import type { FollowTrial } from "../steps/app.ts";
@@ -11,6 +12,7 @@ import { type BuildPlan, runBuilds } from "./uploaded_builds.ts";
 
 export interface RequestToApply extends LoadedRequest {
   readonly user: string;
+  readonly commit: Release["commit"];
   /** The digest of the preview that the user saw. */
   readonly digest: string | undefined;
   readonly policy: PolicyChange;
@@ -21,7 +23,7 @@ export interface RequestToApply extends LoadedRequest {
 
 /** Returns whether the deploy succeeded. Throws if it is rejected, or if a build fails. */
 export async function applyRequest(context: DeployContext, loaded: RequestToApply): Promise<boolean> {
-  const { user, bundle, buildPlan, digest, follow, policy, pulls } = loaded;
+  const { user, commit, bundle, buildPlan, digest, follow, policy, pulls } = loaded;
   const build = async (plan: BuildPlan) => {
     const { images, log } = await runBuilds(context, plan, loaded.send);
     return { bundle: await loaded.bundleWith(images), buildLog: log };
@@ -30,7 +32,7 @@ export async function applyRequest(context: DeployContext, loaded: RequestToAppl
     bundle,
     policy,
     images: { pulls },
-    options: { ...loaded.options, digest, release: { via: "console", user } },
+    options: { ...loaded.options, digest, release: { via: "console", user, commit } },
     build:
       buildPlan && (buildPlan.servicesToBuild.length > 0 || loaded.hasAnswers) ? () => build(buildPlan) : undefined,
     trial: { timeoutMs: defaultTrialTimeoutMs, rollsBack: true, follow },

@@ -23,6 +23,7 @@ import { readMarks } from "../../model/record/marks.ts";
 import { readRecord, recordPath } from "../../model/record/store.ts";
 import { readLogs } from "../../model/releases/content.ts";
 import { inForceOf, readRunningDefinition } from "../../model/settings/in_force.ts";
+import { readRouteDrift } from "../../model/settings/route_drift.ts";
 import { applyRemoval, previewRemoval } from "../lifecycle/remove.ts";
 import { startProject, stopProject } from "../lifecycle/stop_start.ts";
 import { resolvePolicy } from "../policy/policy.ts";
@@ -44,6 +45,7 @@ import type {
 import type { FollowTrial } from "../steps/app.ts";
 import { applyRequest } from "./apply_request.ts";
 import { withEventLoopYield } from "./event_loop.ts";
+import { readKeptCommit } from "./kept_commit.ts";
 import {
   definitionOfRequest,
   findSavedApp,
@@ -103,8 +105,9 @@ export class DeployService {
     const { rehearses } = await readMarks(api, id);
     const request = { ...savedRequestOf(id, definition), ...(rehearses && { rehearse: true }) };
     const running = await readRunningDefinition(api, id);
-    if (running === undefined || running.isNewest) return { request };
-    return { request, inForce: inForceOf(running.definition, request.variables ?? {}) };
+    const routeDrift = await readRouteDrift(api, id, (running?.definition ?? definition).settings);
+    if (running === undefined || running.isNewest) return { request, routeDrift };
+    return { request, routeDrift, inForce: inForceOf(running.definition, request.variables ?? {}) };
   }
 
   preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
@@ -146,6 +149,7 @@ export class DeployService {
       const isOk = await applyRequest(context, {
         ...loaded,
         user,
+        commit: await readKeptCommit(context.api, request),
         digest,
         send,
         follow,

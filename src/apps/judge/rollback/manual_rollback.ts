@@ -11,6 +11,7 @@ import { refOf } from "../../model/objects/manifest.ts";
 import { requireNoDataRollback } from "../../model/record/marks.ts";
 import type { DeploymentRecord, RecordedObject } from "../../model/record/record.ts";
 import { kindAndName } from "../../model/releases/scope.ts";
+import { readDefinitionInForce } from "../../model/settings/in_force.ts";
 import type { Conclusion } from "../trial/conclusion.ts";
 import { defaultTrialTimeoutMs, runTrial } from "./follow_trial.ts";
 import { variablesChangedByOthers } from "./restored_variables.ts";
@@ -76,7 +77,8 @@ export async function previewManualRollback(
   { rollback, options }: ManualRollback,
 ): Promise<Preview> {
   const { bundle } = rollback;
-  return withEdits(context.api, bundle, await preview(context, bundle, { ...options, ...rollback.options }));
+  const planned = await preview(context, bundle, { ...options, ...rollback.options });
+  return withEdits(context.api, bundle, planned, readDefinitionInForce);
 }
 
 /** The rollback was applied as `release`, and has failed its trial. */

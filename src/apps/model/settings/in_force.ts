@@ -8,7 +8,7 @@ import { appliedReleases, isInPlace, type Release } from "../releases/release.ts
 import { type AppDefinition, unsavedBuildValue } from "./definition.ts";
 import { readLiveProtections } from "./live_protections.ts";
 import { AppSettings } from "./schema.ts";
-import { definitionIn } from "./stored_definition.ts";
+import { definitionIn, readDefinition } from "./stored_definition.ts";
 
 export interface InForce {
   /** Without the variables. */
@@ -52,6 +52,12 @@ export async function readRunningDefinition(api: RestClient, id: DeploymentId): 
   const { settings } = running.definition;
   const live = await readLiveProtections(api, id, settings).catch(ignoreForbiddenOrNotFound);
   return { ...running, definition: { ...running.definition, settings: { ...settings, ...live } } };
+}
+
+/** Returns the definition that runs, or the saved one if that is unknown. */
+export async function readDefinitionInForce(api: RestClient, id: DeploymentId): Promise<AppDefinition | undefined> {
+  const running = await readRunningDefinition(api, id);
+  return running ? { files: [], ...running.definition } : readDefinition(api, id);
 }
 
 /**

@@ -11,16 +11,22 @@ import type { DeploymentId } from "../record/record.ts";
 import { readRecord } from "../record/store.ts";
 import type { AppSettings } from "./schema.ts";
 
-type Protections = Pick<AppSettings, "passwords" | "allowFrom">;
+export type Protections = Pick<AppSettings, "passwords" | "allowFrom">;
 type ByDomain = Readonly<Record<string, string>>;
 
 /** What was added by hand is not a setting of the app. */
 const optionOf = (ingress: AnyObject, name: string) =>
   fieldOf(lastApplied(ingress), "metadata", "annotations", `nginx.ingress.kubernetes.io/${name}`);
 
-async function readUsers(api: RestClient, namespace: string, ingress: AnyObject): Promise<string | undefined> {
+/** Returns the lines of the app's own Secret, if `secret` names that Secret. */
+export async function readUsers(
+  api: RestClient,
+  namespace: string,
+  ingress: AnyObject,
+  secret: unknown,
+): Promise<string | undefined> {
   const name = `${ingress.metadata?.name}-users`;
-  if (optionOf(ingress, "auth-secret") !== name) return undefined;
+  if (secret !== name) return undefined;
   const users = fieldOf(await findObject(api, resourcePath(secretKind, namespace, name)), "data", "auth");
   return typeof users === "string" ? Buffer.from(users, "base64").toString() : undefined;
 }
@@ -38,21 +44,27 @@ export function settingOf(values: ReadonlyMap<string, string | undefined>, known
   return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 
-/** `known` are the settings of the last complete release. They are returned if the app has no Ingress. */
-export async function readLiveProtections(api: RestClient, id: DeploymentId, known: Protections): Promise<Protections> {
+export async function readIngresses(api: RestClient, id: DeploymentId): Promise<AnyObject[]> {
   const [record, { items }] = await Promise.all([readRecord(api, id), readAnyList(api, ingressKind, id.namespace, {})]);
-  const ingresses = items.filter(({ metadata }) =>
+  return items.filter(({ metadata }) =>
     record?.objects.some(({ kind, name }) => kind === ingressKind.kind && name === metadata?.name),
   );
+}
+
+/** A host without paths is closed, or has moved to another Ingress. */
+export const servedHostsOf = (ingress: AnyObject): string[] =>
+  ingressRulesOf(ingress).flatMap(({ host, http }) => (http === undefined ? [] : String(host)));
+
+/** `known` are the settings of the last complete release. They are returned if the app has no Ingress. */
+export async function readLiveProtections(api: RestClient, id: DeploymentId, known: Protections): Promise<Protections> {
   const passwords = new Map<string, string | undefined>();
   const allowFrom = new Map<string, string | undefined>();
-  for (const ingress of ingresses) {
-    const users = await readUsers(api, id.namespace, ingress);
+  for (const ingress of await readIngresses(api, id)) {
+    const users = await readUsers(api, id.namespace, ingress, optionOf(ingress, "auth-secret"));
     const ranges = optionOf(ingress, "allowlist-source-range");
-    // A host without paths is closed, or has moved to another Ingress.
-    for (const { host } of ingressRulesOf(ingress).filter(({ http }) => http !== undefined)) {
-      passwords.set(String(host), users);
-      allowFrom.set(String(host), typeof ranges === "string" ? ranges : undefined);
+    for (const host of servedHostsOf(ingress)) {
+      passwords.set(host, users);
+      allowFrom.set(host, typeof ranges === "string" ? ranges : undefined);
     }
   }
   if (passwords.size === 0) return known;

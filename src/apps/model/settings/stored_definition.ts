@@ -35,9 +35,14 @@ const definitionOfRequest = (request: LegacyRequest | undefined): AppDefinition 
     settings: settingsOf(request),
   };
 
-export async function readNewestContent(api: RestClient, id: DeploymentId) {
+/** Returns the release whose files and settings are the saved ones. */
+export async function readSavedRelease(api: RestClient, id: DeploymentId) {
   const releases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
-  const newest = appliedReleases(releases ?? []).find(({ outcome, isSaved }) => isSaved || outcome !== "unfinished");
+  return appliedReleases(releases ?? []).find(({ outcome, isSaved }) => isSaved || outcome !== "unfinished");
+}
+
+export async function readNewestContent(api: RestClient, id: DeploymentId) {
+  const newest = await readSavedRelease(api, id);
   return newest && readContent(api, id, newest.number).catch(ignoreForbiddenOrNotFound);
 }
 

@@ -54,8 +54,8 @@ export interface Preview {
   readonly edits?: readonly Edit[] | undefined;
   /** The changes that were saved earlier, do not run yet, and are deployed with `edits`. Set only for the console. */
   readonly savedEdits?: readonly Edit[] | undefined;
-  /** For unedited saved files, these were changed outside a deploy. Set only for the console. */
-  readonly replacedValues?: ReplacedValues | undefined;
+  /** For unedited saved files, how the live objects differ from them. Set only for the console. */
+  readonly drift?: Drift | undefined;
   readonly notes: readonly string[];
   /** The same notes with their codes. */
   readonly codedNotes: readonly Note[];
@@ -94,8 +94,11 @@ export interface PreviewOptions extends PlanOptions {
   readonly previous?: readonly RecordedObject[] | undefined;
 }
 
-/** Each entry is a text such as "GREETING of web". */
-export interface ReplacedValues {
-  readonly variables: readonly string[];
-  readonly settings: readonly string[];
+export interface Drift {
+  /** The notice for the variables that were changed outside a deploy. */
+  readonly variables?: string | undefined;
+  /** The notice for the other values that were changed outside a deploy. */
+  readonly settings?: string | undefined;
+  /** After an incomplete release, the key of each `FileVariable` whose saved value does not run. */
+  readonly undeployed?: readonly string[] | undefined;
 }

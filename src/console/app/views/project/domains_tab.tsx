@@ -9,7 +9,7 @@ import { DomainsCard } from "../settings/domains_tab.tsx";
 import { SaveBar } from "../settings/form_parts.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
 import { strings } from "./strings.ts";
-import { UndeployedNotice } from "./undeployed_notice.tsx";
+import { DriftNotice, UndeployedNotice } from "./undeployed_notice.tsx";
 import type { ProjectTabProps } from "./use_project.ts";
 import { isDomainSetting, useSettingsForm } from "./use_settings_form.ts";
 
@@ -28,6 +28,7 @@ export function DomainsTab(props: ProjectTabProps) {
   return (
     <>
       {undeployed.some(isDomainSetting) && <UndeployedNotice project={project} />}
+      <DriftNotice text={project.routeDrift} />
       <DomainsCard
         namespace={namespace}
         apps={apps}

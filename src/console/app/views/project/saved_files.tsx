@@ -56,7 +56,7 @@ export function useSavedFiles(
 /** Asks what runs of a Git source's settings, and again when the source or `version` changes. */
 export function useSourceInForce(source: Source | undefined, version: string) {
   const path = source && `${sourcesPath}/${source.name}?inForce`;
-  const { value, failure, refresh } = usePolled<Pick<SavedApp, "inForce">>(path, 15_000);
+  const { value, failure, refresh } = usePolled<Omit<SavedApp, "request">>(path, 15_000);
   useEffect(refresh, [source?.revision, source?.status.changedAt, version]);
   return { ...value, loaded: source === undefined || (value ?? failure) !== undefined };
 }

@@ -51,7 +51,7 @@ export function SettingsTab({ project, params: [step], cluster, nowMs }: Project
   return (
     <>
       {hasUndeployed && <UndeployedNotice project={project} />}
-      <DriftNotice names={drift?.settings} />
+      <DriftNotice text={drift?.settings} />
       {savedImage === undefined && <SourceCard project={project} />}
       {project.isEditable && (
         <div>

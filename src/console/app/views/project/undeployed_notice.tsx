@@ -31,10 +31,9 @@ export function UndeployedNotice({ project }: { readonly project: ProjectDetails
 }
 
 /** Names the values of a tab that were changed outside a deploy, for example with kubectl. */
-export const DriftNotice = ({ names = [] }: { readonly names: readonly string[] | undefined }) =>
-  names.length === 0 ? null : (
+export const DriftNotice = ({ text }: { readonly text: string | undefined }) =>
+  text ? (
     <Notice tone="warning">
-      <b>Changed outside a deploy:</b> {names.join(", ")}. This tab shows the saved values, which the next deploy
-      restores.
+      <b>Changed outside a deploy:</b> {text}
     </Notice>
-  );
+  ) : null;

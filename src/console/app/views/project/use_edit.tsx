@@ -60,7 +60,7 @@ export function useEdit(project: ProjectDetails, nowMs: number, onDeployed: () =
         onDeployed={onDeployed}
       />
     ));
-  const drift = unedited?.replacedValues;
+  const drift = unedited?.drift;
   return { planOf, showPreview, drift, review: review && <div class="deploy">{review}</div>, action: useAction() };
 }
 

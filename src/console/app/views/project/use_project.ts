@@ -46,6 +46,7 @@ export interface ProjectDetails extends Project {
   readonly isEditable: boolean;
   /** What runs, if that can differ from `saved` or `editedSource`. */
   readonly inForce: InForce | undefined;
+  readonly routeDrift: string | undefined;
   readonly isFork: boolean;
   /** True for a fork too. */
   readonly isCopy: boolean;
@@ -95,6 +96,7 @@ export function useProject(project: Project): ProjectDetails {
     saved: saved.request,
     isEditable: isCompose && (editedSource ?? saved.request) !== undefined,
     inForce: ofSource.inForce ?? saved.inForce,
+    routeDrift: ofSource.routeDrift ?? saved.routeDrift,
     isFork: isFork(namespaceObject),
     isCopy: isMarkedAsCopy(namespaceObject),
     may: may ?? {},

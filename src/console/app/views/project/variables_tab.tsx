@@ -1,9 +1,9 @@
 import { useEffect, useState } from "preact/hooks";
 import { databasesOf } from "../../../../apps/compose/source_code/databases.ts";
 import type { Inspection } from "../../../../apps/deploy/protocol/protocol.ts";
+import type * as FileVariables from "../../../../apps/model/settings/file_variables.ts";
 import { Card } from "../../components.tsx";
 import { looksSecret, sourcesOf, variablesOf } from "../../model/settings/environment.ts";
-import type * as FileVariables from "../../model/settings/file_variables.ts";
 import { containersOf } from "../../model/settings/workload.ts";
 import { strings as sharedStrings } from "../../strings.ts";
 import { Undeployed } from "../app_settings/rows.tsx";
@@ -85,7 +85,7 @@ function useFileDetails({ saved }: ProjectDetails) {
     // Without either, the saved variables can still be edited. The YAML parser is large, so it is loaded on demand.
     void Promise.all([
       inspectFiles(saved).catch(() => undefined),
-      import("../../model/settings/file_variables.ts").catch(() => undefined),
+      import("../../../../apps/model/settings/file_variables.ts").catch(() => undefined),
     ]).then(([inspection, yaml]) => setDetails({ inspection, yaml }));
   }, [saved]);
   return details;
@@ -119,7 +119,7 @@ function Editor({ project, nowMs }: ProjectTabProps) {
   const usesEveryVariable = inspection === undefined || inspection.isDockerfileApp || inspection.readsDotEnv;
   const inFiles = (saved && yaml?.fileVariablesOf(saved)) ?? [];
   const isInFile = (key: string) => inFiles.some((one) => one.key === key);
-  const undeployed = project.inForce?.undeployedVariables ?? [];
+  const undeployed = project.inForce?.undeployedVariables.concat(drift?.undeployed ?? []) ?? [];
   const names = new Set([...values.keys(), ...declared.keys(), ...undeployed].sort());
   const rows: readonly Row[] = [
     ...[...new Set([...names, ...edits.keys()])].flatMap((name): Row[] => {
@@ -177,7 +177,7 @@ function Editor({ project, nowMs }: ProjectTabProps) {
   return (
     <div>
       {undeployed.length > 0 && <UndeployedNotice project={project} />}
-      <DriftNotice names={drift?.variables} />
+      <DriftNotice text={drift?.variables} />
       <Card title={strings.tabs.variables} actions={pasteButton}>
         {isPasting && <PasteForm paste={paste} hint={texts.pasteHint} />}
         {rows.length + databases.length === 0 && <p class="quiet">{texts.none}</p>}
@@ -198,7 +198,13 @@ function Editor({ project, nowMs }: ProjectTabProps) {
               <ValueRow
                 key={key}
                 name={name}
-                note={undeployed.includes(key) ? <Undeployed text={values.has(key) ? added : removed} /> : note}
+                note={
+                  undeployed.includes(key) ? (
+                    <Undeployed text={values.has(key) || isInFile(key) ? added : removed} />
+                  ) : (
+                    note
+                  )
+                }
                 value={edit ?? value}
                 placeholder={isSet ? texts.hiddenValue : ""}
                 // An empty input is never masked, so that it stays while the user types.

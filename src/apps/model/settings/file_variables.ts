@@ -1,6 +1,6 @@
 /** Finds and changes the values that a Compose file sets under `environment`, and keeps the rest of its text. Pure. */
 import { isMap, isScalar, isSeq, parseDocument } from "yaml";
-import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
+import type { AppDefinition } from "./definition.ts";
 
 export interface FileVariable {
   /** Unique in the app, and stable when other lines change. */
@@ -13,7 +13,7 @@ export interface FileVariable {
   readonly place: { readonly from: number; readonly to: number; readonly prefix: string };
 }
 
-type Files = Pick<DeployRequest, "files" | "paths">;
+type Files = Pick<AppDefinition, "files" | "paths">;
 
 /** Omits values with a reference such as `${NAME}`, block scalars, and what a service gets through an alias. */
 export function fileVariablesOf({ files, paths }: Files): FileVariable[] {
