@@ -30,10 +30,10 @@ export function UndeployedNotice({ project }: { readonly project: ProjectDetails
   );
 }
 
-/** Names the values of a tab that were changed outside a deploy, for example with kubectl. */
+/** Shows the server's text about the values that were changed outside a deploy, for example with kubectl. */
 export const DriftNotice = ({ text }: { readonly text: string | undefined }) =>
-  text ? (
+  text && (
     <Notice tone="warning">
       <b>Changed outside a deploy:</b> {text}
     </Notice>
-  ) : null;
+  );
