@@ -16,6 +16,7 @@ import { planVersions } from "./databases/versions.ts";
 import { type Comparison, serviceChanges } from "./facts/comparison.ts";
 import { leftoversOf, whyNotPruned } from "./facts/leftovers.ts";
 import type { ClusterSnapshot, KeptObject, Plan, PlanOptions } from "./facts/plan.ts";
+import { isPastReleaseCommand } from "./facts/release_command.ts";
 import { withKeptRestrictions } from "./facts/restricted_routes.ts";
 import { addedDatabaseHazards, droppedWorkloads } from "./hazards/added_services.ts";
 import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
@@ -69,7 +70,10 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
   const leftovers = leftoversOf(comparison);
   const { superseded, obsoleteServicesAndIngresses, obsoleteSchedules, oldEnvSecrets, orphans } = leftovers;
 
-  const dropped = droppedWorkloads(comparison).map(({ object }) => object);
+  // Nothing runs a removed release command again, so its failure would count against the app's health forever.
+  const dropped = [...droppedWorkloads(comparison), ...orphans.filter(isPastReleaseCommand)].map(
+    ({ object }) => object,
+  );
   const prunable = orphans.filter(
     (one) => (options.prunes || belongsToAny(one.object, dropped)) && whyNotPruned(comparison, one) === undefined,
   );

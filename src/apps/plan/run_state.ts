@@ -14,7 +14,7 @@ import { dependenciesOf, isOwnedBy, podTemplateOf, scheduledFor, writableVolumeK
 import { isActive, isKind, isServiceOf, targetKey } from "../model/objects/workloads.ts";
 import { lastApplied } from "../model/patch/last_applied.ts";
 import type { ClusterSnapshot, Plan, RunRequest } from "./facts/plan.ts";
-import { isReleaseCommand } from "./facts/release_command.ts";
+import { isPastReleaseCommand } from "./facts/release_command.ts";
 import { withCopyHazards } from "./hazards/writer_copy.ts";
 import { oneOffHazards } from "./hazards/writer_one_off.ts";
 import { hazardsOfStarting } from "./hazards/writer_start.ts";
@@ -47,9 +47,6 @@ export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
   /** The CronJobs of the selected services. A stop suspends them first, and a start resumes them last. */
   readonly schedules: readonly LiveObject[];
 }
-
-/** It may belong to a release that has failed or was rolled back, so only a deploy runs it again. */
-const isPastReleaseCommand = ({ object }: LiveObject) => isFinished(object) && isReleaseCommand(object);
 
 export function planRunState(observed: ClusterSnapshot, request: RunRequest): RunPlan {
   const { namespace, project, action, graceSeconds } = request;

@@ -4,6 +4,8 @@ import type { AnyObject } from "../../../client/rest/object.ts";
 import { parseGoDurationMs } from "../../../kinds/meta/timestamp.ts";
 import { releaseCommandAnnotation, releaseTimeoutAnnotation } from "../../../wherry_api/deploy/compose_label.ts";
 import { templateOf } from "../../model/objects/fields.ts";
+import type { LiveObject } from "../../model/objects/manifest.ts";
+import { isFinished } from "../../model/objects/stopped.ts";
 import { podTemplateOf } from "../../model/objects/usage.ts";
 
 /** How long a one-shot step gets. It stays below the deploy route's limit of 30 minutes. */
@@ -30,3 +32,6 @@ export function withTimeLimit(workload: AnyObject, timeoutMs = defaultStepTimeou
   Object.assign(job.spec ?? {}, { activeDeadlineSeconds: seconds + graceSeconds + schedulingMarginSeconds });
   return job;
 }
+
+/** It may belong to a release that has failed or was rolled back, so only a deploy runs it again. */
+export const isPastReleaseCommand = ({ object }: LiveObject): boolean => isFinished(object) && isReleaseCommand(object);

@@ -31,6 +31,16 @@ scenario("a release command that hangs is ended at its limit, and the old versio
   expect(await shop.mustRun("deploy --timeout 50s")).toContain("up to date");
 });
 
+scenario("a rollback to a release without a command deletes the failed command", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, dockerfile());
+  await shop.mustRun("deploy");
+  expect((await shop.run(`deploy --no-auto-rollback ${runs("exit 1")}`)).stderr).toContain("has failed");
+  expect(await shop.mustRun("apps")).toContain("degraded");
+  await shop.mustRun("rollback shop 1");
+  expect(await shop.mustRun("apps")).toMatch(/shop .*healthy/);
+  expect(await shop.mustRun("deploy")).not.toContain("--remove-orphans");
+});
+
 scenario("with a database service, the app serves during the command, which a source logs", async (shop, cluster) => {
   cluster.node.docker.addRegistryImage("postgres:17-trixie");
   cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
