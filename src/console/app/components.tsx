@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { ApiFailure } from "./api.ts";
-import type { App, AppHealth } from "./model/apps.ts";
+import type { App } from "./model/apps.ts";
 import { strings } from "./strings.ts";
 import { Badge, Icon, type Tone } from "./ui/index.ts";
 import { WithCode } from "./ui/with_code.tsx";
@@ -16,19 +16,6 @@ const healthStyles = {
 const degradedStyle = { tone: "warning", icon: "warning" } as const;
 
 /** A badge that shows health with an icon and text, so that it does not rely on colour alone. */
-export function HealthBadge({ health }: { readonly health: AppHealth }) {
-  const { tone, icon } = healthStyles[health];
-  return (
-    <Badge tone={tone}>
-      <Icon name={icon} />
-      {strings.health[health]}
-    </Badge>
-  );
-}
-
-/**
- * Like `HealthBadge`, but distinguishes a degraded app from one that is down, and a completed app from a stopped one.
- */
 export function AppStatus({ app: { health, status, typeName } }: { readonly app: App }) {
   const { tone, icon } = status.state === "degraded" ? degradedStyle : healthStyles[health];
   return (

@@ -96,7 +96,8 @@ export const strings = {
     scheduled: "Scheduled",
     verdicts: {
       down: "Down",
-      failing: "Failing",
+      degraded: "Degraded",
+      failed: "Failed",
       starting: "Starting",
       running: "Running",
       partlyStopped: "Partly stopped",
@@ -135,7 +136,6 @@ export const strings = {
     logs: "Logs",
     manifest: "Manifest",
   },
-  health: { good: "Healthy", starting: "Starting", bad: "Failing", idle: "Stopped" },
   states: {
     healthy: "Healthy",
     starting: "Starting",

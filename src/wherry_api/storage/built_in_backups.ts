@@ -18,6 +18,8 @@ export interface BuiltInSummary {
   readonly obstacle?: string | undefined;
   /** When the last one was taken. */
   readonly last?: string | undefined;
+  /** When the one that is being taken has started. */
+  readonly running?: string | undefined;
   /** The error of the last attempt, if it failed. */
   readonly problem?: string | undefined;
 }

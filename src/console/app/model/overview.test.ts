@@ -110,6 +110,17 @@ test("a second server that has ended the built-in backups does not make the miss
   expect(severityWith(undefined)).toBe("medium");
 });
 
+test("the apps are not said to lack a backup while the first built-in one runs", () => {
+  const textWith = (running?: string) =>
+    overviewFindings({
+      ...healthy,
+      apps: [app("db", "healthy")],
+      snapshot: { ...healthy.snapshot, builtInBackups: { to: "/backups", running }, backups: "none" },
+    }).find(({ id }) => id === "NoBackup")?.finding;
+  expect(textWith()).toBe("Your apps are not backed up");
+  expect(textWith("2027-01-01T00:00:00Z")).toMatch(/^no backup is off this server: .* the first is running$/);
+});
+
 test("a failed release that the server reports leads to the app's releases", () => {
   const texts = { finding: "", risk: "", command: "", autoFixable: false };
   const releases = [{ id: "ReleaseRolledBack", about: "shop/web", severity: "medium", ...texts } as const];

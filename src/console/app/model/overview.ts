@@ -65,7 +65,8 @@ export function overviewFindings(input: OverviewInput): OverviewFinding[] {
   const { snapshot, apps, objects, closedRoutes, sources, forecast } = input;
   const health = apps ? healthFindings(apps, objects, snapshot.nowMs, input.domainChecks) : [];
   const hasNothingToLose = apps?.length === 0 && snapshot.claims.length === 0 && !snapshot.volumes?.length;
-  const hasLocalBackups = snapshot.backups !== "none" || snapshot.builtInBackups?.last !== undefined;
+  const hasLocalBackups =
+    snapshot.backups !== "none" || snapshot.builtInBackups?.last || snapshot.builtInBackups?.running;
   const namespaces = snapshot.backupObjects?.namespaces;
   const cluster = clusterChecks(snapshot);
   const found: Omit<FindingsFor<"console">, keyof ServerFindings> = {

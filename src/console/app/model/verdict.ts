@@ -3,8 +3,8 @@ import { type AppHealthState, appStateOf } from "../../../health/diagnosis/app_s
 
 const verdicts = {
   down: "down",
-  degraded: "failing",
-  failed: "failing",
+  degraded: "degraded",
+  failed: "failed",
   starting: "starting",
   healthy: "running",
   idle: "running",
@@ -16,3 +16,7 @@ const verdicts = {
 export type Verdict = (typeof verdicts)[AppHealthState];
 
 export const verdictOf = (apps: Parameters<typeof appStateOf>[0]): Verdict => verdicts[appStateOf(apps)];
+
+/** An app with a fault counts too, unless the fault has taken it down. */
+export const isRunning = (apps: Parameters<typeof appStateOf>[0]): boolean =>
+  ["running", "degraded", "partlyStopped"].includes(verdictOf(apps));

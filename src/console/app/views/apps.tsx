@@ -173,7 +173,8 @@ export const Memory = ({ memoryBytes, swapBytes }: Usage) => (
 
 const verdictStyles = {
   down: ["bad", "bad"],
-  failing: ["warning", "warning"],
+  degraded: ["warning", "warning"],
+  failed: ["bad", "bad"],
   starting: ["info", "clock"],
   running: ["good", "good"],
   partlyStopped: ["neutral", "pause"],

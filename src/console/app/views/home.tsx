@@ -29,6 +29,7 @@ import { backupStatePath, mountFailuresPath } from "../model/first_requests.ts";
 import { isFailing, listedApps } from "../model/listed_apps.ts";
 import { overviewFindings } from "../model/overview.ts";
 import { pathOf } from "../model/paths.ts";
+import { isRunning } from "../model/verdict.ts";
 import { useNodeStorage } from "../node_storage.ts";
 import { strings } from "../strings.ts";
 import { Empty } from "../ui/index.ts";
@@ -98,7 +99,9 @@ export function Home({ cluster, members, mayDeploy, nowMs }: ViewProps) {
       : hasNoBackupSchedule
         ? "none"
         : undefined,
-    builtInBackups: listing?.builtInDirectory ? { to: listing.builtInDirectory, last: lastBackup } : undefined,
+    builtInBackups: listing?.builtInDirectory
+      ? { to: listing.builtInDirectory, last: lastBackup, running: listing.running?.since }
+      : undefined,
     backupObjects: {
       ...cluster.objects,
       namespaces: namespaces.items,
@@ -142,9 +145,7 @@ export function Home({ cluster, members, mayDeploy, nowMs }: ViewProps) {
   const activeApps = outsideForks(apps, namespaces.items).filter(({ services }) =>
     services.some(({ health }) => health !== "idle"),
   );
-  const runningApps = activeApps.filter(({ services }) =>
-    services.every(({ health }) => health === "good" || health === "idle"),
-  );
+  const runningApps = activeApps.filter(({ services }) => isRunning(services));
   const hasAlerts = alerts.value && (alerts.value.receivers.length > 0 || alerts.value.heartbeatHost !== undefined);
   // Count an unreachable server as not ready, even if its Node is still marked Ready. A cluster that has lost quorum
   // cannot update Node statuses.

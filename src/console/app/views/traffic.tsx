@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import type { ClusterTraffic, TrafficFlow, TrafficPeer } from "../../../wherry_api/metrics/traffic_report.ts";
-import { HealthBadge } from "../components.tsx";
+import { AppStatus } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
 import { boxHeight, boxWidth, edgesOf, keyOf, trafficGraphOf } from "../model/metrics/traffic_graph.ts";
@@ -149,7 +149,7 @@ function BoxText({ peer, app }: { readonly peer: TrafficPeer | undefined; readon
       <b class="box-name" title={nameOf(peer)}>
         {nameOf(peer)}
       </b>
-      {app !== undefined ? <HealthBadge health={app.health} /> : <small>{"name" in peer ? peer.namespace : ""}</small>}
+      {app !== undefined ? <AppStatus app={app} /> : <small>{"name" in peer ? peer.namespace : ""}</small>}
     </>
   );
 }

@@ -284,9 +284,9 @@ function noBackupText(builtIn: BuiltInSummary | undefined): Pick<Finding, "findi
     return { finding: `${finding}, and the built-in backups do not run, because ${builtIn.obstacle}`, risk };
   if (builtIn?.problem !== undefined)
     return { finding: `${finding}, and the last built-in backup failed: ${builtIn.problem}`, risk };
-  if (builtIn?.last === undefined) return { finding, risk };
+  if (!builtIn?.last && !builtIn?.running) return { finding, risk };
   return {
-    finding: `no backup is off this server: it has only the built-in backups in ${builtIn.to}`,
+    finding: `no backup is off this server: it has only the built-in backups in ${builtIn.to}${builtIn.last ? "" : ", and the first is running"}`,
     risk: "a disk failure destroys the data together with its backups",
   };
 }

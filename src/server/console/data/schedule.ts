@@ -107,12 +107,11 @@ export async function backupsOverview(context: BackupContext): Promise<BackupLis
   );
   const hasLostBackups = lastRunReportedLoss || lossMessage !== undefined;
   const { due, last } = state ?? {};
-  const running = state?.running === undefined ? undefined : { since: state.running, progress: state.progress };
   return {
     schedule: summaryOf(schedule),
     due,
     last,
-    running,
+    running: runningOf(state),
     problems,
     warnings,
     failedDrills,
@@ -122,6 +121,9 @@ export async function backupsOverview(context: BackupContext): Promise<BackupLis
     backups,
   };
 }
+
+const runningOf = (state: BackupState | undefined) =>
+  state?.running === undefined ? undefined : { since: state.running, progress: state.progress };
 
 /** Lists the built-in backups, if there are any. */
 async function overviewWithoutSchedule(context: BackupContext, problems: readonly string[]): Promise<BackupListing> {
@@ -150,6 +152,7 @@ async function overviewWithoutSchedule(context: BackupContext, problems: readonl
     hadSchedule,
     earlierKeys,
     builtInDirectory: schedule?.to,
+    running: runningOf(state),
     reach: reachOf(state),
   };
 }
