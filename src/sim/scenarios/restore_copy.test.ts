@@ -25,7 +25,10 @@ scenario("a copy gets no port or domain until it is deployed, and keeps its mark
     cluster.backendsOf({ host: `p${port}.test` }).length,
   ];
   await deployAndBackUp(shop, cluster);
-  expect(await shop.mustRun(copyTo("copy"))).toContain("does not get the original's published ports and domains");
+  const output = await shop.mustRun(copyTo("copy"));
+  expect(output).toContain("does not get the original's published ports and domains. To publish it");
+  expect(output).toContain("to the namespace copy");
+  expect(output).toContain('choose "End quarantine"');
   await shop.mustRun("compose down");
   await cluster.sleep(10_000);
   expect(backendCounts(8080)).toEqual([0, 0]);

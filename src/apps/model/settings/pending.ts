@@ -2,9 +2,12 @@
  * The settings of a `wherry deploy` that has failed in its build or its rehearsal, or was rolled back automatically.
  * The next `wherry deploy` of a directory starts from them. See DESIGN.md.
  */
+
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
+import { consoleNames, either } from "../../../wherry_api/deploy/wording.ts";
 import type { DeployContext } from "../api/context.ts";
 import { ownUserNames } from "../record/current_user.ts";
 import type { DeploymentId } from "../record/record.ts";
@@ -79,8 +82,16 @@ export async function settlePendingSettings(
     pending && !(wereOffered && pending.isOwn) ? differingFlags(await readSettings(api, id), pending.settings) : [];
   await markOnly(api, id, undefined);
   if (flags.length === 0) return;
-  const text = `the last wherry deploy, ${pending?.fate}, changed ${flags.join(", ")}. That is not applied: give the flags again if you need them`;
-  await report({ type: "note", code: "PendingSettingsDropped", text });
+  await report(droppedSettingsNote(`${pending?.fate}`, flags));
+}
+
+const fieldNames: Readonly<Record<string, string>> = { ...consoleNames, "--file": "the list of files" };
+
+export function droppedSettingsNote(fate: string, flags: readonly string[]): Note {
+  const fields = flags.map((one) => one.replace(/^\S+/, (flag) => fieldNames[flag] ?? flag));
+  const changes = either(flags.join(", "), fields.join(", "));
+  const advice = either("give the flags again", "make the changes again");
+  return noteOf`PendingSettingsDropped: the last wherry deploy, ${fate}, changed ${changes}. That is not applied: ${advice} if you need them`;
 }
 
 /** Names the flags and variables in which the settings differ, without their values. */

@@ -12,6 +12,7 @@ import { parseSettingsSecret, settingsData, settingsLabel } from "../../../apps/
 import type { PodSpec } from "../../../kinds/core/pod/spec.ts";
 import { networksAnnotation } from "../../../kinds/core/service/annotations.ts";
 import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
+import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import {
   addressesOf,
   copyOfAnnotation,
@@ -197,12 +198,15 @@ export function unpublished(objects: readonly RestorableObject[]): RestorableObj
 
 /** Returns a warning if `unpublished` changes any of the objects. */
 export function unpublishedWarnings(objects: readonly RestorableObject[], namespace: string): string[] {
-  const names = objects
-    .filter((each) => isRouting(each) || isPublishedService(each))
+  const changed = objects.filter((each) => isRouting(each) || isPublishedService(each));
+  if (changed.length === 0) return [];
+  // The owner of a Compose project does not know the names of the objects that were generated for it.
+  const names = changed
+    .filter(({ object }) => fieldOf(object, "metadata", "labels", composeProjectLabel) === undefined)
     .map(({ plural, object }) => `${plural}/${fieldOf(object, "metadata", "name")}`);
-  if (names.length === 0) return [];
+  const list = names.length === 0 ? "" : ` (${names.join(", ")})`;
   return [
-    `the copy does not get the original's published ports and domains (${names.join(", ")}). To publish it, deploy the app's files with -n ${namespace}, and with other ports and domains unless it replaces the original`,
+    `the copy does not get the original's published ports and domains${list}. To publish it, deploy the app's files to the namespace ${namespace}, with other ports and domains unless it replaces the original`,
   ];
 }
 

@@ -108,6 +108,6 @@ async function createsWorkload(client: Client, namespace: string, objects: reado
 export function quarantineWarnings(policies: readonly NetworkPolicy[], namespace: string): string[] {
   if (!policies.some((policy) => quarantineScopeOf(policy) === "copy")) return [];
   return [
-    `the copy has the original's credentials, so it is in quarantine: it reaches nothing outside itself, runs no CronJobs and raises no alerts. To end that, run: ${endQuarantineCommand(namespace)}`,
+    `the copy has the original's credentials, so it is in quarantine: it reaches nothing outside itself, runs no CronJobs and raises no alerts. To end that, choose "End quarantine" on its page in the console, or run: ${endQuarantineCommand(namespace)}`,
   ];
 }

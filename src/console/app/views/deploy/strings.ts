@@ -138,7 +138,7 @@ export const strings = {
       unchanged: "Unchanged",
     },
     unchanged: (number: number) => `${pluralize(number, "object")} unchanged`,
-    orphans: "What is no longer in the files stays. To delete it, go back and select that option below the files.",
+    orphans: "What is no longer in the files stays. To delete it, choose Edit files under Settings.",
     before: "Before",
     after: "After",
     deploy: "Deploy",
