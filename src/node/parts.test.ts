@@ -54,6 +54,14 @@ describe("a Docker error", () => {
     Object.assign(new Error(message), statusCode === undefined ? {} : { statusCode });
   const codeOf = (error: unknown) => (error instanceof RuntimeError ? error.code : "");
 
+  test("names only the cause of a failed start", () => {
+    const cause = 'exec: "serve": executable file not found in $PATH';
+    const layers =
+      "failed to create task for container: failed to create shim task: OCI runtime create failed: runc create failed: unable to start container process";
+    for (const message of [`${layers}: ${cause}: unknown`, `${layers}: error during container init: ${cause}`, cause])
+      expect(dockerError("start it", httpError(400, message), "start").message).toBe(`Cannot start it: ${cause}`);
+  });
+
   test("is mapped to a RuntimeError code", () => {
     expect(codeOf(dockerError("x", httpError(undefined, "connect ENOENT /var/run/docker.sock")))).toBe("Unavailable");
     expect(codeOf(dockerError("x", httpError(404, "(HTTP code 404) no such container - No such container: a ")))).toBe(

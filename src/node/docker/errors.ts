@@ -15,6 +15,12 @@ function asFailure(error: unknown): DockerFailure {
   return statusCode === undefined ? { message } : { message, statusCode };
 }
 
+const runtimeLayers =
+  /^(?:(?:failed to create (?:task for container|shim task)|OCI runtime create failed|runc create failed|unable to start container process|error during container init): )+(.+?)(?:: unknown)?$/s;
+
+/** Docker, containerd and runc each put their own step before the cause of a failed start. Returns only the cause. */
+export const startFailureCause = (message: string): string => message.replace(runtimeLayers, "$1");
+
 /** Docker's HTTP status, or undefined if it did not respond. */
 export function statusOf(error: unknown): number | undefined {
   return asFailure(error).statusCode;
@@ -36,7 +42,7 @@ export function dockerError(action: string, error: unknown, phase: "start" | "ot
     if (statusCode === 503) return "Unavailable";
     return "Unknown";
   })();
-  const reason = statusCode === undefined ? `Docker is not responding: ${message}` : message;
+  const reason = statusCode === undefined ? `Docker is not responding: ${message}` : startFailureCause(message);
   // Do not set a cause: the message already includes Docker's error, which would then be printed twice.
   return new RuntimeError(code, `Cannot ${action}: ${reason}`);
 }

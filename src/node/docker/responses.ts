@@ -5,6 +5,7 @@ import { contentDigestOf, ImageInspection, sourceRepositoriesOf } from "../../li
 import { postgresOfConfig, variableOfConfig } from "../../wherry_api/deploy/postgres_image.ts";
 import { labels, sandboxName } from "../container/names.ts";
 import type { ObservedContainer, ObservedImage, ObservedSandbox } from "../container/runtime.ts";
+import { startFailureCause } from "./errors.ts";
 
 const stringMap = z
   .record(z.string(), z.string())
@@ -216,7 +217,7 @@ export function observedContainer(inspected: InspectedContainer): ObservedContai
     image: containerLabels[labels.image] ?? inspected.Config.Image,
     imageId: inspected.Image,
     ...(hasExited ? { exitCode: state.ExitCode, oomKilled: state.OOMKilled } : {}),
-    ...(state.Error === "" ? {} : { error: state.Error }),
+    ...(state.Error === "" ? {} : { error: startFailureCause(state.Error) }),
     createdAtMs,
     ...(startedAtMs === undefined ? {} : { startedAtMs }),
     ...(finishedAtMs === undefined ? {} : { finishedAtMs }),

@@ -7,6 +7,9 @@ export const editorStrings = {
   validationStates: { checking: "Checking...", fine: "The manifest is valid.", wrong: "The manifest is invalid" },
   line: (line: number) => `Line ${line}:`,
   keyboardHint: "Press Ctrl+Space for suggestions. To leave the editor, press Escape and then Tab.",
+  secondColon: "A value must not contain a colon and a space. Put the value in quotes, or correct the indentation.",
+  unknownAlias: (name: string) =>
+    `*${name} refers to an anchor, but there is no &${name} above it. If it is text, put it in quotes.`,
   notAnObject: "A manifest must be a map with apiVersion, kind and metadata.",
   unknownField: (name: string, suggestion: string | undefined) =>
     `Unknown field "${name}".${suggestion === undefined ? "" : ` Did you mean "${suggestion}"?`}`,

@@ -29,6 +29,14 @@ test.each([
   ["labels:\n  a.io/b: 1", "1 | This must be of type string, not integer. Put it in quotes."],
   ["ports:\n  number: 1", "ports | This must be of type array, not object."],
   ["ports:\n- protocol: tcp", "tcp | Allowed values: TCP, UDP."],
+  [
+    "free: b: c",
+    "b | A value must not contain a colon and a space. Put the value in quotes, or correct the indentation.",
+  ],
+  [
+    "replicas: &one 1\nfree: [*one, *two]",
+    "*two | *two refers to an anchor, but there is no &two above it. If it is text, put it in quotes.",
+  ],
   ["", " | A manifest must be a map with apiVersion, kind and metadata."],
 ])("the problem in %j is reported at its position", (text, problem) => {
   expect(problemTexts(text)).toEqual([problem]);

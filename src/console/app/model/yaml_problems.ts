@@ -1,6 +1,6 @@
 /** Validates a manifest as it is typed, and finds the field at the cursor. The functions here are pure. */
 
-import { isMap, isNode, isScalar, isSeq, parseDocument } from "yaml";
+import { type Document, isMap, isNode, isScalar, isSeq, parseDocument, visit } from "yaml";
 import { editorStrings } from "./editor_strings.ts";
 import { type FieldSchemas, type Schema, typesOf } from "./field_schemas.ts";
 
@@ -17,7 +17,8 @@ function rangeOf(node: unknown): Pick<Problem, "from" | "to"> {
 
 /** Returns the first syntax error if there is one, and otherwise the violations of the schema. */
 export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
-  const { errors, contents } = parseDocument(text, { prettyErrors: false });
+  const document = parseDocument(text, { prettyErrors: false });
+  const { errors, contents } = document;
   // Later syntax errors are usually caused by the first one.
   const [error] = errors;
   if (error?.code === "MULTIPLE_DOCS")
@@ -28,9 +29,26 @@ export function problemsOf(text: string, schemas: FieldSchemas): Problem[] {
         message: "Enter one object here. To apply several, deploy them as a file.",
       },
     ];
-  if (error) return [{ from: error.pos[0], to: Math.min(error.pos[1], text.length), message: error.message }];
+  if (error) {
+    const message = error.code === "BLOCK_AS_IMPLICIT_KEY" ? editorStrings.secondColon : error.message;
+    return [{ from: error.pos[0], to: Math.min(error.pos[1], text.length), message }];
+  }
+  const aliases = unresolvedAliases(document);
+  if (aliases.length > 0) return aliases;
   if (!isMap(contents)) return [{ from: 0, to: text.length, message: editorStrings.notAnObject }];
   return [...schemaViolations(contents, schemas.root, undefined, schemas)];
+}
+
+/** The parser reports these only when it converts the document, and without a position. */
+function unresolvedAliases(document: Document): Problem[] {
+  const problems: Problem[] = [];
+  visit(document, {
+    Alias(_, alias) {
+      if (alias.resolve(document) === undefined)
+        problems.push({ ...rangeOf(alias), message: editorStrings.unknownAlias(alias.source) });
+    },
+  });
+  return problems;
 }
 
 /** Yields the schema violations in `node`. If `node` is a value in a mapping, `keyNode` is its key. */
