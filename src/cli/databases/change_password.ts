@@ -1,6 +1,6 @@
 /** Changes a password in the database and in the app. See apps/model/passwords/DESIGN.md. */
 
-import { updateHistory, withPasswordInForce } from "../../apps/model/passwords/history.ts";
+import { readHistory, updateHistory, withPasswordInForce } from "../../apps/model/passwords/history.ts";
 import { readMarks } from "../../apps/model/record/marks.ts";
 import { namespaceToName, wherryCommand } from "../../health/diagnosis/command_text.ts";
 import { databaseRequest } from "../../wherry_api/deploy/database_api.ts";
@@ -9,17 +9,50 @@ import type { Selection } from "../apps/selection.ts";
 import type { Cli } from "../cli.ts";
 import type { DeployRequest } from "../deploy/settings.ts";
 import { changeVariables, listVariables, readSource } from "../deploy/variables.ts";
+import { failureFactsOf } from "../errors.ts";
 import { printable } from "../output/table.ts";
 import { callSourceApi } from "../sources/source_api.ts";
 import type { PasswordPlan } from "./check_password.ts";
 import { rethrowPlainly } from "./select.ts";
 
-export async function changePassword(
+type Options = Pick<DeployRequest, "allow" | "timeoutMs" | "waitsForVerdict">;
+
+/**
+ * An app that answers with errors may have its own copy of the password, which no deploy reaches. Only the old password
+ * brings it back, and the rollback of a release keeps the new one.
+ */
+export async function changePasswordOrUndo(
+  cli: Cli,
+  app: Selection,
+  plan: PasswordPlan,
+  password: string,
+  options: Options,
+): Promise<void> {
+  try {
+    await changePassword(cli, app, plan, password, options);
+  } catch (error) {
+    if (!answersWithErrors(error)) throw error;
+    const history = await readHistory((await cli.session()).api, app.id);
+    const old = history
+      .find(({ variable }) => variable === plan.variable)
+      ?.passwords.findLast((one) => one !== password);
+    if (old === undefined) throw error;
+    await cli.warn("The app answers with errors since the password has changed, so it gets the old password back.");
+    await changePassword(cli, app, { ...plan, current: password }, old, options);
+    throw new Error(
+      `the password was changed back, because ${app.id.name} answered with errors. It may keep a copy of the password in a volume or in its image, such as in wp-config.php. Let it read ${plan.variable} there, and try again`,
+    );
+  }
+}
+
+const answersWithErrors = (error: unknown) => failureFactsOf(error).code === "WorseAnswer";
+
+async function changePassword(
   cli: Cli,
   app: Selection,
   { variable, accounts, keys, prefixes = [], current }: PasswordPlan,
   password: string,
-  options: Pick<DeployRequest, "allow" | "timeoutMs" | "waitsForVerdict">,
+  options: Options,
 ): Promise<void> {
   const { api } = await cli.session();
   const { id } = app;
@@ -33,13 +66,14 @@ export async function changePassword(
   const unfinished = `the change of the password has not finished, so the app may be unable to log in. To finish it, run: ${again}`;
 
   /** Ends with one password everywhere, if that is possible without another deploy. */
-  const settleAfterFailure = async () => {
+  const settleAfterFailure = async (error: unknown) => {
     const running = await listVariables(cli, { ...app, service: undefined }, true);
     const isDeployed = running.some(({ value, services }) => services.length > 0 && value?.includes(password));
     const source = await readSource(cli, app);
     const variables = { [variable]: isDeployed ? password : current };
     if (source !== undefined)
       await callSourceApi(cli, "PATCH", [source.name], { variables, keepUser: true, sync: false });
+    if (isDeployed && answersWithErrors(error)) return;
     if (isDeployed)
       return cli.warn(printable(`The database keeps the new password. To deploy it again, run: ${again}`));
     await putInForce(current);
@@ -66,7 +100,7 @@ export async function changePassword(
     await changeVariables(cli, app, { [variable]: password }, { ...options, policy });
     await putInForce(password);
   } catch (error) {
-    await settleAfterFailure().catch(() => cli.warn(printable(`warning: ${unfinished}`)));
+    await settleAfterFailure(error).catch(() => cli.warn(printable(`warning: ${unfinished}`)));
     throw error;
   } finally {
     stopListening?.();

@@ -6,7 +6,7 @@ import { selectForChange, selectionHelp } from "../../apps/selection.ts";
 import { readHiddenLines } from "../../backup/keys.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption, withAllowFlagHints } from "../../compose/hazards.ts";
-import { changePassword } from "../../databases/change_password.ts";
+import { changePasswordOrUndo } from "../../databases/change_password.ts";
 import { checkPassword } from "../../databases/check_password.ts";
 import { selectDatabase } from "../../databases/select.ts";
 import { UsageError } from "../../errors.ts";
@@ -42,7 +42,8 @@ export function define(cli: Cli) {
       const password = given || pending || cli.env.random.bytes(20).toHex();
       if (password === pending) await cli.warn("Finishing the interrupted change of the password");
       const plan = await withAllowFlagHints(checkPassword(cli, record, service, password, allow ?? []));
-      await changePassword(cli, app, plan, password, { allow, waitsForVerdict: wait, timeoutMs: timeout });
+      const options = { allow, waitsForVerdict: wait, timeoutMs: timeout };
+      await changePasswordOrUndo(cli, app, plan, password, options);
       const show = appCommand("env", id, "--values");
       await cli.warn(printable(`The new password is in the variable ${plan.variable}. To see it, run: ${show}`));
     });
