@@ -12,6 +12,7 @@ import { requireNoDataRollback } from "../../model/record/marks.ts";
 import type { DeploymentRecord, RecordedObject } from "../../model/record/record.ts";
 import { kindAndName } from "../../model/releases/scope.ts";
 import { readDefinitionInForce } from "../../model/settings/in_force.ts";
+import { describeBreakingChange } from "../schema/look.ts";
 import type { Conclusion } from "../trial/conclusion.ts";
 import { defaultTrialTimeoutMs, runTrial } from "./follow_trial.ts";
 import { variablesChangedByOthers } from "./restored_variables.ts";
@@ -93,6 +94,14 @@ export class NotServingError extends Error {
   }
 }
 
+async function noteSchemaChange(context: DeployContext, { id, release, bundle }: Rollback): Promise<void> {
+  const change = await describeBreakingChange(context, id, release.number, bundle.services);
+  if (change === undefined) return;
+  await context.report(
+    noteOf`SchemaChanged: ${change}, so the data may not fit release ${release.number}. This rollback leaves the data as it is`,
+  );
+}
+
 /**
  * Pauses the Git source, applies the chosen release and waits for its pods. The rollback is recorded as a new release.
  * If a workload is not ready in time, marks that new release as failed and throws.
@@ -102,7 +111,10 @@ export async function runManualRollback(
   { rollback, source, options }: ManualRollback,
   { origin, timeoutMs, onPreviewed, finishDataRollback }: RunOptions,
 ): Promise<ApplyResult> {
-  if (finishDataRollback === undefined) await requireNoDataRollback(context, rollback.id, options.allow);
+  if (finishDataRollback === undefined) {
+    await requireNoDataRollback(context, rollback.id, options.allow);
+    await noteSchemaChange(context, rollback);
+  }
   const result = await applyRollback(context, rollback, origin, {
     ...options,
     readyTimeoutMs: timeoutMs || undefined,

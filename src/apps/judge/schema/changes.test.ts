@@ -47,6 +47,13 @@ test.each([
   ["int(11)", "int", false],
   ["int(11)", "int(10) unsigned", true],
   ["character varying(50)", "character varying(50)[]", true],
+  ["text", "longtext", false],
+  ["longtext", "text", true],
+  ["varchar(100)", "text", false],
+  ["character varying(50)", "text", false],
+  ["text", "character varying(50)", true],
+  ["smallint(6)", "int(11)", false],
+  ["integer", "bigint", true],
   ["vector(3)", "vector(4)", true],
 ])("a change from %s to %s is breaking: %p", (before, after, isBreaking) => {
   const changes = breakingChanges("db", catalog([`shop.t.c ${before}`]), catalog([`shop.t.c ${after}`]));

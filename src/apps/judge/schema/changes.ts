@@ -34,12 +34,25 @@ function columnChanges(old: readonly Column[], current: readonly Column[]): [nam
   return changes;
 }
 
+/** Each type holds the values of those before it, and drivers return them alike. Some return `bigint` as text. */
+const widenings = [
+  ["varchar", "text", "mediumtext", "longtext"],
+  ["tinytext", "text", "mediumtext", "longtext"],
+  ["tinyblob", "blob", "mediumblob", "longblob"],
+  ["character varying", "text"],
+  ["smallint", "integer"],
+  ["smallint", "mediumint", "int"],
+];
+
+const isWider = (name: string, old: string) =>
+  widenings.some((names) => names.includes(old) && names.indexOf(name) > names.indexOf(old));
+
 /** Whether `type` is `old`, or differs only by a higher limit or by more values of an ENUM. */
 function holdsType(type: string, old: string): boolean {
   if (type === old) return true;
   const now = parseType(type);
   const before = parseType(old);
-  if (now.name !== before.name) return false;
+  if (now.name !== before.name) return isWider(now.name, before.name);
   if (/^(enum|set)$/.test(now.name)) return before.parameters.every((one) => now.parameters.includes(one));
   // The parameter of an integer is only its display width.
   if (/^(tiny|small|medium|big)?int\b/.test(now.name)) return true;

@@ -95,3 +95,11 @@ scenario("a database that does not answer within 5 s forbids nothing", async (sh
   });
   expect(await deploy(shop, files(2, { worker: crashesLater }))).toContain("Rolled back");
 });
+
+scenario("a manual rollback names a change that its release cannot bear", async (shop) => {
+  await start(shop, rename);
+  await deploy(shop, files(2));
+  const { stderr } = await shop.run("rollback shop 1");
+  expect(stderr).toContain("the column orders.item in db was dropped or renamed, so the data may not fit release 1");
+  expect((await shop.run("rollback shop 2")).stderr).not.toContain("may not fit");
+});
