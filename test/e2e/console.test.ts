@@ -135,8 +135,6 @@ test("an app's page shows its volumes, its configuration and the authors of rece
 });
 
 test("logs include a crashed container's output, and that of a deleted pod", async () => {
-  await open("app/default/deployment/flaky");
-  await shows(ui.page.locator(".why"), /exit code 3.*Last log linesfirst life/);
   await open("app/default/deployment/flaky/logs");
   const lines = ui.page.locator(".logs .line");
   await shows(lines, "second life");
@@ -151,6 +149,11 @@ test("logs include a crashed container's output, and that of a deleted pod", asy
   await until("no pod", async () => (await kubectl(["get", "pods", "-l", "app=flaky", "-o", "name"])) === "");
   await ui.page.reload();
   await shows(lines, /\(deleted\) first life/);
+  // A single crash is explained for a minute, so the page needs a new one.
+  await kubectl(["scale", "deployment/flaky", "--replicas=1"]);
+  await open("app/default/deployment/flaky");
+  await shows(ui.page.locator(".why"), /exit code 3.*Last log linesfirst life/);
+  await kubectl(["scale", "deployment/flaky", "--replicas=0"]);
 });
 
 test("requests and restarts are counted and plotted, with deploys marked", async () => {
