@@ -89,9 +89,10 @@ export async function planTrial(
   const [current] = releases;
   const previous = current && asReplaced(current);
   const changed = changedObjects(checked);
-  // A release that serves is watched further only if its own failure could still be rolled back.
-  const canRollBack = previous?.trial?.fallback !== undefined && previous.trial.migration === undefined;
-  const isSettled = previous?.outcome === "deployed" && isPreviousServing && changed.length > 0 && !canRollBack;
+  // A release that serves is watched further, or a deploy of another service would hide a path that it has broken.
+  // A first release is the exception, because it has no earlier answers and no fallback.
+  const isFirst = releases.length === 1;
+  const isSettled = isFirst && previous?.outcome === "deployed" && isPreviousServing && changed.length > 0;
   const unproven = current && !isSettled ? trialOfRelease(id.namespace, current).workloads : [];
   const workloads = [...changed, ...unproven.filter((one) => includesRef(objects, one) && !includesRef(changed, one))];
   if (resumes) return { trial: { ...resumes, outdated }, workloads };

@@ -115,6 +115,25 @@ scenario("a change of a variable right after a broken deploy goes back to the la
   expect({ code, output: stdout + stderr }).toEqual(failed("Rolled back to the images and settings of release 1"));
 });
 
+for (const obstacle of ["a migration", "no fallback"])
+  scenario(`a deploy of a worker does not hide a broken path of a release with ${obstacle}`, async (shop, cluster) => {
+    const worker = (command: string) => service("worker", { command, restart: "always" });
+    const step = service("step", { restart: "no", command: "sim exit 0" });
+    const steps = obstacle === "a migration" ? [step] : [];
+    new Visitors(shop);
+    const first = await deploy(shop, web(1), worker(obstacle === "no fallback" ? "sim exit 1" : "sim"));
+    expect(first.code).toBe(obstacle === "no fallback" ? 1 : 0);
+    await cluster.writeProjectFiles(projectDir, composeFile(web(2, 500), worker("sim"), ...steps));
+    await shop.mustRun("deploy");
+    const second = await deploy(shop, web(2, 500), worker("sim sleep 99999999"), ...steps);
+    expect(second).toEqual(failed("POST /orders"));
+    await cluster.sleep(100_000);
+    expect([await newest(shop), await shop.levelEnvByService()]).toEqual([
+      expect.stringMatching(/failed/),
+      { web: "2" },
+    ]);
+  });
+
 scenario("a version is rolled back once, then stays as failed, until its path has answered again", async (shop) => {
   const visitors = await open(shop);
   const first = await deploy(shop, web(2, 500));
