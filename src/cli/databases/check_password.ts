@@ -13,6 +13,8 @@ import { decodedDataOf, variablesOf } from "../../apps/model/record/variables.ts
 import { settingsLabel } from "../../apps/model/settings/saved.ts";
 import { readDefinition } from "../../apps/model/settings/stored_definition.ts";
 import { loginsOf } from "../../apps/plan/hazards/database_passwords.ts";
+import type { AnyObject } from "../../client/rest/object.ts";
+import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { localDirectories } from "../compose/files.ts";
 import { checkPreview } from "../compose/hazards.ts";
@@ -59,7 +61,7 @@ export async function checkPassword(
   const { bundle: saved } = await load({});
   const main = loginsIn(saved).find((one) => one.service === service);
   if (main === undefined) throw refusal(`${service} gets no password from a variable, such as POSTGRES_PASSWORD`);
-  const { variable, accounts, places } = await findVariable();
+  const { variable, accounts, places, objects } = await findVariable();
   const { bundle, options } = await load({ [variable]: password });
   const values = valuesIn(bundle);
   const isOfDatabase = (place: string) => accounts.some((one) => one.service === place);
@@ -81,6 +83,7 @@ export async function checkPassword(
     throw refusal(
       `the new password would break the URL in ${url.name} of ${url.place}. Use only letters, digits and the characters . _ ~ -`,
     );
+  refuseIfShown(objects, variable, seed);
   const ownHazards = accounts.map((one) => `blank:${one.service}:password`);
   const allowed = [...allow, ...ownHazards];
   checkPreview(await preview(context, bundle, { ...options, allow: allowed }), allowed);
@@ -95,12 +98,25 @@ export async function checkPassword(
       if (!loaded || !logins.some((one) => one.service === service && one.user === main?.user)) continue;
       const objects = loaded.bundle.manifests.map(({ object }) => object);
       const accounts = logins.map((one) => ({ service: one.service, user: one.user }));
-      return { variable, accounts, places: placesOf(objects, seed) };
+      return { variable, accounts, places: placesOf(objects, seed), objects };
     }
     throw refusal(
       `the password of ${service} is written in the app's files. Replace it everywhere with a variable, such as \${DB_PASSWORD}, and deploy with its current value first`,
     );
   }
+}
+
+/** Viewers can read every object but Secrets. `objects` were converted with `marker` as the variable's value. */
+function refuseIfShown(objects: readonly AnyObject[], variable: string, marker: string): void {
+  const hasMarker = (value: unknown) => JSON.stringify(value ?? null).includes(marker);
+  const shown = objects.find((one) => one.kind !== "Secret" && hasMarker(one));
+  if (shown === undefined) return;
+  const checked = containersOf(shown).find((one) => hasMarker(fieldOf(one, "readinessProbe")));
+  throw refusal(
+    checked === undefined
+      ? `the app's viewers could read the new password in the ${shown.kind} ${shown.metadata?.name}. Use \${${variable}} only under environment, or give the variable a name with PASSWORD in it, and deploy first`
+      : `the app's viewers could read the new password in the health check of ${checked.name}. Add "DB_PASSWORD: \${${variable}}" to its environment, write the check as test: ["CMD-SHELL", "COMMAND"] with $$DB_PASSWORD in the command, and deploy first`,
+  );
 }
 
 /** The variables and commands of all containers, and the files that the app mounts from Secrets. */

@@ -3,10 +3,11 @@
 import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { tryParseJson } from "../../../lib/json/try_parse.ts";
-import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { fieldOf, isRecord, listAt } from "../../../lib/record.ts";
 import { composeProjectLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { passwordHistoryLabel } from "../../../wherry_api/deploy/database_logins.ts";
 import { objectName } from "../../compose/project/names.ts";
+import { withHiddenPassword } from "../../model/passwords/hidden.ts";
 import {
   dataWithEntry,
   historyIn,
@@ -80,9 +81,10 @@ function withEntry(objects: readonly SavedObject[], record: DeploymentRecord, en
   const passwords = [...savedPasswords(objects, record, entry), ...entry.passwords];
   const settled = withPasswordInForce({ ...entry, passwords }, password);
 
-  const inRelease = (object: AnyObject): AnyObject => {
+  // A stored release's workloads get the password from the rollback that restores them, which also hides it.
+  const inSecret = (object: AnyObject): AnyObject => {
     const settings = isSettings(object) ? parseSettingsSecret(object) : undefined;
-    if (settings === undefined) return withPassword(object, settled, password);
+    if (settings === undefined) return object.kind === "Secret" ? withPassword(object, settled, password) : object;
     return {
       ...object,
       data: settingsData({ ...settings, variables: { ...settings.variables, [variable]: password } }),
@@ -96,23 +98,50 @@ function withEntry(objects: readonly SavedObject[], record: DeploymentRecord, en
     const settings = Object.assign({}, fieldOf(definition, "settings"), { variables });
     return {
       ...content,
-      objects: content.objects.map((one) => inRelease(anyObject(one))),
+      objects: content.objects.map((one) => inSecret(anyObject(one))),
       definition: isRecord(definition) ? { ...definition, settings } : definition,
     };
   };
   const change = (object: AnyObject): AnyObject => {
     if (object.kind === "ConfigMap" && parseRecord(object)?.id.name === record.id.name) return withoutMark(object);
-    if (object.kind !== "Secret" && textsOf(object).length === 0) return object;
+    if (object.kind !== "Secret") return object;
     if (hasLabel(object, releaseLabel, record)) return withChangedContent(object, inContent);
-    if (hasLabel(object, composeProjectLabel, record)) return withAppliedCopy(object, inRelease);
+    if (hasLabel(object, composeProjectLabel, record)) return withChangedAppliedCopy(inSecret(object), inSecret);
     if (!hasLabel(object, generatedValuesLabel, record)) return object;
     const labels = { ...object.metadata?.labels, [passwordHistoryLabel]: "true" };
     return { ...object, metadata: { ...object.metadata, labels }, data: dataWithEntry(object, settled) };
   };
-  return [...objects, ...missingSecrets(objects, record)].map(({ plural, object }) => ({
+  const replaced = withPasswordInApp(objects, record, settled, password);
+  return [...replaced, ...missingSecrets(objects, record)].map(({ plural, object }) => ({
     plural,
     object: { ...change(anyObject(object)) },
   }));
+}
+
+/** Changes the app's workloads and Secrets, and adds any Secret that a workload then needs. */
+function withPasswordInApp(
+  objects: readonly SavedObject[],
+  record: DeploymentRecord,
+  entry: PasswordEntry,
+  password: string,
+): SavedObject[] {
+  const own = objects.filter((one) => {
+    const object = anyObject(one.object);
+    // A pod or a ReplicaSet is not restored, because its controller creates it again.
+    const isControlled = listAt(object, "metadata", "ownerReferences").some((owner) => fieldOf(owner, "controller"));
+    return hasLabel(object, composeProjectLabel, record) && !isControlled && textsOf(object).length > 0;
+  });
+  const before = own.map(({ object }) => anyObject(object));
+  const applied = withHiddenPassword(
+    before.map((one) => anyObject(lastApplied(one) ?? one)),
+    entry,
+    password,
+  );
+  const changed = withHiddenPassword(before, entry, password).map((object, at) => ({
+    plural: own[at]?.plural ?? "secrets",
+    object: { ...withChangedAppliedCopy(object, (copy) => applied[at] ?? copy) },
+  }));
+  return [...objects.map((one) => changed[own.indexOf(one)] ?? one), ...changed.slice(own.length)];
 }
 
 /** Returns the passwords that the saved workloads give the entry's accounts. */
@@ -143,13 +172,13 @@ function missingSecrets(objects: readonly SavedObject[], { id }: DeploymentRecor
     .map((one) => ({ plural: "secrets", object: { ...one, metadata: { ...one.metadata, namespace } } }));
 }
 
-/** Changes the last applied configuration too, because the next deploy compares with it. */
-function withAppliedCopy(object: AnyObject, change: (object: AnyObject) => AnyObject): AnyObject {
+/** Changes the last applied configuration, because the next deploy compares with it. */
+function withChangedAppliedCopy(object: AnyObject, change: (object: AnyObject) => AnyObject): AnyObject {
   const applied = lastApplied(object);
-  if (applied === undefined) return change(object);
+  if (applied === undefined) return object;
   const text = withLastApplied(change(anyObject(applied))).metadata?.annotations?.[lastAppliedAnnotation] ?? "";
   const annotations = { ...object.metadata?.annotations, [lastAppliedAnnotation]: text };
-  return { ...change(object), metadata: { ...object.metadata, annotations } };
+  return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
 function withoutMark(record: AnyObject): AnyObject {

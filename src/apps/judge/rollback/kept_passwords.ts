@@ -3,12 +3,14 @@
 import { isDeepStrictEqual } from "node:util";
 import type { RestClient } from "../../../client/rest/api_connection.ts";
 import type { AnyObject } from "../../../client/rest/object.ts";
+import { secretKind } from "../../../kinds/core/secret.ts";
 import { composeEnvironmentLabel } from "../../../wherry_api/deploy/compose_label.ts";
 import { environmentSecretName } from "../../compose/service/environment.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import type { Manifest } from "../../model/objects/manifest.ts";
+import { withHiddenPassword } from "../../model/passwords/hidden.ts";
 import { newestPassword, type PasswordEntry, readHistory } from "../../model/passwords/history.ts";
-import { hasPasswordInSecret, withPassword } from "../../model/passwords/objects.ts";
+import { hasPasswordInSecret } from "../../model/passwords/objects.ts";
 import { isSettings } from "../../model/passwords/texts.ts";
 import type { DeploymentId } from "../../model/record/record.ts";
 import { ignoreForbiddenOrNotFound } from "../../model/record/store.ts";
@@ -38,19 +40,34 @@ export async function withKeptPasswords(api: RestClient, id: DeploymentId, resto
  * another password, and the next deploy replaces none.
  */
 async function withNewSecrets(project: string, manifests: readonly Manifest[], entry: PasswordEntry, password: string) {
+  const objects = withHiddenPassword(
+    manifests.map((one) => one.object),
+    entry,
+    password,
+  );
+  const originals = withHiddenPassword(
+    manifests.map((one) => one.originalObject),
+    entry,
+    password,
+  );
   const newNames = new Map<unknown, string>();
-  for (const { name, object } of manifests) {
-    const workload = object.metadata?.labels?.[composeEnvironmentLabel];
-    const { data } = withPassword(object, entry, password);
-    if (workload !== undefined && !isDeepStrictEqual(data, object.data))
-      newNames.set(name, await environmentSecretName(project, workload, data));
+  for (const [at, { metadata, data }] of objects.entries()) {
+    const workload = metadata?.labels?.[composeEnvironmentLabel];
+    if (workload !== undefined && !isDeepStrictEqual(data, manifests[at]?.object.data))
+      newNames.set(metadata?.name, await environmentSecretName(project, workload, data));
   }
-  const rewrite = (object: AnyObject): AnyObject =>
-    JSON.parse(JSON.stringify(withPassword(object, entry, password)), (_, value) => newNames.get(value) ?? value);
-  return manifests.map((one) => ({
-    ...one,
-    name: newNames.get(one.name) ?? one.name,
-    object: rewrite(one.object),
-    originalObject: rewrite(one.originalObject),
-  }));
+  const renamed = (object: AnyObject): AnyObject =>
+    JSON.parse(JSON.stringify(object), (_, value) => newNames.get(value) ?? value);
+  const all = objects.map((object, at): Manifest => {
+    const { name = "", namespace } = object.metadata ?? {};
+    const manifest = manifests[at] ?? { source: "password", kind: secretKind, namespace, name };
+    return {
+      ...manifest,
+      name: newNames.get(manifest.name) ?? manifest.name,
+      object: renamed(object),
+      originalObject: renamed(originals[at] ?? object),
+    };
+  });
+  // A new Secret must exist before the workload that reads it.
+  return [...all.slice(manifests.length), ...all.slice(0, manifests.length)];
 }

@@ -67,24 +67,33 @@ for (const [word, dotEnv] of [
   [`\${DB_PASSWORD:-app}`, ""],
 ] as const)
   scenario(
-    `no workload gets the old value of ${word} back from a rollback, a fork or a restore`,
+    `a rollback, a fork and a restore replace the old value of ${word}, and show the new one in no workload`,
     async (shop, cluster) => {
       const accounts = new Accounts(cluster, "app");
-      const web = service("web", {
-        environment: { PROJECT: "shop", SERVICE: "web", DB_AUTH: word },
-        command: `sim sleep 99999999 -uapp --login ${word}`,
-        healthcheck: { test: ["CMD", "sim", "exit", "0", "-uapp", `-p${word}`] },
-      });
+      cluster.node.docker.programs.set("/bin/sh", () => ["sim", "exit", "0"]);
+      const web = (test: readonly string[]) =>
+        service("web", {
+          environment: { PROJECT: "shop", SERVICE: "web", DB_AUTH: word },
+          command: `sim sleep 99999999 -uapp --login ${word}`,
+          healthcheck: { test },
+        });
+      const check = ["sim", "exit", "0", "-uapp", `-p${word}`];
       const db = service("db", {
         image: "mariadb:11",
         environment: { MARIADB_USER: "app", MARIADB_PASSWORD: word },
         volumes: ["./data:/var/lib/mysql"],
       });
-      await cluster.writeProjectFiles(projectDir, { ...composeFile(web, db), ".env": dotEnv });
+      await cluster.writeProjectFiles(projectDir, { ...composeFile(web(["CMD", ...check]), db), ".env": dotEnv });
       for (const line of ["deploy", "backup schedule @weekly --to /mnt/backups", "backup now --to /mnt/backups"])
         await shop.mustRun(line);
       // The schedule's first backup must be older than the change too.
       await cluster.sleep(60_000);
+      expect((await shop.run(change)).stderr).toMatch(/new password in the health check of web.*CMD-SHELL/s);
+      await cluster.writeProjectFiles(projectDir, {
+        ...composeFile(web(["CMD-SHELL", check.join(" ")]), db),
+        ".env": dotEnv,
+      });
+      await shop.mustRun("deploy");
       await shop.mustRun(change);
       const [password = ""] = await passwordsIn(shop);
       expect([password === "app", accounts.accepts(password)]).toEqual([false, true]);
@@ -94,10 +103,17 @@ for (const [word, dotEnv] of [
         ["rollback shop 1", "shop"],
       ] as const) {
         await shop.mustRun(line);
+        expect(await shop.mustRun(`get all,configmaps,events -n ${namespace} -o json`), line).not.toContain(password);
         const { spec } = JSON.parse(await shop.mustRun(`get deployment web -n ${namespace} -o json`));
-        const [{ args, readinessProbe }] = spec.template.spec.containers;
-        expect(args.slice(-3), line).toEqual(["-uapp", "--login", password]);
-        expect(readinessProbe.exec.command.slice(-2), line).toEqual(["-uapp", `-p${password}`]);
+        const [{ args, readinessProbe, env }] = spec.template.spec.containers;
+        expect(args.slice(-3), line).toEqual(["-uapp", "--login", "$(WHERRY_SECRET_1)"]);
+        expect(readinessProbe.exec.command, line).toEqual(["/bin/sh", "-c", 'eval "$WHERRY_SECRET_2"']);
+        const secret = `get secret ${env.at(-1).valueFrom.secretKeyRef.name} -n ${namespace} -o json`;
+        expect(JSON.parse(await shop.mustRun(secret)).data, line).toEqual({
+          DB_AUTH: btoa(password),
+          WHERRY_SECRET_1: btoa(password),
+          WHERRY_SECRET_2: btoa(`'sim' 'exit' '0' '-uapp' '-p${password}'`),
+        });
       }
     },
   );
@@ -170,6 +186,12 @@ scenario("a password in a command, or one that no other service gets, is refused
   await cluster.writeProjectFiles(projectDir, { ...composeFile(service("web"), db), ".env": "WORD=app" });
   await shop.mustRun("deploy --allow all");
   expect((await shop.run(change)).stderr).toContain("no other service gets");
+  expect(accounts.accepts("app")).toBe(true);
+});
+
+scenario("a password that a deploy would show in a command is refused", async (shop) => {
+  const accounts = await start(shop, files({ command: "sim sleep 99999999 $WORD" }));
+  expect((await shop.run(change)).stderr).toContain("could read the new password in the Deployment web");
   expect(accounts.accepts("app")).toBe(true);
 });
 
