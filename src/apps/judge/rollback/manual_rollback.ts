@@ -10,6 +10,7 @@ import type { DeployContext } from "../../model/api/context.ts";
 import { refOf } from "../../model/objects/manifest.ts";
 import { requireNoDataRollback } from "../../model/record/marks.ts";
 import type { DeploymentRecord, RecordedObject } from "../../model/record/record.ts";
+import { readRecord } from "../../model/record/store.ts";
 import { kindAndName } from "../../model/releases/scope.ts";
 import { readDefinitionInForce } from "../../model/settings/in_force.ts";
 import { describeBreakingChange } from "../schema/look.ts";
@@ -94,8 +95,9 @@ export class NotServingError extends Error {
   }
 }
 
-async function noteSchemaChange(context: DeployContext, { id, release, bundle }: Rollback): Promise<void> {
-  const change = await describeBreakingChange(context, id, release.number, bundle.services);
+async function noteSchemaChange(context: DeployContext, { id, release }: Rollback): Promise<void> {
+  const services = (await readRecord(context.api, id))?.services ?? [];
+  const change = await describeBreakingChange(context, id, release.number, services);
   if (change === undefined) return;
   await context.report(
     noteOf`SchemaChanged: ${change}, so the data may not fit release ${release.number}. This rollback leaves the data as it is`,
