@@ -147,6 +147,12 @@ test.each([2, 3.2])("an outage is not blamed on kills that ended at minute %d, b
   ]);
 });
 
+test("a period says if the app answered between its outages", () => {
+  const textsOf = (...outages: Incident[]) => troublesOf([], outages, day, dayMs).map(troubleText);
+  expect(textsOf(outage(4, 5), outage(6.5, 8.5))).toEqual(["down for 3 min in 2 outages"]);
+  expect(textsOf(outage(4, 6), outage(5, 7))).toEqual(["down for 3 min"]);
+});
+
 test("a release explains a period only if it replaced another shortly before", () => {
   const releases = [fault("Release", 58), fault("Release", 30)];
   const named = (all: Incident[], minute: number) =>

@@ -11,6 +11,8 @@ export interface Period {
 export interface Trouble extends Period {
   /** How long the app was down in the period. */
   readonly downMs: number;
+  /** How many separate outages `downMs` adds up. */
+  readonly outages?: number | undefined;
   readonly requests: number;
   /** The requests that got a 5xx status. */
   readonly failures: number;
@@ -160,8 +162,9 @@ export function measure(
     const sum = (name: "requests" | "failures") => own.reduce((total, step) => total + step[name], 0);
     const counts = { requests: sum("requests"), failures: sum("failures") };
     const slowMs = Math.max(0, ...own.map((step) => step.slowMs)) || undefined;
-    const cause = causeOf(incidents, period, outages.find((outage) => overlaps(outage, period))?.startMs);
-    return { cause, ...period, downMs: coveredMs(outages, period), ...counts, slowMs };
+    const down = outages.filter((outage) => overlaps(outage, period));
+    const cause = causeOf(incidents, period, down[0]?.startMs);
+    return { cause, ...period, downMs: coveredMs(down, period), outages: down.length, ...counts, slowMs };
   });
 }
 
@@ -251,13 +254,14 @@ export const isQuiet = ({ downMs, failures, slowMs = 0 }: Trouble) => downMs + f
 
 /** Such as "down for 5 min, and 57 of 812 requests failed". */
 export function troubleText(trouble: Trouble): string {
-  const { downMs, requests, failures, slowMs, cause } = trouble;
+  const { downMs, outages = 0, requests, failures, slowMs, cause } = trouble;
   if (cause !== undefined && isQuiet(trouble)) return incidentText(cause);
   if (slowMs && downMs + failures === 0)
     return `requests took about ${durationText(slowMs + 500)}, far longer than usual`;
   const failed = `${failures.toLocaleString("en")} of ${counted(requests, "request")} failed`;
   // A site is checked once a minute, which can miss much of a short outage.
-  const down = `down for ${downMs < slackMs ? "at least " : ""}${durationText(downMs)}`;
+  const total = `${downMs < slackMs ? "at least " : ""}${durationText(downMs)}`;
+  const down = `down for ${total}${outages > 1 ? ` in ${outages} outages` : ""}`;
   return downMs === 0 ? failed : `${down}${failures === 0 ? "" : `, and ${failed}`}`;
 }
 
