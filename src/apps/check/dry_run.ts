@@ -43,6 +43,7 @@ import { checkOutsideData } from "./outside_data/deploy_hazards.ts";
 import { type Fill, stepsToReplace } from "./outside_data/fills.ts";
 import { repeatedVersionOf } from "./outside_data/repeated_version.ts";
 import { describeMissingPermissions, type Permission, permissionsToMonitorStartup } from "./permissions.ts";
+import { comparedWithStoredJobs } from "./stored_jobs.ts";
 
 /** How the executor performs an `apply` step. */
 export interface Decision {
@@ -177,12 +178,14 @@ class DryRun {
       ...problemsOf("hazard", unconfirmed.map(hazardText)),
       ...failedChecks,
     ]);
-    const changes = this.#changesOf(results);
+    const changes = await comparedWithStoredJobs(this.#context.api, observed, bundle, this.#changesOf(results));
     const decisions = new Map<Step, Decision>();
     for (const [step, { decision }] of resultsByStep) if (decision !== undefined) decisions.set(step, decision);
     for (const step of stepsToReplace(observed, steps, outside.fills)) decisions.set(step, { action: "replace" });
     const checkedSteps = steps.flatMap((step) => {
-      const { change, decision, after } = resultsByStep.get(step) ?? {};
+      const { change: checked, decision, after } = resultsByStep.get(step) ?? {};
+      const isJobToApply = step.type === "apply" && checked?.object.kind === "Job";
+      const change = isJobToApply ? changes.find(({ object }) => keyOf(object) === keyOfStep(step)) : checked;
       return change === undefined
         ? []
         : { target: targetOf(step), change, after, replacesPods: decision?.replacesPods };

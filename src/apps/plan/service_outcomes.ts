@@ -52,6 +52,8 @@ export function serviceOutcomes(
   const describe = ({ target, change, after = target.object, replacesPods }: CheckedStep): Description => {
     const live = objects.find((one) => isTopLevelWorkload(one) && isSame(one, target));
     const isJob = isKind(target, "Job");
+    // A rollback deletes a failed release command, which is not new when it returns.
+    if (live === undefined && isJob && change.action !== "create") return ["change", "runs again"];
     if (live === undefined) return ["create", isJob ? "new; runs once" : "new"];
     const data = mayLoseData(target)
       ? "; may not keep its data"

@@ -261,7 +261,8 @@ class Update {
   }
 
   #prepare(number: number, { runsJobs = true } = {}): Promise<Rollback> {
-    return prepareRollback(this.#context, { id: this.#id, owner: this.#owner, number, runsJobs });
+    const request = { id: this.#id, owner: this.#owner, number, runsJobs, keepsWithdrawnJobs: true };
+    return prepareRollback(this.#context, request);
   }
 
   #releases(): Promise<Release[]> {

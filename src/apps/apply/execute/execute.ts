@@ -229,12 +229,13 @@ export class Execution {
 
   /** Reports one error for each cause. A scheduled command follows its service, so it needs no line of its own. */
   async #reportUnmet({ kind, name, namespace }: Target, object: AnyObject, { unmet }: DependencyError): Promise<void> {
-    const { failedService, problem = "failed", isFailedJob } = unmet;
+    const { failedService, problem = "failed", isFailedJob, isCommand } = unmet;
     const text = `${name} was not applied because ${failedService} ${problem}`;
     if (!this.#reportedCauses.has(failedService)) {
       this.#reportedCauses.add(failedService);
       const code = isFailedJob ? "JobFailed" : "DependencyFailed";
-      const hint = detailsHint(this.#context, whyCommand(failedService, namespace, object));
+      // A rollback deletes a failed release command, so `why` may not find it.
+      const hint = isCommand ? "" : detailsHint(this.#context, whyCommand(failedService, namespace, object));
       await this.#context.report({ type: "error", code, text: `${text}${hint}` });
     } else if (kind.kind !== "CronJob") await this.#context.report({ type: "progress", text });
   }

@@ -8,7 +8,7 @@ import { type Manifest, refOf } from "../../model/objects/manifest.ts";
 import { dependenciesOf } from "../../model/objects/usage.ts";
 import { isComposeWorkloadKind } from "../../model/objects/workloads.ts";
 import { readinessOf } from "../../model/readiness/judge.ts";
-import { defaultStepTimeoutMs } from "../../plan/facts/release_command.ts";
+import { defaultStepTimeoutMs, isReleaseCommand } from "../../plan/facts/release_command.ts";
 import type { FindFault } from "./faults.ts";
 import { awaitOutcome, judgeWorkload, skipRestartQueue, type Workload, workloadOutcome } from "./outcome.ts";
 
@@ -21,6 +21,8 @@ export interface UnmetDependency {
    */
   readonly problem?: string;
   readonly isFailedJob?: true;
+  /** True if the failed Job is a release command, whose output the deploy has shown. */
+  readonly isCommand?: boolean;
 }
 
 const faultIntervalMs = 1000;
@@ -118,8 +120,9 @@ async function waitForCondition(
   if (!isFailed) return "met";
   const { failure, pods = [] } = (await judgeWorkload(context, dependency)) ?? {};
   const overrun = describeOverrun(pods);
-  if (overrun !== undefined) return { failedService: name, problem: overrun, isFailedJob: true };
+  const isCommand = isReleaseCommand(dependency.object);
+  if (overrun !== undefined) return { failedService: name, problem: overrun, isFailedJob: true, isCommand };
   const exitCode = failure?.exitCode;
   if (exitCode === undefined || dependency.kind.kind !== "Job") return { failedService: name };
-  return { failedService: name, problem: `failed with exit code ${exitCode}`, isFailedJob: true };
+  return { failedService: name, problem: `failed with exit code ${exitCode}`, isFailedJob: true, isCommand };
 }

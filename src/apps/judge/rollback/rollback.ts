@@ -17,6 +17,7 @@ import { fieldManagerForUser } from "../../model/objects/change_author.ts";
 import type { LiveObject } from "../../model/objects/manifest.ts";
 import { keyOf, type Manifest, refOf } from "../../model/objects/manifest.ts";
 import { belongsToAny, podTemplateOf } from "../../model/objects/usage.ts";
+import { hasJobFailed } from "../../model/objects/workload_status.ts";
 import { findByKindAndName, isKind, isTopLevelWorkload } from "../../model/objects/workloads.ts";
 import { currentUser, isInvitedUser } from "../../model/record/current_user.ts";
 import type { DeploymentId, Owner } from "../../model/record/record.ts";
@@ -32,6 +33,7 @@ import { isReleaseCommand } from "../../plan/facts/release_command.ts";
 import { applyBundle } from "../trial/apply_bundle.ts";
 import { withKeptBackups } from "./backup_limit.ts";
 import { isConfigMapOrSecret, replacesPodsOnUpdate, workloadsWithChangedConfig } from "./changed_config.ts";
+import { deleteFailedCommands } from "./failed_commands.ts";
 import { withReleaseImages } from "./images.ts";
 import { withKeptPasswords } from "./kept_passwords.ts";
 import { withKeptProtections } from "./kept_protections.ts";
@@ -50,6 +52,8 @@ export interface RollbackRequest {
    * from the version in the cluster.
    */
   readonly runsJobs?: boolean | undefined;
+  /** Whether to take the release as it ran. If it is a rollback, it ran beside the withdrawn release's Jobs. */
+  readonly keepsWithdrawnJobs?: boolean | undefined;
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
   /** The hazards that the caller has confirmed. They may say that the domains are to lose their protections. */
@@ -72,6 +76,8 @@ export interface Rollback {
   readonly undoesFailedRelease: boolean;
   /** True if a file that is mounted in place has changed since the release. No rollback restores it. */
   readonly hasChangedServerFiles: boolean;
+  /** The live release commands that have failed, and that the rollback does not run again. */
+  readonly failedCommands: readonly LiveObject[];
   /** Must be passed to the planner together with `bundle`. */
   readonly options: {
     readonly only: (manifest: Manifest) => boolean;
@@ -91,7 +97,9 @@ export async function prepareRollback(
   const { namespace, name, type } = id;
   const releases = await readReleases(api, id);
   const release = chooseRelease(releases, request);
-  const content = await readValidatedContent(context, id, release);
+  const needsOriginal = request.runsJobs && !request.keepsWithdrawnJobs;
+  const original = needsOriginal ? originalWithJobs(release, releases) : undefined;
+  const content = await readValidatedContent(context, id, original ?? release);
   await requireBuiltImages(release, releases, inspect);
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));
   const project = type === "compose" ? name : undefined;
@@ -101,7 +109,8 @@ export async function prepareRollback(
   const live = await listWorkloads(api, namespace);
   await live.list([{ kind: persistentVolumeClaimKind, namespace }]);
   // A first deploy can finish before the leader has recorded the images that its pods pulled.
-  const ran = release === appliedReleases(releases)[0] ? withPodStates(release, live.objects) : release;
+  const isCurrent = release === appliedReleases(releases)[0];
+  const ran = original ?? (isCurrent ? withPodStates(release, live.objects) : release);
   const skippedJobs = request.runsJobs ? [] : storedBundle.manifests.filter((one) => isOneShotWorkload(one, release));
   const notes = skippedNotes(
     skippedJobs.filter(({ object }) => !isReleaseCommand(object)),
@@ -160,11 +169,22 @@ export async function prepareRollback(
     release,
     content,
     hasChangedServerFiles: changedFiles.length > 0,
+    failedCommands: skippedJobs
+      .flatMap((one) => findByKindAndName(live.objects, one.kind.kind, namespace, one.name) ?? [])
+      .filter(({ object }) => isReleaseCommand(object) && hasJobFailed(object)),
     bundle: request.usesTags ? (await resolveImages(context, bundle, {}, { isDryRun: true })).bundle : bundle,
     undoesFailedRelease:
       appliedReleases(releases)[0]?.failure !== undefined && release === defaultRollbackTarget(releases),
     options: { only: shouldRestore, mustRecreate, scope: (target) => isAllowedInRelease(namespace, refOf(target)) },
   };
+}
+
+/** A rollback stores the Jobs that it has left in place, which must not run for the release that it has restored. */
+function originalWithJobs({ restores }: Release, releases: readonly Release[]): Release | undefined {
+  const original = releases.find(({ number }) => number === restores);
+  return original?.isSaved && original.images.some(({ workload }) => workload.startsWith("Job/"))
+    ? original
+    : undefined;
 }
 
 /** Selects the release's objects without the `skipped` workloads, and without what belongs only to those. */
@@ -181,7 +201,7 @@ function allExcept(skipped: readonly Manifest[], { manifests }: Bundle): (manife
 /** Applies a prepared rollback as a new release. Throws as `applyBundle` does. */
 export async function applyRollback(
   context: DeployContext,
-  { release, content, bundle, options: planOptions }: Rollback,
+  { release, content, bundle, failedCommands, options: planOptions }: Rollback,
   origin: Pick<ReleaseOrigin, "via" | "user" | "source">,
   options: Omit<ApplyBundleOptions, "only" | "release">,
 ): Promise<ApplyResult> {
@@ -194,6 +214,7 @@ export async function applyRollback(
     scope: (target) => [planOptions, options].every(({ scope }) => scope?.(target) !== false),
     release: { ...origin, user, commit, restores, omitted },
   });
+  await deleteFailedCommands(context, failedCommands);
   await deleteStuckPods(context, bundle.manifests);
   return result;
 }

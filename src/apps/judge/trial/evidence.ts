@@ -68,5 +68,6 @@ export async function describeMigrationSign(
   const content = (await contentOf(fallback.restores ?? fallback.number)) ?? (await contentOf(fallback.number));
   const old = { objects: content?.objects.map(anyObject) ?? [], services: content?.services ?? [] };
   const next = (await readRecord(context.api, id).catch(ignoreForbiddenOrNotFound))?.services ?? [];
-  return describeMigrationRisk(trial, fallback, { old, next }, live.objects);
+  const original = releases.find(({ number }) => number === fallback.restores);
+  return describeMigrationRisk(trial, fallback, { old, next }, live.objects, original);
 }

@@ -60,13 +60,15 @@ export function servingWorkloads(workloads: readonly ObjectRef[], objects: reado
 
 /**
  * Describes an event during the trial that may have migrated data, which makes a rollback to `fallback` unsafe. Returns
- * undefined if there was no such event. `objects` are the live workloads, pods, PVCs and ConfigMaps.
+ * undefined if there was no such event. `objects` are the live workloads, pods, PVCs and ConfigMaps. If `fallback` is a
+ * rollback, `original` is the release that it has restored. The rollback itself lists the withdrawn release's steps.
  */
 export function describeMigrationRisk(
   trial: Trial,
   fallback: Release,
   versions: Versions,
   objects: readonly LiveObject[],
+  original: Release = fallback,
 ): string | undefined {
   const fallbackObjects = versions.old.objects;
   const changed = trial.workloads.filter((one) => !keepsScheduledCommand(one, fallbackObjects, objects));
@@ -79,10 +81,12 @@ export function describeMigrationRisk(
     const startedContainers = pods.flatMap((pod) =>
       startedContainerNames(pod).map((container) => ({ pod, container })),
     );
-    const isOnlyRerun =
-      (trial.reruns?.includes(kindAndName({ kind, name })) ||
-        (workload && repeatsCommand(fallbackObjects, objects, workload))) &&
-      !startedContainers.some(({ pod, container }) => workload && hasNewImage(fallback, workload, pod, container));
+    const hasImagesOf = (release: Release) =>
+      !startedContainers.some(({ pod, container }) => workload && hasNewImage(release, workload, pod, container));
+    // A rollback has served on the data that the withdrawn release's step left, so that step may run again too.
+    const isOnlyRerun = trial.reruns?.includes(kindAndName({ kind, name }))
+      ? hasImagesOf(original) || hasImagesOf(fallback)
+      : workload && repeatsCommand(fallbackObjects, objects, workload) && hasImagesOf(original);
     if (isOnlyRerun || (workload && reachesOnlyCopy(workload, fallbackObjects, objects))) continue;
     if (kind === "Job") {
       // A Job may have run without leaving a trace, because its pods or the Job itself may have been deleted. So assume

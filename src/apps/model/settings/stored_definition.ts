@@ -11,8 +11,8 @@ import type { DeploymentId } from "../record/record.ts";
 import { savedFilesSecretName, savedObjectsKey, savedRequestKey } from "../record/secret_names.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { type ReleaseContent, readContent } from "../releases/content.ts";
-import { readReleases } from "../releases/ledger.ts";
-import { appliedReleases } from "../releases/release.ts";
+import { readAppliedReleases } from "../releases/ledger.ts";
+import type { Release } from "../releases/release.ts";
 import { AppDefinition } from "./definition.ts";
 import type { ProjectRef } from "./saved.ts";
 import { AppSettings, settingsOf } from "./schema.ts";
@@ -35,11 +35,15 @@ const definitionOfRequest = (request: LegacyRequest | undefined): AppDefinition 
     settings: settingsOf(request),
   };
 
-/** Returns the release whose files and settings are the saved ones. */
-export async function readSavedRelease(api: RestClient, id: DeploymentId) {
-  const releases = await readReleases(api, id).catch(ignoreForbiddenOrNotFound);
-  return appliedReleases(releases ?? []).find(({ outcome, isSaved }) => isSaved || outcome !== "unfinished");
-}
+/** A deploy stores its files only after its last change, or when it ends. An interrupted one does neither. */
+const endedBeforeSaving = ({ outcome, isSaved, failure }: Release) =>
+  outcome === "unfinished" ? !isSaved : outcome === "failed" && isSaved === undefined && failure === undefined;
+
+/** Returns the release whose files and settings are the saved ones. `applied` is newest first. */
+export const savedReleaseOf = (applied: readonly Release[]) => applied.find((one) => !endedBeforeSaving(one));
+
+export const readSavedRelease = async (api: RestClient, id: DeploymentId) =>
+  savedReleaseOf(await readAppliedReleases({ api }, id));
 
 export async function readNewestContent(api: RestClient, id: DeploymentId) {
   const newest = await readSavedRelease(api, id);

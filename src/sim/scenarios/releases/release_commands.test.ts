@@ -18,7 +18,6 @@ scenario("a release command that hangs is ended at its limit, and the old versio
   const { stderr } = await deploy;
   expect(stderr).toMatch(/has failed: .*time limit of 40s[\s\S]*Rolled back/);
   expect(await shop.levelEnvByService()).toEqual({ web: "1" });
-  expect(await shop.mustRun("why release -n shop")).toContain("time limit of 40s");
   expect(await shop.mustRun("releases shop 2")).toMatch(
     /Failure: .*time limit[\s\S]*failed container release \(.*\n {2}migrating/,
   );
@@ -27,6 +26,8 @@ scenario("a release command that hangs is ended at its limit, and the old versio
   await cluster.sleep(60_000);
   expect(await shop.levelEnvByService()).toEqual({ web: "1" });
   expect((await shop.run("deploy --release-timeout soon")).stderr).toContain("not a duration");
+  await shop.run("deploy -e LEVEL=2 --timeout 40s --no-auto-rollback");
+  expect(await shop.mustRun("why release -n shop")).toContain("time limit of 40s");
   await shop.mustRun("deploy -e LEVEL=2 --timeout 40s --release-timeout 3m");
   expect(await shop.mustRun("deploy --timeout 50s")).toContain("up to date");
 });
