@@ -11,6 +11,14 @@ import { sourceSecretRef } from "../../../wherry_api/deploy/source_secret.ts";
 import { imageName } from "../../workloads/deploys/project.ts";
 import { composeFile, image, type Shop, scenario, service } from "../shop.test_support.ts";
 
+/** Occupies one of the node's four CPUs, and returns a reservation that the node has, but no longer has free. */
+async function unschedulable({ cluster }: Shop) {
+  const container = { name: "main", image, resources: { requests: { cpu: "1" } } };
+  const pod = { apiVersion: "v1", kind: "Pod", metadata: { name: "busy" }, spec: { containers: [container] } };
+  await cluster.post("/api/v1/namespaces/default/pods", pod);
+  return { deploy: { resources: { reservations: { cpus: "3.5" } } } };
+}
+
 const crash = { command: "sim print cannot-connect print $PASSWORD exit 1" };
 /**
  * Returns a Compose service that sets the environment variable LEVEL. Tests read LEVEL to see which version is running.
@@ -163,10 +171,9 @@ for (const isChanged of [false, true])
       cluster.node.docker.moveTag(dbImage);
       await shop.mustRun("delete pod -n shop -l app.kubernetes.io/name=db");
       await cluster.sleep(10_000);
-      const unschedulable = { deploy: { resources: { reservations: { cpus: "1000" } } } };
       const output = await pushFailingCommit(
         shop,
-        composeFile(db(isChanged ? unschedulable : {}), serviceWithLevel("web", "2", crash)),
+        composeFile(db(isChanged ? await unschedulable(shop) : {}), serviceWithLevel("web", "2", crash)),
       );
       await cluster.sleep(60_000);
       // The commit takes the moved tag, and the restart before it does not. If db cannot start, its data is untouched.
@@ -193,7 +200,7 @@ scenario("a commit is not rolled back while its migration may still start", asyn
       serviceWithLevel("web", level, level === "1" ? {} : crash),
     );
   await addSource(shop, files("1"));
-  await pushFailingCommit(shop, files("2", { deploy: { resources: { reservations: { cpus: "1000" } } } }));
+  await pushFailingCommit(shop, files("2", await unschedulable(shop)));
   await shop.cluster.sleep(60_000);
   expect(await shop.mustRun("source show shop")).toContain("the one-shot step migrate may still run");
 });
