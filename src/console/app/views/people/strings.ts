@@ -104,7 +104,10 @@ export const strings = {
       "One word in lower case. Shown in releases and the audit log. Invite the same name again to add an app, or for a new link.",
     role: "Role",
     roles: {
-      view: ["View", "Sees one app's health, logs and releases, but no variable's value"],
+      view: [
+        "View",
+        "Sees one app's health, releases and logs. Variables' values are hidden, unless the app prints them",
+      ],
       deploy: ["Deploy", "Also deploys and rolls back that app, and reads its variables and data"],
       admin: ["Admin", "Manages every app, the servers and people"],
     },
