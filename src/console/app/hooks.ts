@@ -94,7 +94,11 @@ export function useRoute(): readonly string[] {
     const onHashChange = async () => {
       const wanted = location.hash;
       const [mayLeave] = wanted === shown ? [] : leaveQuestions;
-      if (mayLeave === undefined || (await mayLeave())) shown = wanted;
+      if (mayLeave === undefined) shown = wanted;
+      else if (await mayLeave()) {
+        shown = wanted;
+        document.querySelector("dialog")?.close();
+      }
       // A later change of the URL cancels the question, and asks its own.
       else if (location.hash === wanted) history.pushState(null, "", shown || "#/");
       setHash(shown);

@@ -1,6 +1,9 @@
 import { render, type VNode } from "preact";
 
-/** Opens a modal dialog. Resolves to undefined if the user presses Escape or navigates to another page. */
+/**
+ * Opens a modal dialog. Resolves to undefined if the user presses Escape or navigates to another page. A dialog with
+ * unsaved edits sets `oncancel`, and then stays until the router has asked the user.
+ */
 export function showDialog<Result>(
   title: string,
   content: (close: (result?: Result) => void) => VNode,
@@ -11,7 +14,7 @@ export function showDialog<Result>(
     result = given;
     dialog.close();
   };
-  const cancel = () => close();
+  const cancel = () => dialog.oncancel ?? close();
   dialog.ariaLabel = title;
   render(content(close), dialog);
   addEventListener("hashchange", cancel);

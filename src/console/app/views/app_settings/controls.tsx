@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { objectName } from "../../../../apps/compose/project/names.ts";
 import { showDialog } from "../../ui/dialog.ts";
 import { Field } from "../../ui/index.ts";
-import { confirmDiscard } from "../../unsaved_edits.ts";
+import { confirmDiscard, useUnsavedEdits } from "../../unsaved_edits.ts";
 import { plainTextInputProps } from "../deploy/preview_button.tsx";
 import type { Service } from "./editor.ts";
 import { strings } from "./strings.ts";
@@ -45,6 +45,7 @@ function RowForm<Values extends Draft>(props: RowDialog<Values> & { readonly clo
     onChange: (value) => setDraft((before) => ({ ...before, [key]: value })),
   });
   const isEdited = JSON.stringify(draft) !== JSON.stringify(initial);
+  useUnsavedEdits(isEdited);
   const askOnEscape = (event: Event) => {
     event.preventDefault();
     void confirmDiscard().then((isConfirmed) => isConfirmed && close());

@@ -13,7 +13,7 @@ import { hintOf } from "../deploy/variables.tsx";
 import { useConfigObjects } from "../settings/config_objects.ts";
 import { AddRow, SaveBar, ValueRow } from "../settings/form_parts.tsx";
 import { strings as settingsStrings } from "../settings/strings.ts";
-import { PasteForm } from "../settings/variables.tsx";
+import { PasteForm, usePasting } from "../settings/variables.tsx";
 import { EditElsewhere } from "./edit_elsewhere.tsx";
 import { strings } from "./strings.ts";
 import { DriftNotice, UndeployedNotice } from "./undeployed_notice.tsx";
@@ -104,7 +104,7 @@ interface Row {
 function Editor({ project, nowMs }: ProjectTabProps) {
   const { saved, editedSource: source } = project;
   const [edits, setEdits] = useState<ReadonlyMap<string, string | null>>(new Map());
-  const [isPasting, setPasting] = useState(false);
+  const pasting = usePasting();
   const discard = () => setEdits(new Map());
   const { showPreview, drift, review, action } = useEdit(project, nowMs, discard);
   const details = useFileDetails(project);
@@ -161,7 +161,6 @@ function Editor({ project, nowMs }: ProjectTabProps) {
       for (const key of keys.length > 0 ? keys : [name]) all = withEdit(all, key, value);
     }
     setEdits(all);
-    setPasting(false);
   };
   const fileEdits = new Map([...edits].flatMap(([key, value]) => (isInFile(key) ? [[key, value ?? ""] as const] : [])));
   const save = () =>
@@ -169,17 +168,12 @@ function Editor({ project, nowMs }: ProjectTabProps) {
       variables: Object.fromEntries([...edits].filter(([key]) => !fileEdits.has(key))),
       files: yaml && ((latest) => yaml.withFileVariables(latest, fileEdits)),
     });
-  const pasteButton = (
-    <button type="button" aria-expanded={isPasting} onClick={() => setPasting(!isPasting)}>
-      {settingsStrings.environment.paste}
-    </button>
-  );
   return (
     <div>
       {undeployed.length > 0 && <UndeployedNotice project={project} />}
       <DriftNotice text={drift?.variables} />
-      <Card title={strings.tabs.variables} actions={pasteButton}>
-        {isPasting && <PasteForm paste={paste} hint={texts.pasteHint} />}
+      <Card title={strings.tabs.variables} actions={pasting.button}>
+        {pasting.isOpen && <PasteForm {...pasting} paste={paste} hint={texts.pasteHint} />}
         {rows.length + databases.length === 0 && <p class="quiet">{texts.none}</p>}
         <ul class="value-rows">
           {databases.map(([service, { urlVariable, url }]) => (

@@ -7,7 +7,7 @@ import { pluralOf } from "../../model/settings/entries.ts";
 import { isVariableName, looksSecret, type Variable, type VariableEdit } from "../../model/settings/environment.ts";
 import { hasEditableContainers } from "../../model/settings/workload.ts";
 import { Field, useAction } from "../../ui/index.ts";
-import { useUnsavedEdits } from "../../unsaved_edits.ts";
+import { confirmDiscard, useUnsavedEdits } from "../../unsaved_edits.ts";
 import { AddRow, noTextAssistance, ValueRow } from "./form_parts.tsx";
 import { strings } from "./strings.ts";
 
@@ -24,7 +24,7 @@ interface VariablesProps {
 
 /** One container's variables, with the unsaved changes. */
 export function Variables({ app, container, title, variables, edits, setEdits }: VariablesProps) {
-  const [isPasting, setPasting] = useState(false);
+  const pasting = usePasting();
   const canEdit = hasEditableContainers(app.typeName);
   const findVariable = (name: string) => variables.find((one) => one.name === name);
   // Returns `currentEdits` with one variable set to `value`. A value of undefined removes the variable.
@@ -57,7 +57,6 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
         edits,
       ),
     );
-    setPasting(false);
   };
   const noteOf = ({ kind, source }: Pick<Variable, "kind" | "source">) => {
     if (source === undefined)
@@ -72,14 +71,9 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
     );
   };
   const rows: readonly Variable[] = [...variables, ...edits.filter(({ name }) => findVariable(name) === undefined)];
-  const pasteButton = canEdit && (
-    <button type="button" aria-expanded={isPasting} onClick={() => setPasting(!isPasting)}>
-      {texts.paste}
-    </button>
-  );
   return (
-    <Card title={title} actions={pasteButton}>
-      {isPasting && <PasteForm paste={paste} hint={texts.pasteHint} />}
+    <Card title={title} actions={canEdit && pasting.button}>
+      {pasting.isOpen && <PasteForm {...pasting} paste={paste} hint={texts.pasteHint} />}
       {rows.length === 0 && <p class="quiet">{texts.none}</p>}
       <ul class="value-rows">
         {rows.map((variable) => {
@@ -128,16 +122,31 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
   );
 }
 
+/** Holds the text of a `PasteForm`, and returns the button that opens and closes the form. */
+export function usePasting() {
+  const [text, setText] = useState<string>();
+  const isOpen = text !== undefined;
+  useUnsavedEdits(Boolean(text));
+  const toggle = async () => (!text || (await confirmDiscard())) && setText(isOpen ? undefined : "");
+  const button = (
+    <button type="button" aria-expanded={isOpen} onClick={toggle}>
+      {texts.paste}
+    </button>
+  );
+  return { isOpen, text, setText, button };
+}
+
 interface PasteFormProps {
+  readonly text: string | undefined;
+  /** Undefined closes the form. */
+  readonly setText: (text: string | undefined) => void;
   /** May throw, which rejects the text. */
   readonly paste: (values: Readonly<Record<string, string>>) => void;
   readonly hint: string;
 }
 
-export function PasteForm({ paste, hint }: PasteFormProps) {
-  const [text, setText] = useState("");
+export function PasteForm({ text = "", setText, paste, hint }: PasteFormProps) {
   const { run, failure } = useAction();
-  useUnsavedEdits(text !== "");
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
@@ -149,6 +158,7 @@ export function PasteForm({ paste, hint }: PasteFormProps) {
       const values = parseEnvFile(text, ".env", {}, { onUnset: rejectUndefinedVariable });
       if (Object.keys(values).length === 0) throw new Error(texts.noVariablesInText);
       paste(values);
+      setText(undefined);
     });
   };
   return (
