@@ -48,13 +48,15 @@ export function useScope(linked: string | undefined, nowMs: number): Scope {
   const namespace = ownApps || isLimited ? linked || chosen || ownApps?.[0]?.namespace : undefined;
   const cluster = useCluster(namespace, nowMs);
   const isForbidden = namespace === undefined && cluster.failure?.status === 403;
+  const isKnown = (value ?? failure) !== undefined;
+  // Other pages would keep the permission error of another person's app.
+  const mayOpenLinked = ownApps?.some((one) => one.namespace === linked) ?? isKnown;
   useLayoutEffect(() => {
     if (isForbidden || (namespace === undefined && cluster.loaded && !cluster.failure)) setLimited(isForbidden);
-    if (linked && namespace) choose(linked);
-  }, [isForbidden, cluster.loaded, cluster.failure, linked, namespace]);
+    if (linked && namespace && mayOpenLinked) choose(linked);
+  }, [isForbidden, cluster.loaded, cluster.failure, linked, namespace, mayOpenLinked]);
   const linkedAccess = access?.filter((one) => one.namespace === linked);
   const pageAccess = linkedAccess?.length ? linkedAccess : access;
-  const isKnown = (value ?? failure) !== undefined;
   return {
     namespace,
     ownApps,

@@ -5,6 +5,7 @@ test.each([
   ["To move its data to the trash, add --replace", 'To move its data to the trash, select "Replace existing volumes"'],
   ["Add --in-place, or --new-name NAME to restore beside it", 'Select "In place", or "Beside it" to restore beside it'],
   ["or fork with --no-data", 'or fork with "Copy the data" cleared'],
+  ["To keep a directory, add --volume PATH", "To keep a directory, add a volume at its path"],
   ["pass it with --env-file", "pass it under Variables"],
   ["Add one with --host, or deploy with --port 80", "Add one under Domains, or deploy with the port 80"],
   ["add --release-command 'migrate with --port 1'", "add the release command 'migrate with --port 1'"],

@@ -55,6 +55,7 @@ const withFields = (text: string) =>
   text
     .replaceAll("database of --with", "added database")
     .replaceAll("a database with --with", "--with")
+    .replaceAll("--volume PATH", "a volume at its path")
     .replace(/(?<=--new-name) NAME/g, "")
     .replace(mention, fieldOf);
 

@@ -83,7 +83,7 @@ export function BackupsCard({ project: { namespace, name, apps }, overview: { va
           <ServerText text={problem} />
         </Notice>
       ))}
-      {value?.problems.length === 0 && fullBackups.length === 0 && <p>{texts.none}</p>}
+      {value?.problems.length === 0 && !value.running && fullBackups.length === 0 && <p>{texts.none}</p>}
       <ul class="entries">
         {backups.map((backup) => (
           <li key={backup.name}>

@@ -1,3 +1,4 @@
+import { useEffect } from "preact/hooks";
 import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
@@ -33,7 +34,10 @@ export function useProjectData({ namespace, name, apps }: Project) {
       ({ claim, users, isBindMount }) =>
         isBindMount || users.length > 0 || projectClaims.some(({ metadata }) => metadata.name === claim),
     );
-  return { listing, volumes, backups: useBackups(30_000) };
+  const backups = useBackups(30_000);
+  // A volume's new backup must not be missing from the list of backups until its next poll.
+  useEffect(backups.refresh, [volumes?.map((one) => one.lastGoodBackup).join("") ?? ""]);
+  return { listing, volumes, backups };
 }
 
 export function DataTab({ project, nowMs }: ProjectTabProps) {

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { isStoppedByDeploy } from "../../../../wherry_api/deploy/compose_label.ts";
 import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { Failure } from "../../components.tsx";
 import { ForkBadge } from "../../fork_badge.tsx";
@@ -72,8 +73,11 @@ export function ProjectHeader({ project, cluster }: Pick<ProjectTabProps, "proje
     setNotes([]);
     await (project.origin === "compose" ? operateCompose : operateWorkloads)(operation);
   };
+  // A deploy that has stopped a service for its release command starts that service again itself.
+  const isDeploying = project.releases[0]?.outcome === "unfinished";
+  const canStart = (app: App) => isStopped(app) && !(isDeploying && isStoppedByDeploy(app.metadata.annotations));
   const operations: readonly Operation[] = [
-    ...(stoppableApps.some(isStopped) ? (["start"] as const) : []),
+    ...(stoppableApps.some(canStart) ? (["start"] as const) : []),
     ...(stoppableApps.every(isStopped) ? [] : (["restart", "stop"] as const)),
   ];
   const { state, addresses } = siteOf(apps, cluster.reachability.domainChecks, cluster.isHealthKnown);
