@@ -1,5 +1,5 @@
 import type { LocalDirectories } from "../apps/compose/service/context.ts";
-import type { ApiConnection } from "../client/rest/api_connection.ts";
+import type { ApiConnection, RestClient } from "../client/rest/api_connection.ts";
 import type { SwapFile } from "../cluster/installation/swap_plan.ts";
 import type { Restic } from "../data/volumes/repository/restic.ts";
 import type { RestoreFiles } from "../data/volumes/restore/files.ts";
@@ -166,6 +166,13 @@ export interface EventSink {
   setResult(facts: Partial<Omit<ResultEvent, "type" | "error">>): void;
   /** Reports a step that has failed. It explains the `ExitError` that ends the command. */
   fail(code: string, text: string): Promise<void>;
+}
+
+/** The part of a `Cli` that reads an app's health. The server provides one too, for the app's page in the console. */
+export interface ClusterReader {
+  readonly env: Pick<CliEnv, "clock">;
+  readonly flags: Pick<GlobalFlags, "namespace">;
+  session(): Promise<{ readonly api: RestClient }>;
 }
 
 export interface Session {

@@ -157,6 +157,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/template-repositories/:name/refresh", "admins", "Writing Secrets in `kube-system`", "Fetches its templates again"],
     ["DELETE /wherry/v1/template-repositories/:name", "admins", "Writing Secrets in `kube-system`", "Removes a repository of templates"],
 
+    ["GET /wherry/v1/app-findings", "users", "`list` on the pods, workloads, Services and Ingresses of the app's namespace", "Returns the findings of `wherry status APP` for the app's page"],
     ["GET /wherry/v1/overview-findings", "admins", "`list` on namespaces, ConfigMaps, Ingresses, their classes, volumes, claims and pods", "Returns the findings about releases, updates, failovers and access control"],
     ["GET /wherry/v1/alerts", "admins", "Reading Secrets in `kube-system`", "Names the receivers of alerts, without their URLs"],
     ["POST /wherry/v1/alerts", "admins", "Writing Secrets in `kube-system`", "Saves alert settings, and sends a test message"],

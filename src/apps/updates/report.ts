@@ -32,6 +32,17 @@ export function updateReports(
   records: readonly RecordObject[],
   nowMs: number,
 ): UpdateReport[] {
+  return updateStates(namespaces, records, nowMs).map(({ report, entry, openFailure, log, reportsObstacle }) => ({
+    ...report,
+    problems: [
+      ...(openFailure ? [failureFinding(entry, openFailure, log)] : []),
+      ...(reportsObstacle ? obstacleFindings(entry) : []),
+    ],
+  }));
+}
+
+/** Has no findings, so that the console's bundle does not need their texts. */
+export function updateStates(namespaces: readonly UpdatedNamespace[], records: readonly RecordObject[], nowMs: number) {
   return namespaces.flatMap(updatesOf).flatMap((entry) => {
     const { namespace, app, schedule, checkedAt, updatedAt, running, obstacle, failure, unchecked = [] } = entry;
     const name = `wherry-project.${objectName(app)}`;
@@ -61,12 +72,14 @@ export function updateReports(
     ];
     const hasOwnerActed = (since = 0) => releases.some(({ number, via }) => number > since && via !== "auto-update");
     const isOpen = failure?.production === "failed" ? isDown : isUnpatched;
-    const problems = [
-      ...(failure && isOpen ? [failureFinding(entry, failure, data[updateLogKey])] : []),
-      ...(isDown || hasOwnerActed(obstacle?.release) ? [] : obstacleFindings(entry)),
-    ];
     const text = oneLine(summary.filter(Boolean).join("; "));
-    return { namespace, app, schedule, checkedAt, updatedAt, built: [...new Set(built)], summary: text, problems };
+    return {
+      report: { namespace, app, schedule, checkedAt, updatedAt, built: [...new Set(built)], summary: text },
+      entry,
+      openFailure: isOpen ? failure : undefined,
+      log: data[updateLogKey],
+      reportsObstacle: !isDown && !hasOwnerActed(obstacle?.release),
+    };
   });
 }
 

@@ -12,7 +12,7 @@ import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { pauseOf } from "../../wherry_api/deploy/databases.ts";
 import type { WalStatus } from "../../wherry_api/storage/continuous_backup.ts";
-import type { Cli } from "../cli.ts";
+import type { ClusterReader } from "../cli.ts";
 import { readNamespaceHealth } from "../status/own_apps.ts";
 import { type App, sourceNameOf } from "./find_app.ts";
 import type { Selection } from "./selection.ts";
@@ -43,7 +43,7 @@ function belongsTo({ id, record }: App, { kind, name, namespace, metadata }: Clu
 const namespacesOf = ({ id, record }: App) => [id, ...(record?.objects ?? [])].flatMap((one) => one.namespace ?? []);
 
 /** Each namespace is read once. Reading all at once is cheaper, if the user may. */
-async function readReports(cli: Cli, apps: readonly App[], options: CheckOptions): Promise<Report[]> {
+async function readReports(cli: ClusterReader, apps: readonly App[], options: CheckOptions): Promise<Report[]> {
   const namespaces = [...new Set(apps.flatMap(namespacesOf))];
   const readEach = () => Promise.all(namespaces.map((one) => readNamespaceHealth(cli, one, options)));
   if (apps.length <= 1 || cli.flags.namespace !== undefined) return readEach();
@@ -53,7 +53,11 @@ async function readReports(cli: Cli, apps: readonly App[], options: CheckOptions
   );
 }
 
-async function stateOf(cli: Cli, app: App & Partial<Selection>, reports: readonly Report[]): Promise<AppState> {
+async function stateOf(
+  cli: ClusterReader,
+  app: App & Partial<Selection>,
+  reports: readonly Report[],
+): Promise<AppState> {
   const { id, record, service } = app;
   const all = reports.flatMap(({ health }) => health.apps).filter((one) => belongsTo(app, one));
   const workloads = all.filter(({ name }) => name === (service?.workload.name ?? name));
@@ -80,14 +84,17 @@ async function stateOf(cli: Cli, app: App & Partial<Selection>, reports: readonl
   };
 }
 
-export async function readAppStates(cli: Cli, apps: readonly App[]): Promise<AppState[]> {
+export async function readAppStates(cli: ClusterReader, apps: readonly App[]): Promise<AppState[]> {
   const reports = await readReports(cli, apps, { isFresh: true });
   return Promise.all(apps.map((app) => stateOf(cli, app, reports)));
 }
 
 /** If a service is selected, the state is only that service's. */
-export const readAppState = async (cli: Cli, selection: Selection, options = { isFresh: true }): Promise<AppState> =>
-  stateOf(cli, selection, await readReports(cli, [selection], options));
+export const readAppState = async (
+  cli: ClusterReader,
+  selection: App & Partial<Selection>,
+  options = { isFresh: true },
+): Promise<AppState> => stateOf(cli, selection, await readReports(cli, [selection], options));
 
 /** Says why the app is stopped, if an upgrade or an import has paused it. */
 export function pauseText({ workloads }: AppState): string | undefined {

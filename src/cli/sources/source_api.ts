@@ -13,7 +13,7 @@ import type { FailureReason } from "../../apps/sources/git/source_error.ts";
 import { sleep } from "../../env/clock.ts";
 import { isForbidden, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
-import type { Cli } from "../cli.ts";
+import type { Cli, ClusterReader } from "../cli.ts";
 import { allowFlags } from "../compose/hazards.ts";
 import { ExitError, withFailure } from "../errors.ts";
 import type { ErrorCode } from "../event_schema.ts";
@@ -36,14 +36,14 @@ export const timeoutOption = new Option(
   // The server gives a commit ten minutes after its build, and the command should report that verdict.
   .default(900_000, "15m");
 
-export async function listSources(cli: Cli): Promise<Source[]> {
+export async function listSources(cli: ClusterReader): Promise<Source[]> {
   const { api } = await cli.session();
   const response = await api.json({ method: "GET", path: sourcesPath });
   return SourceList.parse(response).items;
 }
 
 /** Lists the sources for diagnostics. Empty if the server does not support sources, or the request fails. */
-export const listSourcesOrEmpty = (cli: Cli): Promise<Source[]> => listSources(cli).catch(() => []);
+export const listSourcesOrEmpty = (cli: ClusterReader): Promise<Source[]> => listSources(cli).catch(() => []);
 
 export async function callSourceApi(
   cli: Cli,

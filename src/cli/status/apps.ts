@@ -33,7 +33,7 @@ import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Forecast, forecastPath } from "../../wherry_api/metrics/forecast.ts";
-import type { Cli } from "../cli.ts";
+import type { Cli, ClusterReader } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { readChecks, readIngressEvidence, readServedIngressRoutes } from "../why/route_checks.ts";
 
@@ -65,7 +65,7 @@ interface PrefetchedObjects {
  * because partial data would make healthy apps look down.
  */
 export async function readApps(
-  cli: Cli,
+  cli: ClusterReader,
   { pods, services, closedRoutes, namespaces }: PrefetchedObjects,
   { isFresh = true } = {},
   namespace?: string,

@@ -16,7 +16,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { isForbidden, StatusError } from "../../kinds/meta/status_error.ts";
 import { walStatusesOf } from "../../wherry_api/storage/continuous_backup.ts";
 import { invitedApps } from "../access/own_role.ts";
-import type { Cli } from "../cli.ts";
+import type { Cli, ClusterReader } from "../cli.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { readClosedRoutes } from "../why/closed_routes.ts";
 import { appProblemsOf, appToJson, findingLines, formatApps, readApps } from "./apps.ts";
@@ -59,7 +59,7 @@ export async function readOwnApps(cli: Cli, checkOptions: { readonly isFresh: bo
 
 /** Reads the apps of a namespace, or of all but forks, and what is wrong with them. */
 export async function readNamespaceHealth(
-  cli: Cli,
+  cli: ClusterReader,
   namespace: string | undefined,
   checkOptions: { readonly isFresh: boolean },
 ) {

@@ -1,6 +1,6 @@
 /** Collects the evidence of whether an app is reachable: events, TLS Secrets and the checks of domains and ports. */
 
-import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
+import { query, type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
 import { type CheckOptions, readDomainChecks, readPortChecks } from "../../client/rest/checks.ts";
 import { readList } from "../../client/rest/object.ts";
 import {
@@ -21,7 +21,7 @@ import { ingressOfRoute } from "../../wherry_api/networking/ingress_route.ts";
 
 /** Reads Ingress events and the metadata of TLS Secrets. Omits anything that the user may not read. */
 export async function readIngressEvidence(
-  api: ApiConnection,
+  api: RestClient,
   ingresses: readonly Observed<Ingress>[],
   namespace: string | undefined,
 ): Promise<Pick<ReachabilityEvidence, "events" | "tlsSecrets">> {
@@ -45,7 +45,7 @@ export async function readIngressEvidence(
 
 /** Reads the IngressRoutes that Wherry serves, in the form of Ingresses. Only those have checks. */
 export async function readServedIngressRoutes(
-  api: ApiConnection,
+  api: RestClient,
   namespace: string | undefined,
   { domainChecks = [] }: Pick<ReachabilityEvidence, "domainChecks"> = {},
 ): Promise<Observed<Ingress>[]> {
@@ -59,7 +59,7 @@ export async function readServedIngressRoutes(
 }
 
 export async function readChecks(
-  api: ApiConnection,
+  api: RestClient,
   namespace: string | undefined,
   options: CheckOptions,
 ): Promise<Pick<ReachabilityEvidence, "domainChecks" | "portChecks">> {

@@ -7,7 +7,10 @@ import type { LiveObject } from "./live_objects.ts";
 import { type OriginCandidates, parseRecord } from "./model/origins.ts";
 import { pathOf } from "./model/paths.ts";
 
-type RecordConfigMap = LiveObject & { readonly data?: Readonly<Record<string, string>> };
+type RecordConfigMap = LiveObject & {
+  readonly metadata: { readonly resourceVersion?: string };
+  readonly data?: Readonly<Record<string, string>>;
+};
 
 export const useRecordConfigMaps = (namespace: string | undefined) =>
   useLiveObjects<RecordConfigMap>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);

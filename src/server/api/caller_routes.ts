@@ -12,7 +12,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { alertsPath } from "../../wherry_api/cluster/alerts.ts";
-import { overviewFindingsPath } from "../../wherry_api/cluster/overview.ts";
+import { appFindingsPath, overviewFindingsPath } from "../../wherry_api/cluster/overview.ts";
 import { limitBoundsPath } from "../../wherry_api/deploy/limit_values.ts";
 import { appsDomainPath } from "../../wherry_api/networking/apps_domain.ts";
 import { ceilingNodeOf, ceilingsPath } from "../../wherry_api/node/memory_ceiling.ts";
@@ -85,6 +85,14 @@ export function createCallerRoutes(
         if (method !== "GET") throw methodNotAllowed();
         const { readOverviewFindings } = await import("../console/overview_findings.ts");
         return jsonResponse(200, await readOverviewFindings(api, env.clock.now()));
+      },
+    },
+    {
+      path: appFindingsPath,
+      handle: async ({ method, url }, { api }) => {
+        if (method !== "GET") throw methodNotAllowed();
+        const { readAppFindings } = await import("../console/app_findings.ts");
+        return jsonResponse(200, await readAppFindings(api, env.clock, new URL(url).searchParams));
       },
     },
     {

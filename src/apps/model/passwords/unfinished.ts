@@ -1,4 +1,4 @@
-/** Reports a change of password that has not finished. The web console imports this file. Pure. */
+/** Reports a change of password that has not finished. Pure. */
 
 import { type AppRef, namespaceToName, wherryCommand } from "../../../health/diagnosis/command_text.ts";
 import type { Finding } from "../../../health/diagnosis/finding.ts";

@@ -1,5 +1,5 @@
 /** Tells what a release of a Compose project has changed, by service instead of by object and field. */
-import type { Release } from "./release.ts";
+import { type Release, rollbackText } from "./release.ts";
 
 const actions: Readonly<Record<string, string>> = { create: "added", delete: "removed" };
 
@@ -77,8 +77,8 @@ export const partsOfRelease = ({ changedParts, changes }: Release): readonly str
 const maxDescribedParts = 4;
 
 export function descriptionOf(release: Release, isProject: boolean): string {
-  const { restores, source, isAutomatic = source !== undefined, commit, changes, isFailedBuild } = release;
-  if (restores !== undefined) return `${isAutomatic ? "automatic rollback" : "rollback"} to ${restores}`;
+  const { restores, commit, changes, isFailedBuild } = release;
+  if (restores !== undefined) return rollbackText(release);
   const parts = isProject ? partsOfRelease(release) : changes.map(({ object }) => object);
   const list = parts.slice(0, maxDescribedParts).join(", ") + (parts.length > maxDescribedParts ? " and more" : "");
   const summary = [commit?.subject, list && `changed ${list}`].filter(Boolean).join("; ");

@@ -289,6 +289,10 @@ export const rollbackCommand = (app: AppRef, ...args: readonly (string | number)
 export const savedLogsHint = (app: AppRef, number: number): string =>
   `For the logs of the failed release ${number}, run: ${appCommand("releases", app, number)}`;
 
+/** Describes a release that restores another one. */
+export const rollbackText = ({ restores, source, isAutomatic = source !== undefined }: Release): string =>
+  `${isAutomatic ? "automatic " : ""}rollback to ${restores}`;
+
 /** The newest release if it has failed, or the failed release that it has rolled back. */
 export function recentFailure(releases: readonly Release[]): Release | undefined {
   const newest = appliedReleases(releases).find(({ restores, outcome }) => !restores || outcome === "failed");

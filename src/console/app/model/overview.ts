@@ -3,6 +3,7 @@
  * functions here are pure.
  */
 
+import { objectName } from "../../../apps/compose/project/names.ts";
 import type { Source } from "../../../apps/sources/definition/source.ts";
 import type { ClusterObjects } from "../../../health/diagnosis/apps.ts";
 import { onceForEachApp } from "../../../health/diagnosis/by_app.ts";
@@ -127,7 +128,9 @@ export function nextStepOf({ id, about = "", command, appRoute }: OverviewFindin
   if (appRoute !== undefined) return { page: "app", route: appRoute };
   if (id === "RouteClosed" || (id === "DomainDown" && / ingress /.test(command)))
     return { page: "ingress", route: ["object", "networking.k8s.io/v1", "ingresses", namespace, name] };
-  if (id.startsWith("Release")) return { page: "app", route: ["project", namespace, name, "releases"] };
+  // An interrupted release has stored no log, but the app's logs have the output of its migration.
+  const tab = id === "ReleaseInterrupted" ? "logs" : "releases";
+  if (id.startsWith("Release")) return { page: "app", route: ["project", namespace, objectName(name), tab] };
   if (id.startsWith("Source")) return { page: "source", route: ["sources", about] };
   if (/Backup|BackedUp|Drill/.test(id)) return { page: "backups", route: ["data", "backups"] };
   if (/^(Volume|Replica|Claim)/.test(id)) return { page: "volumes", route: ["data", "volumes"] };

@@ -11,7 +11,7 @@ import type { FindingId } from "./finding_catalog.ts";
 export type Place =
   /** `wherry status` for the whole cluster. */
   | "status"
-  /** `wherry status APP`, and the status that an invited user gets. */
+  /** `wherry status APP`, the app's page in the console, and the status that an invited user gets. */
   | "appStatus"
   | "doctor"
   | "alerts"

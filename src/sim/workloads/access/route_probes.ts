@@ -118,6 +118,8 @@ function variantsOf({ server }: AccessCluster, { method, path, listener }: Route
       return { own: { query: "name=nginx:1" }, other: { query: "name=nginx:2" } };
     case "app-series":
       return perNamespace((namespace) => ({ query: `namespace=${namespace}&fromMs=0&toMs=1` }));
+    case "app-findings":
+      return perNamespace((namespace) => ({ query: `type=compose&namespace=${namespace}&name=project` }));
     case "path-answers":
     case "timeseries":
     // "course" is the old name of the timeseries route.

@@ -1,4 +1,4 @@
-import { appliedReleases, recentFailure } from "../../../../apps/model/releases/release.ts";
+import { appliedReleases } from "../../../../apps/model/releases/release.ts";
 import type { AppOrigin } from "../../../../health/diagnosis/redeploy_advice.ts";
 import { imageOfApp } from "../../../../wherry_api/deploy/image_app.ts";
 import { AppStatus, Card, useShowMore } from "../../components.tsx";
@@ -6,16 +6,17 @@ import { cpuPercentText } from "../../model/metrics/usage.ts";
 import { originOf } from "../../model/origins.ts";
 import { imageLabel, type SiteAddress, siteOf } from "../../model/site.ts";
 import { useAppUsage } from "../../pod_usage.ts";
-import { Badge, Icon, Notice } from "../../ui/index.ts";
+import { Badge, Icon } from "../../ui/index.ts";
 import { DiagnosisCard } from "../app/diagnosis_card.tsx";
 import { useEvidence } from "../app/use_evidence.ts";
 import { UptimeLine } from "../app/use_incidents.tsx";
 import { AddressLink, linkToApp, Memory } from "../apps.tsx";
 import { ListingNotices } from "../data/volumes.tsx";
-import { ReleaseTitle } from "../releases/releases.tsx";
+import { OutcomeBadge, ReleaseTitle } from "../releases/releases.tsx";
 import { CertificateNotices, useDomainStatuses } from "../settings/certificates.tsx";
 import { StateNotice } from "../sources/source_parts.tsx";
 import { LoginOnRequest } from "../templates/login.tsx";
+import { AppFindings } from "./app_findings.tsx";
 import { NoBackupNotice } from "./backups.tsx";
 import { useProjectData } from "./data_tab.tsx";
 import { OutsideDataNotices } from "./outside_data.tsx";
@@ -32,21 +33,14 @@ export function OverviewTab(props: ProjectTabProps) {
   const failing = apps.filter(({ health }) => health === "bad");
   const data = useProjectData(project);
   const [current] = appliedReleases(releases);
-  // A Git source reports its own failures.
-  const failed = sources.length === 0 ? recentFailure(releases) : undefined;
   return (
     <>
       <Site {...props} />
+      <AppFindings project={project} />
       {failing.length > 0 && <Diagnoses {...props} />}
       {sources.map((source) => (
         <StateNotice key={source.name} source={source} />
       ))}
-      {failed && (
-        <Notice tone="warning">
-          {texts.releaseFailed(failed.number, failed === current ? undefined : current?.restores)}{" "}
-          <a href={project.linkTo("releases")}>{texts.seeReleases}</a>
-        </Notice>
-      )}
       <CertificateNotices domains={useDomainStatuses(namespace, apps, nowMs)} canRetry={project.may.operate} />
       <OutsideDataNotices project={project} />
       {!project.isFork && <NoBackupNotice project={project} overview={data.backups} volumes={data.volumes ?? []} />}
@@ -54,7 +48,7 @@ export function OverviewTab(props: ProjectTabProps) {
       <Services project={project} />
       {current && (
         <Card title={texts.latestRelease} actions={<a href={project.linkTo("releases")}>{texts.allReleases}</a>}>
-          <ReleaseTitle release={current} nowMs={nowMs} />
+          <OutcomeBadge release={current} /> <ReleaseTitle release={current} nowMs={nowMs} />
         </Card>
       )}
       {project.saved && <LoginOnRequest request={project.saved} namespace={namespace} />}

@@ -13,7 +13,6 @@ import { DataTab } from "./data_tab.tsx";
 import { DeletedApp } from "./deleted_app.tsx";
 import { DomainsTab } from "./domains_tab.tsx";
 import { OverviewTab } from "./overview_tab.tsx";
-import { PasswordChangeNotice } from "./password_change_notice.tsx";
 import { ProjectHeader } from "./project_header.tsx";
 import { ReleasesTab } from "./releases_tab.tsx";
 import { SettingsTab } from "./settings_tab.tsx";
@@ -91,7 +90,6 @@ function ProjectView({ routeParams, cluster, nowMs, ...props }: ViewProps & { re
           isCurrent: one === tab,
         }))}
       />
-      {tab === overviewTab && <PasswordChangeNotice project={project} />}
       {tab.edits && !project.isLoaded ? (
         <p class="loading">{sharedStrings.loading}</p>
       ) : (

@@ -56,9 +56,6 @@ export const strings = {
     addDomain: "Add a domain",
     howToStart: "Choose Start to run it again.",
     dismiss: (path: string) => `Dismiss for ${path}`,
-    releaseFailed: (number: number, restored: number | undefined) =>
-      `Release ${number} failed${restored === undefined ? "" : `, and the app was rolled back to release ${restored}`}.`,
-    seeReleases: "See its log",
     latestRelease: "Latest release",
     allReleases: "All releases",
     services: "Services",

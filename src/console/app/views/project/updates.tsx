@@ -5,7 +5,7 @@ import { templateFileOf } from "../../../../apps/compose/project/header.ts";
 import type { DeployRequest } from "../../../../apps/deploy/protocol/protocol.ts";
 import { movedToTemplate } from "../../../../apps/templates/newer_version.ts";
 import type { TemplateList } from "../../../../apps/templates/protocol.ts";
-import { updateReports } from "../../../../apps/updates/report.ts";
+import { updateStates } from "../../../../apps/updates/report.ts";
 import { wherryCommand } from "../../../../health/diagnosis/command_text.ts";
 import { builtImagePrefix } from "../../../../wherry_api/deploy/built_images.ts";
 import { Card, Command, Failure } from "../../components.tsx";
@@ -30,8 +30,8 @@ interface UpdatesProps {
 export function UpdatesCard({ project, app, nowMs }: UpdatesProps) {
   const { namespace, saved } = project;
   const source = project.may.sync ? project.sources[0]?.name : undefined;
-  const reports = updateReports([useNamespace(namespace) ?? {}], useRecordConfigMaps(namespace).items, nowMs);
-  const report = reports.find((one) => one.app === app);
+  const states = updateStates([useNamespace(namespace) ?? {}], useRecordConfigMaps(namespace).items, nowMs);
+  const report = states.find(({ entry }) => entry.app === app)?.report;
   const hasPulledImage = project.releases[0]?.images.some(({ image }) => !image.startsWith(builtImagePrefix)) !== false;
   const { run, isBusy, failure } = useAction();
   const [skipRehearsal, setSkipRehearsal] = useState(false);
@@ -69,12 +69,6 @@ export function UpdatesCard({ project, app, nowMs }: UpdatesProps) {
           {texts.skipRehearsal}
         </label>
       )}
-      {report?.problems.map(({ id, severity, finding, command }) => (
-        <Notice key={id} tone={severity === "high" ? "bad" : "warning"}>
-          <p>{finding}</p>
-          {project.may.operate && <Command line={command} />}
-        </Notice>
-      ))}
       {saved && <NewerTemplate files={saved.files} link={project.linkTo("settings", "template")} />}
     </Card>
   );

@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import type { ReleaseLog } from "../../../../apps/deploy/protocol/protocol.ts";
 import type { DeploymentId } from "../../../../apps/model/record/record.ts";
-import { appliedReleases, ownerTextOf, type Release } from "../../../../apps/model/releases/release.ts";
+import { appliedReleases, ownerTextOf, type Release, rollbackText } from "../../../../apps/model/releases/release.ts";
 import { appCommand } from "../../../../health/diagnosis/command_text.ts";
 import { forConsole } from "../../../../wherry_api/deploy/console_text.ts";
 import { Card, Command, Failure } from "../../components.tsx";
@@ -81,14 +81,18 @@ export function ReleaseTitle({ release, nowMs }: Omit<ReleaseProps, "id">) {
   return (
     <span class="release-title">
       <strong>{strings.release(number)}</strong>
-      {restores !== undefined && ` (${strings.rollbackNote(restores)})`} {commit && <CommitLine commit={commit} />}
+      {restores !== undefined && ` (${rollbackText(release)})`} {commit && <CommitLine commit={commit} />}
       {commit?.hasUncommittedFiles && <small>{strings.uncommitted}</small>}
-      {changed.length > 0 && <small>{strings.changed(changed)}</small>}
+      {restores === undefined && changed.length > 0 && <small>{strings.changed(changed)}</small>}
       <small>{bylineParts.concat(commit ? strings.committedBy(commit.author) : []).join(", ")}</small>
       {failure && <small>{forConsole(ownerTextOf(release, failure))}</small>}
     </span>
   );
 }
+
+export const OutcomeBadge = ({ release: { outcome, isFailedBuild } }: Pick<ReleaseProps, "release">) => (
+  <Badge tone={tones[outcome]}>{isFailedBuild ? strings.buildFailed : strings.outcomes[outcome]}</Badge>
+);
 
 function ReleaseRow({ id, release, hasLogs, nowMs }: ReleaseProps) {
   const [isOpen, setOpen] = useState(false);
@@ -97,7 +101,7 @@ function ReleaseRow({ id, release, hasLogs, nowMs }: ReleaseProps) {
     <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary class="row">
         <Icon name="chevron" />
-        <Badge tone={tones[outcome]}>{release.isFailedBuild ? strings.buildFailed : strings.outcomes[outcome]}</Badge>
+        <OutcomeBadge release={release} />
         <ReleaseTitle release={release} nowMs={nowMs} />
       </summary>
       {/* The log is stored only when the deploy finishes. `key={outcome}` remounts the details then, to reload it. */}

@@ -6,7 +6,6 @@ export const strings = {
   titleWithName: (name: string) => `Releases of ${name}`,
   release: (number: number) => `Release ${number}`,
   outcomes: { deployed: "Deployed", failed: "Failed", unfinished: "Not finished" },
-  rollbackNote: (number: number) => `rollback to ${number}`,
   // Labels for where a deploy was started.
   via: new Map([
     ["cli", "command line"],
@@ -43,7 +42,7 @@ export const strings = {
   rollback: {
     subtitle: (name: string) => `Restores the images, variables and files of ${name}, without building.`,
     dataNotice: "Data in volumes and databases is left as it is. A migration is not undone.",
-    withDataNotice: "This release has a backup. To restore its data too, run:",
+    withDataNotice: "This release has a backup. To restore its data too, an administrator can run:",
     sourcePauseNotice: (source: string) =>
       `The Git source ${source} will be paused, so pushes are not deployed until you resume it.`,
     options: "Options",
