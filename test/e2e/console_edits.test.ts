@@ -1,9 +1,10 @@
 /** An app's tabs show what is in force, and an edit changes only what was edited, in Chromium. */
 import { afterAll, expect } from "bun:test";
-import { mkdir, writeFile } from "node:fs/promises";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { consoleUnderTest, shows, until } from "./support/console_browser.ts";
 import { GitServer } from "./support/git_server.ts";
+import { executable } from "./support/node_under_test.ts";
 
 let git: GitServer;
 afterAll(() => git?.destroy());
@@ -86,6 +87,8 @@ ui.test("what a paused source has only saved is marked, and a deleted app comes 
   await shows(dialog.getByRole("alert"), "ada is already in the list");
   await page.keyboard.press("Escape");
   await page.getByRole("dialog", { name: "Discard your changes?" }).getByRole("button", { name: "Cancel" }).click();
+  await page.goBack();
+  await page.getByRole("dialog", { name: "Discard your changes?" }).getByRole("button", { name: "Cancel" }).click();
   await dialog.getByLabel("User name").last().fill("bob");
   await ui.confirm("Done");
   await shows(row("Password for all domains"), "ada, bob");
@@ -156,8 +159,18 @@ ui.test("the tabs name what was changed outside a deploy, and an app that loads 
   await ui.checkLayout("drift");
   await button("Paste .env").click();
   await page.locator(".paste textarea").fill("A=1");
+  await button("Paste .env").click();
+  await confirm("Cancel");
+  expect(await page.locator(".paste textarea").inputValue()).toBe("A=1");
   await tab("Domains");
   await confirm("Discard");
+  await button("Add a domain").click();
+  await page.getByRole("dialog").getByLabel("Domain", { exact: true }).fill("typed.example.com");
+  await page.goBack();
+  await confirm("Discard");
+  await button("Paste .env").waitFor();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  await tab("Domains");
   await page.locator("summary", { hasText: "own certificate" }).click();
   await page.getByPlaceholder("app.example.com").fill("own.example.com");
   await tab("Overview");
@@ -376,6 +389,54 @@ ui.test("Objects leads from a workload to a pod's log, and offers a viewer no ac
     await ui.open(route, viewer);
     await shows(viewer.getByRole("status"), "Your role does not include this page");
   }
+  await ui.open("project/till/till", viewer);
+  await shows(viewer.getByRole("alert"), "permission");
+  await ui.open("apps", viewer);
+  await viewer.getByRole("alert").waitFor({ state: "detached" });
+});
+
+ui.test("an app's page reports an automatic rollback and an interrupted migration, also to a viewer", async () => {
+  const { page, button } = ui;
+  const directory = join(ui.server.directory, "shed");
+  const migrated = `${site}    volumes: [data:/data]
+    depends_on: { release: { condition: service_completed_successfully } }
+  release:
+    image: busybox:1.36
+    command: [sh, -c, "exit $$CODE"]
+    environment: { CODE: "\${CODE}" }
+    labels: { wherry.io/release-command: "true" }
+    volumes: [data:/data]
+volumes: { data: {} }
+`;
+  await mkdir(directory);
+  await writeFile(join(directory, "compose.yaml"), migrated);
+  await wherry(`deploy ${directory} -e GREETING=ahoy -e CODE=0`);
+  await ui.server.wherry("deploy", directory, "-e", "CODE=1");
+  await ui.open("project/shed/shed");
+  await shows(page.locator(".finding"), /release \d+ of shed has failed/);
+  await shows(ui.card("Latest release"), "(automatic rollback to");
+  expect(await ui.card("Latest release").textContent()).not.toContain("Changed");
+  await ui.checkLayout("rolled back");
+
+  await writeFile(join(directory, "compose.yaml"), migrated.replace("exit $$CODE", "sleep 10"));
+  const pidFile = join(ui.server.directory, "deploy.pid");
+  const script = `echo $$ > ${pidFile}; exec ${executable} deploy ${directory} -e GREETING=moin -e CODE=0`;
+  const deploy = ui.server.client("sh", ["-c", script]);
+  await shows(main(), "stopped for a deploy's one-shot step");
+  await until("the migration", async () => /release\S* .*Running/.test(await wherry("get pods -n shed")));
+  expect(await button("Start").count()).toBe(0);
+  process.kill(Number(await readFile(pidFile, "utf8")), "SIGTERM");
+  await deploy;
+  const viewer = await ui.signedIn((await wherry("invite vic --app shed --role view --ci")).trim());
+  await ui.open("project/shed/shed", viewer);
+  for (const one of [page, viewer]) {
+    await shows(one.locator(".finding"), /was interrupted after its release command.*To finish the deploy/);
+    await shows(ui.card("Latest release", one), "Failed");
+  }
+  await shows(viewer.locator(".site"), "shed is running");
+  await ui.checkLayout("interrupted", viewer);
+  await viewer.locator(".finding").getByRole("link").click();
+  await viewer.waitForURL(/logs$/);
 });
 
 ui.test("a token that is bound to the role view gets Deploy only with a right to deploy somewhere", async () => {
