@@ -663,13 +663,13 @@ test("a restore of two groups that fails partway prints the command to continue"
     const { node, wherry, runExpectingFailure, contentsAfterRestart } = await startTwoBackedUpServices(sim);
     failNextTrashMove(node, /data$/);
     const [, command = ""] =
-      /Not restored: \S+wal\. .*: wherry (.*)/.exec(
+      /Not restored: volume wal\. .*: wherry (.*)/.exec(
         await runExpectingFailure("restore /mnt/backups -n shop --in-place"),
       ) ?? [];
     failNextTrashMove(node, /wal$/);
     expect(command).toContain("--volume wal --timeout 5m --in-place");
     expect(await runExpectingFailure("restore /mnt/backups -n shop --in-place")).toMatch(
-      /Restored before the failure: \S+data\./,
+      /Restored before the failure: volume data\./,
     );
     await wherry(command);
     expect(await contentsAfterRestart()).toEqual(["old", "old"]);

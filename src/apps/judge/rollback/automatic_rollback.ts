@@ -119,8 +119,8 @@ async function howToUndo(context: DeployContext, rollback: Rollback, options: Pr
     (name) => !Object.hasOwn(bundle.definition?.settings.variables ?? {}, name),
   );
   if (added.length === 0 || bundle.owner?.type === "source") return advice;
-  // Removing a variable that the files use needs the same confirmation as this rollback would.
-  const { hazards } = await preview(context, bundle, { ...options, ...rollback.options });
+  // Removing a variable that the files use needs the confirmation that a deploy of these objects would.
+  const { hazards } = await preview(context, { ...bundle, copyOf: undefined }, { ...options, ...rollback.options });
   const allow = hazards.flatMap((one) => (one.kind === "blank" ? ["--allow", one.id] : []));
   const command = appCommand("env", id, ...added.map((name) => `${name}-`), ...allow);
   return `${advice}. To remove the new variables, run "${command}"`;
