@@ -137,6 +137,10 @@ ui.test(
   "the overview and an app's Data tab report a destination that has lost its backups (needs restic)",
   async () => {
     const isStatusOk = async () => !(await ui.server.wherry("status")).stdout.includes("destination has a problem");
+    await until("the first scheduled backup has ended", async () => {
+      const { last, running } = JSON.parse(await kubectl(["get", "--raw", "/wherry/v1/data/backups"]));
+      return last !== undefined && running === undefined;
+    });
     await rename(inHost("backups"), inHost("moved"));
     await open("home");
     await shows(ui.page.locator(".finding"), "destination has a problem");
