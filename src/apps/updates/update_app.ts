@@ -141,7 +141,9 @@ class Update {
     if (current?.outcome !== "deployed")
       throw new DeployError("its newest deploy has not succeeded. Deploy it again, or roll it back");
     const base = await this.#prepare(current.number);
-    const requireUntouched = () => this.#requireUntouched(base);
+    // A rollback leaves the withdrawn release's Jobs in place, or deletes them. Neither is a manual change.
+    const withoutJobs = await this.#prepare(current.number, { runsJobs: false });
+    const requireUntouched = () => this.#requireUntouched(withoutJobs);
     // An image that a previous release had was left on purpose.
     const isUntried = (change: ImageChange) =>
       !this.#entry.tried?.includes(newImageOf(change).id) &&
@@ -261,8 +263,7 @@ class Update {
   }
 
   #prepare(number: number, { runsJobs = true } = {}): Promise<Rollback> {
-    const request = { id: this.#id, owner: this.#owner, number, runsJobs, keepsWithdrawnJobs: true };
-    return prepareRollback(this.#context, request);
+    return prepareRollback(this.#context, { id: this.#id, owner: this.#owner, number, runsJobs });
   }
 
   #releases(): Promise<Release[]> {

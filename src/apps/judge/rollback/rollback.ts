@@ -52,8 +52,6 @@ export interface RollbackRequest {
    * from the version in the cluster.
    */
   readonly runsJobs?: boolean | undefined;
-  /** Whether to take the release as it ran. If it is a rollback, it ran beside the withdrawn release's Jobs. */
-  readonly keepsWithdrawnJobs?: boolean | undefined;
   /** Whether to use the images that the tags point to now, instead of the images that the release ran. */
   readonly usesTags?: boolean | undefined;
   /** The hazards that the caller has confirmed. They may say that the domains are to lose their protections. */
@@ -97,8 +95,7 @@ export async function prepareRollback(
   const { namespace, name, type } = id;
   const releases = await readReleases(api, id);
   const release = chooseRelease(releases, request);
-  const needsOriginal = request.runsJobs && !request.keepsWithdrawnJobs;
-  const original = needsOriginal ? originalWithJobs(release, releases) : undefined;
+  const original = request.runsJobs ? originalWithJobs(release, releases) : undefined;
   const content = await readValidatedContent(context, id, original ?? release);
   await requireBuiltImages(release, releases, inspect);
   const objects = content.objects.map((object) => ({ source: `release ${release.number}`, object }));

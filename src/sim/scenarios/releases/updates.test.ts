@@ -502,3 +502,26 @@ test(
   },
   simulationTimeoutMs,
 );
+
+for (const exitCode of [0, 1])
+  scenario(`an update after a rollback runs no withdrawn release command (exit code ${exitCode})`, async (shop) => {
+    const started: string[] = [];
+    const deploy = async (name: string, code: number, flags: string) => {
+      const labels = { "wherry.io/release-command": "true" };
+      const migrate = service("migrate", { restart: "no", command: `sim exit ${code}`, labels, environment: { name } });
+      const web = { ...services.web, depends_on: { migrate: { condition: "service_completed_successfully" } } };
+      await shop.cluster.writeProjectFiles(projectDir, composeFile(migrate, { web }));
+      await shop.run(`deploy ${flags}`);
+    };
+    publish(shop, { db: 1, web: 1 });
+    await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+    await deploy("kept", 0, "--auto-update @daily --wait");
+    await deploy("withdrawn", exitCode, "--no-auto-rollback");
+    await shop.mustRun("rollback shop 1");
+    await shop.cluster.sleep(100_000);
+    shop.cluster.onStart(({ environment }) => void started.push(environment.name ?? ""));
+    publish(shop, { web: 2 });
+    expect(await nextCheck(shop)).not.toContain("was skipped");
+    expect(await running(shop)).toBe("web 2");
+    expect(started).not.toContain("withdrawn");
+  });
