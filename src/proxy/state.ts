@@ -1,9 +1,11 @@
 import type { ClusterRecords } from "../dns/cluster_records.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import type { PathAnswers, PathAnswersQuery } from "../wherry_api/networking/path_answers.ts";
+import type { RelayLinkStatus } from "../wherry_api/networking/relay.ts";
 import type { Flush } from "./flushes.ts";
 import type { HttpMetrics } from "./http_metrics.ts";
 import type { Probe, ProbeResult } from "./probe.ts";
+import type { RelayState } from "./relay_state.ts";
 import type { RequestCounts } from "./request_counts.ts";
 
 /**
@@ -48,6 +50,8 @@ export interface ProxyState {
   readonly names?: ClusterRecords;
   /** The configuration for Ingresses and Gateways. If absent, the proxy serves no HTTP. */
   readonly http?: HttpState;
+  /** Only a server of a cluster with an active relay has this. */
+  readonly publicRelay?: RelayState;
 }
 
 /** A port on the node's IPv6 addresses, which a relay forwards to pods. */
@@ -161,6 +165,7 @@ export interface ProxyLink {
       readonly busyServices?: readonly string[];
       readonly heldRequests?: number;
     };
+    readonly publicRelay?: RelayLinkStatus;
   }>;
   /** The HTTP metrics, by route key. */
   httpMetrics?(): Promise<Readonly<Record<string, HttpMetrics>>>;

@@ -1,0 +1,36 @@
+/** What a server's proxy needs to serve visitors through the relay (`src/relay/DESIGN.md`). */
+export interface RelayState {
+  /** The host name or IP address to dial at port 443. A name is resolved at each dial. */
+  readonly address: string;
+  /** The base64 of the relay's SubjectPublicKeyInfo, which the control link is pinned to. */
+  readonly relayKey: string;
+  /** The cluster's private key for the relay (Ed25519, PKCS #8 in PEM). */
+  readonly clusterKey: string;
+  /** This server's entry in `roster.servers`. */
+  readonly server: string;
+  readonly roster: Roster;
+  /** Exact names in lower case. */
+  readonly domains: readonly string[];
+  readonly ports: readonly RelayedPort[];
+}
+
+/**
+ * The servers that may dial. A claim that the relay has not seen replaces the current one, which it then refuses
+ * permanently. Within a claim, the relay keeps the roster with the highest revision.
+ */
+export interface Roster {
+  readonly claim: string;
+  readonly revision: number;
+  readonly servers: readonly string[];
+}
+
+export interface RelayedPort {
+  /** The TCP port on the relay. */
+  readonly port: number;
+  /** Where the server connects for a visitor. */
+  readonly target: { readonly address: string; readonly port: number };
+  /** Lists of IPv4 and IPv6 CIDRs. A visitor must be in every list. */
+  readonly allowLists: readonly (readonly string[])[];
+  /** Marks the API's port. The API must learn the visitor's address, for its limits on failed logins. */
+  readonly isApi?: true;
+}
