@@ -4,7 +4,7 @@ import * as z from "zod/mini";
 /** The version of the link between the servers and a relay. It is independent of Wherry's version. */
 export const relayProtocol = 1;
 
-/** Its keys are `relay.json`, a `RelayRecord`, and `published.json`, a `Published`. Either may be absent. */
+/** Only the servers write it. `readRelay` in `relay_config.ts` reads it. */
 export const relayConfigMap = { namespace: "kube-system", name: "wherry-relay" } as const;
 
 /** What `wherry relay identity` prints on the relay's host. It has no secret. */
@@ -33,7 +33,8 @@ export const RelayRecord = z.object({
 export type RelayRecord = z.infer<typeof RelayRecord>;
 
 /** The app that a name or a port was published for, and with which it leaves the list. */
-const Owner = z.object({ namespace: z.string(), app: z.string() });
+export const Owner = z.object({ namespace: z.string(), app: z.string() });
+export type Owner = z.infer<typeof Owner>;
 
 export const Published = z.object({
   /** An entry without an owner is the console's domain. */
