@@ -142,7 +142,7 @@ describe.skipIf(process.getuid?.() !== 0)("--api-address (needs root)", () => {
     await inside(2, "ip", "address", "add", "192.0.2.99/24", "dev", "uplink0");
     // The stand-in runs its last argument on the first server.
     const variables = `SSH_CONNECTION="192.0.2.14 50000 192.0.2.12 22" WHERRY_DATA_DIR=${join(directory, "1")}`;
-    const ssh = `#!/bin/sh\nshift 2\n${variables} exec nsenter ${enter(1)} sh -c "$1"\n`;
+    const ssh = `#!/bin/sh\nshift $(($# - 1))\n${variables} exec nsenter ${enter(1)} sh -c "$1"\n`;
     await symlink(executable, join(directory, "wherry"));
     await writeFile(join(directory, "ssh"), ssh, { mode: 0o755 });
     const saved = join(directory, "laptop.yaml");

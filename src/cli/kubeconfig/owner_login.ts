@@ -14,7 +14,7 @@ import type { Cli } from "../cli.ts";
 import { caDataKey, type Kubeconfig, parseKubeconfig } from "../client/kubeconfig.ts";
 import { openSession, readKubeconfig } from "../client/session.ts";
 import { UsageError } from "../errors.ts";
-import { readOutput, runOverSsh, shellQuote } from "../ssh.ts";
+import { shellQuote } from "../ssh.ts";
 
 const LoginQuestion = OwnerLoginRequest.extend({
   /** Set if the context exists. If it belongs to another cluster, the server creates nothing. */
@@ -34,16 +34,19 @@ const requestTimeoutMs = 30_000;
 export const fingerprintOfCluster = ({ cluster }: Kubeconfig["clusters"][number]): string =>
   caFingerprintOf(String(cluster[caDataKey] ?? ""));
 
+/** Runs a shell command on the server, as `runOverSsh` does, and returns its output. `action` names it in an error. */
+export type RunOnServer = (line: string, action: string) => Promise<string>;
+
 /** Runs on the laptop. `sshAddress` is the address at which the server has accepted the SSH connection. */
 export async function askForLogin(
-  cli: Cli,
+  run: RunOnServer,
   sshTarget: string,
   question: LoginQuestion,
 ): Promise<{ readonly answer: LoginAnswer; readonly sshAddress: string }> {
   // `runOverSsh` defines $S as the prefix that runs a command as root.
   const command = `echo "$SSH_CONNECTION"; $S wherry kubeconfig --login ${shellQuote(JSON.stringify(question))}`;
-  const output = await readOutput(runOverSsh(cli, sshTarget, command), `get a login from ${sshTarget}`).catch(
-    (error: unknown) => Promise.reject(withUpgradeAdvice(error, sshTarget)),
+  const output = await run(command, `get a login from ${sshTarget}`).catch((error: unknown) =>
+    Promise.reject(withUpgradeAdvice(error, sshTarget)),
   );
   // A login shell may print something first.
   const [connection = "", json] = output.trimEnd().split("\n").slice(-2);

@@ -10,57 +10,65 @@ import { UsageError } from "../../errors.ts";
 import { addCertificateSan } from "../../kubeconfig/certificate_name.ts";
 import { ownerAccountIds, readUserKubeconfig, type UserKubeconfig, withConnection } from "../../kubeconfig/connect.ts";
 import { saveKubeconfig } from "../../kubeconfig/edit.ts";
-import { askForLogin, fingerprintOfCluster } from "../../kubeconfig/owner_login.ts";
+import { askForLogin, fingerprintOfCluster, type RunOnServer } from "../../kubeconfig/owner_login.ts";
 import { directoryOf } from "../../path.ts";
+import { readOutput, runOverSsh } from "../../ssh.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description("Log this computer in as the owner, over SSH, and switch your kubeconfig to that cluster")
-    .argument("<server>", "SSH destination as USER@HOST. The user must be root or have passwordless sudo")
+    .argument("<server>", "SSH destination as USER@HOST. The user must be root or be allowed to use sudo")
     .option("--name <name>", "Name of the context (default: the hostname)")
     .addHelpText(
       "after",
       "\nEach computer gets its own admin account, which wherry access revoke ends. Connecting again replaces its secret.\n\nExample:\n  wherry connect root@192.0.2.7\n  wherry connect root@192.0.2.7 --server https://api.example.com:6443",
     )
     .action(async (sshTarget, { name = hostOf(sshTarget) }) => {
-      const addresses = candidateAddresses(sshTarget, cli.flags.server);
-      const { path, content } = await readUserKubeconfig(cli);
-      await cli.env.disk.makeDirectory(directoryOf(path));
-      const { answer, sshAddress } = await logIn(cli, sshTarget, name, { path, content });
-      const { caData, login } = answer;
-      const serverOf = ({ host = sshAddress, port }: ServerAddress) => withAddress(answer.server, host, port);
-      const merge = (address: ServerAddress) =>
-        withConnection(content, {
-          name,
-          sshTarget,
-          server: serverOf(address),
-          serverName: address.serverName,
-          caData,
-          login,
-        });
-      const { address, failure } = await chooseAddress(cli, addresses, (candidate) =>
-        connectionTo(cli, path, merge(candidate)),
+      await connectOverSsh(cli, sshTarget, name, (line, action) =>
+        readOutput(runOverSsh(cli, sshTarget, line), action),
       );
-      await saveKubeconfig(cli, { path, file: merge(address) }, {});
-      await cli.print(
-        login.isNew
-          ? `Logged in as ${login.name}. If you lose this computer, run this on the server: wherry access revoke ${login.name}`
-          : `Logged in as ${login.name}, with a new secret.`,
-      );
-      await cli.print(`Switched to context "${name}", saved in ${path}.`);
-      if (failure !== undefined)
-        throw new Error(
-          `cannot reach ${serverOf(address)} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${sshTarget}" and use --server https://127.0.0.1:6443`,
-        );
       await cli.print("The API server is reachable. Try: wherry get nodes");
     });
 }
 
+/** Logs this computer in, and switches to the context `name`. Throws if the API server cannot be reached. */
+export async function connectOverSsh(cli: Cli, sshTarget: string, name: string, run: RunOnServer): Promise<void> {
+  const addresses = candidateAddresses(sshTarget, cli.flags.server);
+  const { path, content } = await readUserKubeconfig(cli);
+  await cli.env.disk.makeDirectory(directoryOf(path));
+  const { answer, sshAddress } = await logIn(cli, run, sshTarget, name, { path, content });
+  const { caData, login } = answer;
+  const serverOf = ({ host = sshAddress, port }: ServerAddress) => withAddress(answer.server, host, port);
+  const merge = (address: ServerAddress) =>
+    withConnection(content, {
+      name,
+      sshTarget,
+      server: serverOf(address),
+      serverName: address.serverName,
+      caData,
+      login,
+    });
+  const { address, failure } = await chooseAddress(cli, addresses, (candidate) =>
+    connectionTo(cli, path, merge(candidate)),
+  );
+  await saveKubeconfig(cli, { path, file: merge(address) }, {});
+  await cli.print(
+    login.isNew
+      ? `Logged in as ${login.name}. If you lose this computer, run this on the server: wherry access revoke ${login.name}`
+      : `Logged in as ${login.name}, with a new secret.`,
+  );
+  await cli.print(`Switched to context "${name}", saved in ${path}.`);
+  if (failure !== undefined)
+    throw new Error(
+      `cannot reach ${serverOf(address)} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${sshTarget}" and use --server https://127.0.0.1:6443`,
+    );
+}
+
 /** Throws, with the kubeconfig and its login unchanged, if the server gives no login. */
-async function logIn(cli: Cli, sshTarget: string, name: string, { path, content }: UserKubeconfig) {
+async function logIn(cli: Cli, run: RunOnServer, sshTarget: string, name: string, { path, content }: UserKubeconfig) {
   const existing = content.clusters.find((entry) => entry.name === name);
   const device = (await cli.env.hostName?.()) ?? "computer";
-  const { answer, sshAddress } = await askForLogin(cli, sshTarget, {
+  const { answer, sshAddress } = await askForLogin(run, sshTarget, {
     name: accountNameOf(cli.env.environment, device),
     device,
     accountIds: ownerAccountIds(content, name),
@@ -168,7 +176,7 @@ async function chooseAddress(
 
 const timeoutMs = 10_000;
 
-function hostOf(target: string): string {
+export function hostOf(target: string): string {
   const host = target.slice(target.lastIndexOf("@") + 1);
   if (host !== "") return host;
   throw new UsageError(`"${target}" is not a valid server: use USER@HOST`);

@@ -8,6 +8,7 @@ import { type CliTestOptions, type Responder, wherry } from "../../cluster.test_
 import { fakeApiServer } from "../../compose/fake_api_server.test_support.ts";
 import { progressText } from "../../images/progress.ts";
 import { unusedImages } from "../../images/unused.ts";
+import { sshReadyLine } from "../../ssh.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
@@ -21,6 +22,10 @@ interface StartedCommand {
   readonly line: string;
   readonly files: string[];
 }
+
+/** The command that follows the script for sudo, without its quotes. */
+const remoteLineOf = (args: readonly string[]) =>
+  args.at(-1)?.split("' sh '")[1]?.slice(0, -1).replaceAll("'\\''", "'");
 
 /**
  * Fakes two Docker daemons. The local daemon has the image shop:2. The node's daemon, reached over SSH, has only the
@@ -51,7 +56,7 @@ function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array]
   ];
   const commandRunner: CommandRunner = {
     start(program, args, input) {
-      const line = [program, ...args].join(" ");
+      const line = program === "ssh" ? `ssh -- ${args.at(-2)} ${remoteLineOf(args)}` : [program, ...args].join(" ");
       const files: string[] = [];
       started.push({ line, files });
       const output = outputs.find(([pattern]) => pattern.test(line))?.[1];
@@ -60,6 +65,7 @@ function fakeDockers(overrides: readonly (readonly [RegExp, string | Uint8Array]
       })();
       return {
         output: (async function* () {
+          if (program === "ssh") yield bytes(`${sshReadyLine}\n`);
           await reading;
           if (output !== undefined) yield typeof output === "string" ? bytes(output) : output;
         })(),
