@@ -40,6 +40,8 @@ export const storedFormats = {
   "closed-services": "0.5.0",
   /** An older node would serve a port to every host, although its Service has it only for 127.0.0.1. */
   "local-ports": "0.7.0",
+  /** An older server would not dial the relay, so visitors from outside would lose the sites. */
+  relay: "0.7.0",
 } as const;
 
 export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;
@@ -80,6 +82,14 @@ export async function markFormatInUse(
         `${problem}: an upgrade from or to ${pinnedVersion} is in progress. Try again when it has finished`,
       );
     return isDryRun ? undefined : { ...stored, data: { ...stored.data, [format]: release } };
+  });
+}
+
+/** Records that no data of the format is left, so that older releases can run again. */
+export function releaseFormat(client: Client, format: keyof typeof storedFormats): Promise<void> {
+  return updateFormatsConfigMap(client, async (stored) => {
+    const { [format]: release, ...data } = stored.data ?? {};
+    return release === undefined ? undefined : { ...stored, data };
   });
 }
 
@@ -127,9 +137,17 @@ function requirementOf({ data }: ConfigMap): VersionRequirement | undefined {
 function rejectIfTooOld(stored: ConfigMap, version: string): void {
   const requirement = requirementOf(stored);
   if (requirement === undefined || !isOlderRelease(version, requirement.release)) return;
+  // The relay is the one format that a cluster can stop using.
+  const { relay: _relay, ...permanent } = stored.data ?? {};
+  const blocking = requirementOf({ data: permanent });
+  if (blocking === undefined || !isOlderRelease(version, blocking.release))
+    throw tooOldError(
+      `Wherry ${version} is too old for this cluster: it cannot use the relay, which requires ${requirement.release} ` +
+        "or later, so visitors from outside would lose your sites. To accept that, first run: wherry relay remove",
+    );
   throw tooOldError(
-    `Wherry ${version} is too old for this cluster: the cluster has used ${requirement.format}, which requires ` +
-      `${requirement.release} or later. To run the older version, restore a backup that it wrote`,
+    `Wherry ${version} is too old for this cluster: the cluster has used ${blocking.format}, which requires ` +
+      `${blocking.release} or later. To run the older version, restore a backup that it wrote`,
   );
 }
 

@@ -68,12 +68,17 @@ test("allowing ingress-nginx or Traefik pods admits all clients of the ingress p
 });
 
 test.each<[string, NetworkPolicySpec, "TCP" | "UDP", string[] | undefined]>([
-  ["pods and IPv4 blocks", allowFrom({ podSelector: {} }, { ipBlock: { cidr: "192.0.2.0/24" } }), "TCP", []],
-  ["all namespaces, and so the ingress proxy", allowFrom({ namespaceSelector: {} }), "TCP", []],
+  [
+    "pods and IPv4 blocks",
+    allowFrom({ podSelector: {} }, { ipBlock: { cidr: "192.0.2.0/24" } }),
+    "TCP",
+    ["10.42.0.2/31", "192.0.2.0/24"],
+  ],
+  ["all namespaces, and so the ingress proxy", allowFrom({ namespaceSelector: {} }), "TCP", ["10.42.0.2/31"]],
   ["an IPv6 block", allowFrom({ ipBlock: { cidr: "2001:db8::/32" } }), "UDP", ["2001:db8::/32"]],
   ["the TCP port", { podSelector, ingress: [{ ports: [{ port: "http" }] }] }, "UDP", []],
   ["the UDP port", { podSelector, ingress: [{ ports: [{ port: 8080, protocol: "UDP" }] }] }, "UDP", undefined],
-])("the IPv6 clients of a published port, if a policy allows %s", (_, spec, protocol, expected) => {
+])("the relayed clients of a published port, if a policy allows %s", (_, spec, protocol, expected) => {
   const policies = [{ metadata: { name: "p", namespace: "shop" }, spec }];
   const lookup = createAdmittedClientsLookup({ policies, pods, namespaces: new Map([["shop", {}]]) });
   expect(lookup("10.42.0.2", 8080, protocol)).toEqual(expected);

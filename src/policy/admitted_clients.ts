@@ -16,7 +16,7 @@ import { addressBits, ipBlockRanges } from "./rule_text.ts";
 
 /**
  * Returns the IPv4 and IPv6 CIDRs of the clients that may reach a pod's TCP port through the ingress proxy, or
- * undefined if all clients may. With `relayed`, it returns the IPv6 clients that may reach a published port.
+ * undefined if all clients may. With `relayed`, it returns the clients that may reach a published port.
  */
 export type AdmittedClientsLookup = (
   address: string,
@@ -58,7 +58,7 @@ export function createAdmittedClientsLookup(inputs: Inputs): AdmittedClientsLook
     // Pods have only IPv4 addresses, so a policy with "0.0.0.0/0" is meant to allow everyone. Allow IPv6 clients too,
     // unless the policies list specific IPv6 CIDRs.
     if (ipv4[0] === "0.0.0.0/0" && (ipv6.length === 0 || ipv6[0] === "::/0")) return undefined;
-    return relayed ? ipv6 : [...ipv4, ...ipv6];
+    return [...ipv4, ...ipv6];
   };
 }
 

@@ -25,6 +25,8 @@ import { computeHostPorts, type HostPorts, hasHostPorts, type RejectedHostPort }
 import { type HostIpv6, type Ipv6Plan, ipv6Requests, planIpv6Ports } from "./ipv6_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
+import { planRelay, type RelaySource } from "./relay_plan.ts";
+import type { RelayState } from "./relay_state.ts";
 import { RestrictedFrontendIndex } from "./restricted_frontends.ts";
 import { type AdmittedClients, applyRoutePolicies } from "./route_policies.ts";
 import { dnsAddressesOf, hasReadyEndpoint, type RuleOptions } from "./rules.ts";
@@ -39,6 +41,8 @@ export interface ProxyControllerOptions extends RuleOptions {
   readonly dns?: DnsOptions | undefined;
   /** The sources of Ingresses, Gateways and the objects that they refer to. If absent, the proxy serves no HTTP. */
   readonly http?: RouteSources | undefined;
+  /** The relay's record. Only a server has it. */
+  readonly publicRelay?: RelaySource | undefined;
   /** The settings of the ingress proxy. If absent, the defaults apply. */
   readonly httpSettings?: HttpSettings;
   /**
@@ -252,6 +256,7 @@ class Controller implements ProxyController {
       if (hasHostPorts(pod)) this.#onChange();
     };
     options.pods?.on({ add: podChanged, update: podChanged, delete: podChanged });
+    options.publicRelay?.onChange(notifyChange);
     this.#dns = options.dns && new ObservedDns(options.dns, notifyChange);
     const backends = { services: this.#services, slices: this.#slices };
     this.#routes = options.http && new ObservedRoutes({ ...options.http, ...backends }, notifyChange, signal);
@@ -273,6 +278,7 @@ class Controller implements ProxyController {
       pods?.synced,
       this.#dns?.synced,
       this.#routes?.synced,
+      this.#options.publicRelay?.synced,
       this.#options.waitsForNetworkPolicies ? this.#policiesKnown.promise : undefined,
     ]);
     while (!this.#signal.aborted) {
@@ -417,7 +423,8 @@ class Controller implements ProxyController {
     };
     const otherClusterIps = [...this.#extraClusterIps.values()].sort();
     const ipv6Ports = await this.#syncIpv6Ports(services.listeners, hostPorts.listeners);
-    const extrasJson = JSON.stringify([hostPorts.listeners, keptPorts, http, otherClusterIps, ipv6Ports]);
+    const publicRelay = this.#relayState(http, services.listeners);
+    const extrasJson = JSON.stringify([hostPorts.listeners, keptPorts, http, otherClusterIps, ipv6Ports, publicRelay]);
     // `ownEndpoints` are the IPs of the endpoints on this node.
     const { listeners, ownEndpoints, healthChecks } = services;
     const appliedServices = this.#appliedServices;
@@ -440,6 +447,7 @@ class Controller implements ProxyController {
         ...(ipv6Ports.length === 0 ? {} : { ipv6Ports }),
         ...(dnsState === undefined ? {} : { names: dnsState }),
         ...(http === undefined ? {} : { http: { ...http, settings: this.#options.httpSettings ?? {} } }),
+        ...(publicRelay && { publicRelay }),
       };
       this.#lastSentState = state;
       await link.apply(state);
@@ -452,6 +460,18 @@ class Controller implements ProxyController {
     this.#appliedRoutes = undefined;
     this.#acknowledgedChangeCount = changeCount;
     for (const waiter of this.#waiters) this.#resolveIfDrained(waiter);
+  }
+
+  #relayState(http: HttpState | undefined, listeners: readonly Listener[]): RelayState | undefined {
+    const settings = this.#options.publicRelay?.current();
+    if (settings === undefined) return undefined;
+    return planRelay(settings, {
+      http,
+      listeners,
+      apiServer: this.#options.apiServer,
+      admittedClients: this.#admittedClients,
+      servicesOf: (namespace) => this.#services.list(namespace),
+    });
   }
 
   /** Stores the endpoints that Gateway routes assign to Service ports, and recomputes the affected Services. */

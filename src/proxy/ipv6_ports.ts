@@ -3,9 +3,9 @@ import type { Pod } from "../kinds/core/pod.ts";
 import { ipv4OnlyPortsOf, ipv6Annotation, ipv6ChoiceOf } from "../kinds/core/service/annotations.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { formatIp, parseCidr } from "../lib/ip.ts";
 import { cidrsOverlap } from "../lib/ipv4.ts";
 import type { AdmittedClients } from "./route_policies.ts";
+import { sourceRangesOf } from "./source_ranges.ts";
 import type { Ipv6Port, Listener } from "./state.ts";
 
 export interface HostIpv6 {
@@ -47,20 +47,13 @@ export function ipv6Requests(listeners: readonly Listener[], owners: Owners): Ip
     // An external IP is a binding to one IPv4 address.
     if (frontend.type !== "nodePort" && service.spec.type !== "LoadBalancer") return [];
     if (service.spec.selector === undefined || ipv4OnlyPortsOf(service).includes(portOf(listener))) return [];
-    return [{ listener, owner: service, ranges: sourceRangesOf(service) }];
+    return [{ listener, owner: service, ranges: ipv6Among(sourceRangesOf(service)) }];
   });
   const isNodePort = ({ listener }: Ipv6Request) => Number(listener.frontend.type === "nodePort");
   return requests.sort((a, b) => isNodePort(a) - isNodePort(b));
 }
 
-function sourceRangesOf({ metadata, spec }: Observed<Service>): string[] | undefined {
-  const annotated = metadata.annotations?.["service.beta.kubernetes.io/load-balancer-source-ranges"]?.trim();
-  const ranges = spec.loadBalancerSourceRanges?.length ? spec.loadBalancerSourceRanges : annotated?.match(/[^,]+/g);
-  return ranges?.flatMap((range) => {
-    const network = parseCidr(range.trim());
-    return network?.family === "IPv6" ? `${formatIp(network)}/${network.length}` : [];
-  });
-}
+const ipv6Among = (cidrs: readonly string[] | undefined) => cidrs?.filter((cidr) => cidr.includes(":"));
 
 export interface Ipv6Plan {
   readonly ports: readonly Ipv6Port[];
@@ -94,7 +87,7 @@ export function planIpv6Ports(
     // address of a node's pod CIDR, could be a frontend of a restricted pod.
     const pods = listener.endpoints
       .filter(({ address }) => cidrsOverlap(clusterCidr, `${address}/32`) && !address.endsWith(".1"))
-      .map((endpoint) => ({ endpoint, allowed: admittedClients(endpoint.address, endpoint.port, protocol) }))
+      .map((endpoint) => ({ endpoint, allowed: ipv6Among(admittedClients(endpoint.address, endpoint.port, protocol)) }))
       .filter(({ allowed }) => allowed?.length !== 0);
     if (pods.length === 0 || ranges?.length === 0 || keptAddresses.includes("::")) continue;
     const allowLists = [ranges, ...pods.map(({ allowed }) => allowed)].filter((list) => list !== undefined);

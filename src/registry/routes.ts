@@ -39,6 +39,7 @@ const agentCertificate = "An agent's certificate";
 const signature = "Another server's signature of this request";
 const personSession = "The console session of an invited person";
 const execInPods = "`create` on `pods/exec` in the namespace";
+const manageRelay = "`update` on Secrets in `kube-system`";
 const getOnUrl = "`get` on the URL";
 const nodeProxy = "`get` on `nodes/proxy`";
 
@@ -161,6 +162,13 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/overview-findings", "admins", "`list` on namespaces, ConfigMaps, Ingresses, their classes, volumes, claims and pods", "Returns the findings about releases, updates, failovers and access control"],
     ["GET /wherry/v1/alerts", "admins", "Reading Secrets in `kube-system`", "Names the receivers of alerts, without their URLs"],
     ["POST /wherry/v1/alerts", "admins", "Writing Secrets in `kube-system`", "Saves alert settings, and sends a test message"],
+
+    ["GET /wherry/v1/relay", "admins", manageRelay, "Returns the relay's record, and what is published through it"],
+    ["PUT /wherry/v1/relay", "admins", manageRelay, "Records a relay, which the servers then dial"],
+    ["DELETE /wherry/v1/relay", "admins", manageRelay, "Removes the relay, the list of what is published, and the cluster's key for it"],
+    ["POST /wherry/v1/relay/key", "admins", manageRelay, "Creates the cluster's key for a relay, and returns the public key"],
+    ["POST /wherry/v1/relay/published", "admins", manageRelay, "Publishes or withdraws domains, ports and the API"],
+    ["POST /wherry/v1/relay/claim", "admins", manageRelay, "Lets a restored cluster replace the original at the relay"],
 
     ["GET /wherry/v1/data/volumes", "users", "`list` on claims, for each namespace shown", "Lists volumes with their sizes and backups"],
     ["GET /wherry/v1/data/trash", "users", "`list` on claims, for each namespace shown", "Lists deleted volumes and namespaces"],

@@ -51,6 +51,7 @@ import { serveImages } from "./node/server_images.ts";
 import { type RunningNode, startNode } from "./node/start_node.ts";
 import { appFlushOperation, flushApp } from "./output_gate/app_flush.ts";
 import { startWithAutoRejoin } from "./rejoining.ts";
+import { openRelay } from "./relay/open_relay.ts";
 import { openRpc } from "./rpc/open_rpc.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
@@ -133,6 +134,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   // node) could act on the restored objects before the restore has prepared them.
   const { backupsUnblocked } = await resumeClusterRestore(api, datastore, rpc.nodeRpc, config, env, lifecycle);
   const builtInBackups = startBuiltInBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, backupsUnblocked);
+  const relay = openRelay(api, datastore, config, env, lifecycle);
   const gitSources = openSources(api, datastore, rpc, env, lifecycle);
   const { stopSignal } = lifecycle;
   const drills = openDrills({ env, authorizer: api.core.authorizer, kubelets, stopSignal });
@@ -157,6 +159,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
       images: () => node?.images,
       routes: [
         ...gitSources.routes,
+        ...relay.routes,
         ...accountRoutes({ ...env, api, config, servers: datastore.servers, nodeRpc: rpc.nodeRpc, stopSignal }),
         ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
         forkRoute(api, env, lifecycle),
@@ -253,7 +256,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
 
   // The node components come last, because they run the pods that the controllers and the scheduler assign.
   const access = serverAccess({ api, datastore, rpc, podCidrs: agents.podCidrs, apiPort, clusterUid }, config);
-  node = await startNode(access, rpc, config, env, lifecycle);
+  node = await startNode({ ...access, relay: relay.source }, rpc, config, env, lifecycle);
   if (node !== undefined) {
     const { pods, kubelet } = node;
     if (history !== undefined) {

@@ -27,14 +27,16 @@ export async function whyVersionIsTooOld(disk: Disk, dataDir: string, version: s
   return `Wherry ${version} is too old for the data directory ${dataDir}: the data uses ${requirement.format}, which requires ${requirement.release} or later. Install that version, or restore an older backup into an empty directory`;
 }
 
-/** Records the minimum version for the data directory, unless the recorded minimum is already at least as high. */
+/** Records the minimum version for the data directory. It never falls, except after the relay is removed. */
 export async function recordMinimumVersion(
   disk: Disk,
   dataDir: string,
-  requirement: VersionRequirement,
+  requirement: VersionRequirement | undefined,
 ): Promise<void> {
-  if (releaseOf(requirement.release) === undefined) return;
   const current = await readRequirement(disk, dataDir);
-  if (typeof current === "object" && !isOlderRelease(current.release, requirement.release)) return;
+  const isLifted = typeof current === "object" && current.format === "relay" && requirement?.format !== "relay";
+  if (isLifted && requirement === undefined) return disk.remove(requirementPath(dataDir));
+  if (requirement === undefined || releaseOf(requirement.release) === undefined) return;
+  if (!isLifted && typeof current === "object" && !isOlderRelease(current.release, requirement.release)) return;
   await disk.writeFileAtomic(requirementPath(dataDir), new TextEncoder().encode(`${JSON.stringify(requirement)}\n`));
 }

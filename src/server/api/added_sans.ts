@@ -1,7 +1,7 @@
 /**
- * The extra names (SANs) that `wherry connect` has added to the API server's certificate. They are stored in a
- * ConfigMap. They are also cached in a file, because a starting server needs its certificate before it can read the
- * ConfigMap.
+ * The extra names (SANs) of the API server's certificate: those that `wherry connect` has added, and the relay's while
+ * the API is published. They are stored in ConfigMaps. They are also cached in a file, because a starting server needs
+ * its certificate before it can read those.
  */
 
 import type { Client } from "../../client/client.ts";
@@ -10,6 +10,9 @@ import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isValidSan, tlsSanConfigMap } from "../../wherry_api/cluster/tls_san.ts";
+import { relayConfigMap } from "../../wherry_api/networking/relay.ts";
+import { readRelay } from "../../wherry_api/networking/relay_config.ts";
+import { selecting } from "../relay/watch.ts";
 
 /** The maximum number of added names. There is a limit because clients reject very large certificates. */
 const maxNames = 100;
@@ -36,10 +39,16 @@ export async function watchAddedSans(
   signal: AbortSignal,
 ): Promise<void> {
   const { namespace, name } = tlsSanConfigMap;
-  const select = { namespace, fieldSelector: `metadata.name=${name}` };
-  const informer = new Informer(configMapKind, { client, clock, random, log, select });
+  const added = new Informer(configMapKind, { client, clock, random, log, select: selecting(tlsSanConfigMap) });
+  const relayRecord = new Informer(configMapKind, { client, clock, random, log, select: selecting(relayConfigMap) });
+  const informers = [added, relayRecord];
   const report = () => {
-    const requestedNames = [...new Set(Object.values(informer.get(namespace, name)?.data ?? {}))].sort();
+    if (!informers.every(({ hasSynced }) => hasSynced)) return;
+    const { relay, published } = readRelay(relayRecord.list()[0]);
+    const relayNames = relay !== undefined && published.isApiPublished ? [relay.address, ...relay.ips] : [];
+    const requestedNames = [
+      ...new Set([...Object.values(added.get(namespace, name)?.data ?? {}), ...relayNames]),
+    ].sort();
     const names = requestedNames.filter(isValidSan).slice(0, maxNames);
     if (names.length < requestedNames.length)
       log.warn(`some values are not added to the certificate: at most ${maxNames} DNS names or IPs are allowed`, {
@@ -48,7 +57,9 @@ export async function watchAddedSans(
       });
     onChange(names);
   };
-  informer.on({ add: report, update: report, delete: report });
-  void informer.synced.then(report, () => undefined);
-  await informer.run(signal);
+  for (const informer of informers) {
+    informer.on({ add: report, update: report, delete: report });
+    void informer.synced.then(report, () => undefined);
+  }
+  await Promise.all(informers.map((informer) => informer.run(signal)));
 }

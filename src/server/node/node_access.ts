@@ -1,6 +1,7 @@
 import type { Client } from "../../client/client.ts";
 import type { MetricFamily } from "../../lib/prometheus_text.ts";
 import type { ImagePeers } from "../../node/images/peers.ts";
+import type { RelaySource } from "../../proxy/relay_plan.ts";
 
 /**
  * The API clients and cluster information for a node's components. On a server, each component has a separate identity
@@ -28,6 +29,8 @@ export interface NodeAccess {
   readonly imagePeers: ImagePeers;
   /** The API port and all other TCP ports of the server process on this host. Undefined on an agent. */
   readonly localServer: { readonly apiPort: number; readonly ports: readonly number[] } | undefined;
+  /** The relay's record and key. Absent on an agent, which never dials the relay. */
+  readonly relay?: RelaySource;
   /** Returns those of the images that the cluster's workloads name. */
   imagesNamedByWorkloads(images: readonly string[], signal: AbortSignal): Promise<readonly string[]>;
   /** This node's part of the cluster CIDR. */

@@ -47,6 +47,7 @@ export function startProxy(
         ? undefined
         : { ...watchRouteSources(access, env, lifecycle), clusterDomain: config.clusterDomain },
       httpSettings: config.ingress,
+      publicRelay: access.relay,
       link: withHttpPortStatus(
         link,
         { client: access.client, events, clock, log: log.with({ area: "ingress" }), nodeName: config.nodeName },

@@ -54,10 +54,8 @@ export function startUpgrades(
     "upgrades",
     runWhileLeader(store, lifecycle.stopSignal, (_term, signal) => runUpgradesAsLeader(signal)),
   );
-  const recordRequiredVersion = async () => {
-    const requiredVersion = await requiredRelease(api.admin);
-    if (requiredVersion !== undefined) await recordMinimumVersion(env.disk, config.dataDir, requiredVersion);
-  };
+  const recordRequiredVersion = async () =>
+    recordMinimumVersion(env.disk, config.dataDir, await requiredRelease(api.admin));
   lifecycle.trackTask(
     "stored formats",
     runOnKeyChange(context, formatsKey, lifecycle.stopSignal, recordRequiredVersion),

@@ -34,6 +34,7 @@ import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
+import { claimRelay, pauseRelay } from "../relay/record.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { applyPracticeChoice } from "./practice.ts";
 import type { NodeWal } from "./start_wal.ts";
@@ -139,6 +140,8 @@ export async function resumeClusterRestore(
     await applyTakeover({ client: restoreClient, clock, log, markUnreachable }, plan, takeover);
     const clusterId = cluster === undefined ? "" : formatHexId(cluster.status().clusterId);
     await takeOverBackups(restoreClient, plan, { clusterId, nowMs: clock.now() });
+    await pauseRelay(restoreClient);
+    if (plan.replacesOriginal) await claimRelay(restoreClient, env.random);
     await applyPracticeChoice(restoreClient, plan, nodeIp);
     takeover = { ...takeover, pods: [], repins: [], renames: [], isApplied: true };
     await save({ ...plan, takeover });

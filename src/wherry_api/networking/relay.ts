@@ -33,11 +33,15 @@ export const RelayRecord = z.object({
 export type RelayRecord = z.infer<typeof RelayRecord>;
 
 /** The app that a name or a port was published for, and with which it leaves the list. */
-export const Owner = z.object({ namespace: z.string(), app: z.string() });
+export const Owner = z.object({
+  namespace: z.string(),
+  /** The value of the app's project label. */
+  app: z.string(),
+});
 export type Owner = z.infer<typeof Owner>;
 
 export const Published = z.object({
-  /** An entry without an owner is the console's domain. */
+  /** An entry without an owner is the console's domain. Apps that share a domain each have an entry. */
   domains: z.array(z.object({ domain: z.string(), owner: z.optional(Owner) })),
   ports: z.array(z.object({ port: z.int(), owner: Owner })),
   isApiPublished: z.boolean(),

@@ -1,7 +1,12 @@
 /** Reads the relay's ConfigMap. */
 import { Published, type RelayInfo, RelayRecord } from "./relay.ts";
 
-export const relayKeys = { relay: "relay.json", published: "published.json", paused: "paused" } as const;
+export const relayKeys = {
+  relay: "relay.json",
+  published: "published.json",
+  roster: "roster.json",
+  paused: "paused",
+} as const;
 
 export const nothingPublished: Published = { domains: [], ports: [], isApiPublished: false };
 
@@ -29,4 +34,4 @@ export function readRelay(configMap: RelayConfigMap | undefined): RelayInfo {
 
 /** The names that visitors reach through the relay. Empty unless the servers dial it. */
 export const relayedDomains = ({ isActive, published }: RelayInfo): string[] =>
-  isActive ? published.domains.map(({ domain }) => domain) : [];
+  isActive ? [...new Set(published.domains.map(({ domain }) => domain))] : [];

@@ -5,6 +5,11 @@ import { readBody } from "../codec/body.ts";
 
 type Issues = readonly z.core.$ZodIssue[];
 
+/** A schema of zod or of zod/mini. */
+interface Schema<T> {
+  safeParse(value: unknown): { success: true; data: T } | { success: false; error: { readonly issues: Issues } };
+}
+
 /** A route's body size limit, and how it reports an invalid body. */
 export interface JsonBodyOptions {
   readonly maxBytes: number;
@@ -25,7 +30,7 @@ const defaults: JsonBodyOptions = {
     new StatusError(400, "BadRequest", `The request body is invalid: ${describeIssues(issues, "")}`, {}),
 };
 
-export async function readJson<T>(request: Request, schema: z.ZodType<T>, options = defaults): Promise<T> {
+export async function readJson<T>(request: Request, schema: Schema<T>, options = defaults): Promise<T> {
   const text = new TextDecoder().decode(await readBody(request, options.maxBytes));
   let value: unknown;
   try {

@@ -1,0 +1,58 @@
+/** Reads and writes the relay's ConfigMap. Every change is one write, which is retried after a conflict. */
+import type { Client } from "../../client/client.ts";
+import { retryOnConflict } from "../../client/retry_on_conflict.ts";
+import { type Random, uuid } from "../../env/random.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { type RelayInfo, relayConfigMap } from "../../wherry_api/networking/relay.ts";
+import { readRelay, relayKeys } from "../../wherry_api/networking/relay_config.ts";
+import { readRoster, type StoredRoster } from "./roster.ts";
+
+export interface StoredRelay extends RelayInfo {
+  readonly roster?: StoredRoster | undefined;
+}
+
+export const orUndefinedIfMissing = (error: unknown): undefined => {
+  if (!isNotFound(error)) throw error;
+};
+
+export const findRelay = async (client: Client): Promise<RelayInfo> =>
+  readRelay(await client.get(configMapKind, relayConfigMap).catch(orUndefinedIfMissing));
+
+/** Stores what `edit` returns, unless that changes nothing. Without a relay, the ConfigMap has no data. */
+export function updateRelay(
+  client: Client,
+  edit: (stored: StoredRelay) => StoredRelay | Promise<StoredRelay>,
+): Promise<RelayInfo> {
+  return retryOnConflict(async () => {
+    const configMap = await client.get(configMapKind, relayConfigMap).catch(orUndefinedIfMissing);
+    const stored = { ...readRelay(configMap), roster: readRoster(configMap) };
+    const data = dataOf(await edit(stored));
+    if (JSON.stringify(data) !== JSON.stringify(dataOf(stored))) {
+      const next = { metadata: { ...relayConfigMap, resourceVersion: configMap?.metadata.resourceVersion }, data };
+      await (configMap === undefined ? client.create(configMapKind, next) : client.update(configMapKind, next));
+    }
+    return readRelay({ data });
+  }, 10);
+}
+
+function dataOf({ relay, isActive, published, roster }: StoredRelay): Record<string, string> {
+  if (relay === undefined) return {};
+  return {
+    [relayKeys.relay]: JSON.stringify(relay),
+    [relayKeys.published]: JSON.stringify(published),
+    ...(roster && { [relayKeys.roster]: JSON.stringify(roster) }),
+    ...(!isActive && { [relayKeys.paused]: "true" }),
+  };
+}
+
+/** Keeps a restored cluster from dialling, because the original may still serve the visitors. */
+export const pauseRelay = (client: Client): Promise<RelayInfo> =>
+  updateRelay(client, (stored) => ({ ...stored, isActive: false }));
+
+/** Lets a paused cluster dial with a new claim, after which the relay refuses the original. Safe to repeat. */
+export const claimRelay = (client: Client, random: Random): Promise<RelayInfo> =>
+  updateRelay(client, (stored) => {
+    if (stored.relay === undefined || stored.isActive) return stored;
+    return { ...stored, relay: { ...stored.relay, claim: uuid(random) }, isActive: true };
+  });
