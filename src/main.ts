@@ -124,6 +124,7 @@ async function nodeHost(): Promise<NodeHost> {
       return (await import("./cluster/upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
     },
     loadSwapFile: async () => new (await import("./server/process/swap_file.ts")).HostSwapFile(),
+    openRelayHost: async (dataDir) => (await import("./relay/real/host.ts")).relayHost(dataDir, version),
     uninstall: {
       list: async (node) => (await import("./server/process/uninstall.ts")).describeHostRemoval(node),
       remove: async (node, print) => (await import("./server/process/uninstall.ts")).uninstallFromHost(node, print),

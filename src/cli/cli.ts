@@ -16,6 +16,7 @@ import type { Random } from "../env/random.ts";
 import type { TcpServer } from "../env/tcp_server.ts";
 import type { Terminal } from "../env/terminal.ts";
 import type { KindRegistry } from "../kinds/registry.ts";
+import type { RelayIdentity } from "../wherry_api/networking/relay.ts";
 import type { CommandEvent, ResultEvent } from "./event_schema.ts";
 
 /** All I/O that a command can do. main.ts passes the real implementations, and tests pass fakes. */
@@ -83,6 +84,16 @@ export interface CliEnv {
   /** Removes a node from this host. main.ts supplies it, because the CLI may not import the server. */
   readonly uninstall?: Uninstall;
   loadSwapFile?(): Promise<SwapFile>;
+  openRelayHost?(dataDir: string): Promise<RelayHost>;
+}
+
+/** The relay on this host (`src/relay/DESIGN.md`). */
+export interface RelayHost {
+  /** Creates the relay's key if it is absent. */
+  identity(): RelayIdentity;
+  trust(clusterKey: string): void;
+  /** Resolves after SIGTERM or SIGINT. */
+  serve(): Promise<void>;
 }
 
 /**

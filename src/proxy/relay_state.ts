@@ -1,3 +1,7 @@
+import type { Roster } from "../relay/roster.ts";
+
+export type { Roster };
+
 /** What a server's proxy needs to serve visitors through the relay (`src/relay/DESIGN.md`). */
 export interface RelayState {
   /** The host name or IP address to dial at port 443. A name is resolved at each dial. */
@@ -12,16 +16,6 @@ export interface RelayState {
   /** Exact names in lower case. */
   readonly domains: readonly string[];
   readonly ports: readonly RelayedPort[];
-}
-
-/**
- * The servers that may dial. A claim that the relay has not seen replaces the current one, which it then refuses
- * permanently. Within a claim, the relay keeps the roster with the highest revision.
- */
-export interface Roster {
-  readonly claim: string;
-  readonly revision: number;
-  readonly servers: readonly string[];
 }
 
 export interface RelayedPort {

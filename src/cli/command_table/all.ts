@@ -7,6 +7,7 @@ import { composeCommands } from "./compose.ts";
 import { nodesCommands } from "./nodes.ts";
 import { objectsCommands } from "./objects.ts";
 import { podsCommands } from "./pods.ts";
+import { relayCommands } from "./relay.ts";
 import { sourcesCommands } from "./sources.ts";
 import { volumesCommands } from "./volumes.ts";
 import { workloadsCommands } from "./workloads.ts";
@@ -23,4 +24,5 @@ export const commandTable: readonly CommandEntry[] = [
   ...podsCommands,
   ...nodesCommands,
   ...volumesCommands,
+  ...relayCommands,
 ];

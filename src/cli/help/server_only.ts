@@ -2,7 +2,18 @@
 import { UsageError } from "../errors.ts";
 import type { HelpPage } from "./render.ts";
 
-export const serverCommands = ["up", "join", "witness", "uninstall", "kubeconfig", "compose import", "images endpoint"];
+export const serverCommands = [
+  "up",
+  "join",
+  "witness",
+  "uninstall",
+  "kubeconfig",
+  "compose import",
+  "images endpoint",
+  "relay serve",
+  "relay identity",
+  "relay trust",
+];
 
 export const serverFlags: Readonly<Record<string, readonly string[]>> = {
   doctor: ["--swap", "--before-install", "--data-dir", "--docker-host"],

@@ -1,8 +1,7 @@
 /** The relay's record, the list of what passes through it, and their routes (`src/relay/DESIGN.md`). */
 import * as z from "zod/mini";
 
-/** The version of the link between the servers and a relay. It is independent of Wherry's version. */
-export const relayProtocol = 1;
+export { relayProtocol } from "./relay_protocol.ts";
 
 /** Only the servers write it. `readRelay` in `relay_config.ts` reads it. */
 export const relayConfigMap = { namespace: "kube-system", name: "wherry-relay" } as const;

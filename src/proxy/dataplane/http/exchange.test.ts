@@ -335,7 +335,7 @@ describe("forwarding to a backend", () => {
   });
 
   test("does not verify a TLS backend's certificate by default", async () => {
-    const { createSelfSigned } = await import("./tls/self_signed.ts");
+    const { createSelfSigned } = await import("../../../protocols/tls/self_signed.ts");
     const { certificate, key } = createSelfSigned("pod", Date.now());
     const server = Bun.serve({
       hostname: address,

@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import type { HttpHeaderChange, HttpRoute } from "../../../ingress/http_state.ts";
 import type { Compress } from "../../../ingress/http_traefik.ts";
 import { challengePath } from "../../../ingress/managed_tls.ts";
+import { startTunnel, type TunnelOwner } from "../../../protocols/proxy/tunnel.ts";
 import { maxDrainMs, maxHoldMs } from "../../../wherry_api/networking/holds.ts";
 import type { AnswerCounter } from "../../answers/answer_counter.ts";
 import type { AccessLog } from "./access_log.ts";
@@ -32,7 +33,6 @@ import type { RequestLog } from "./request_log.ts";
 import type { LiveBackend, LiveRoute } from "./routing/live_route.ts";
 import { headerValue, type RouteTable } from "./routing/route_table.ts";
 import type { Wire } from "./transport/wire.ts";
-import { startTunnel, type TunnelOwner } from "./tunnel.ts";
 import type { Affinity } from "./upstream/affinity.ts";
 import type { ConnectCallbacks, Endpoint, EndpointConnection } from "./upstream/endpoints.ts";
 

@@ -2,6 +2,7 @@ import type { Clock, Timer } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import type { HttpBackend, HttpListener, HttpState } from "../../../ingress/http_state.ts";
+import { createSelfSigned } from "../../../protocols/tls/self_signed.ts";
 import type { PathAnswers, PathAnswersQuery } from "../../../wherry_api/networking/path_answers.ts";
 import { AnswerCounter } from "../../answers/answer_counter.ts";
 import type { Flush } from "../../flushes.ts";
@@ -29,7 +30,6 @@ import { BackendRegistry, backendsCalledByFilters, type LiveRoute } from "./rout
 import { RouteTable } from "./routing/route_table.ts";
 import { Certificates, KeyPairCache } from "./tls/certificates.ts";
 import { ClientTrustTable } from "./tls/client_trust.ts";
-import { createSelfSigned } from "./tls/self_signed.ts";
 import type { KeyPair, SocketProvider } from "./transport/wire.ts";
 import { BackendResolver, type Lookup } from "./upstream/backend_resolver.ts";
 import { EndpointRegistry } from "./upstream/endpoints.ts";

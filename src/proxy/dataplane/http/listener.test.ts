@@ -5,8 +5,8 @@ import tls from "node:tls";
 import { realClock } from "../../../env/real/clock.ts";
 import { freePort, until } from "../../../env/real/real.test_support.ts";
 import { type HttpState, keptPortProblem } from "../../../ingress/http_state.ts";
+import { createSelfSigned } from "../../../protocols/tls/self_signed.ts";
 import { address, HttpFixture, requestHttp2 } from "./ingress_proxy.test_support.ts";
-import { createSelfSigned } from "./tls/self_signed.ts";
 
 let fixture: HttpFixture;
 beforeEach(() => {

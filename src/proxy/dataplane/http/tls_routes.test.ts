@@ -5,9 +5,9 @@ import tls from "node:tls";
 import { parseTlsSecret } from "../../../ingress/certificates.ts";
 import type { HttpBackend, HttpFilter, TlsRoute } from "../../../ingress/http_state.ts";
 import { certificateSecret } from "../../../ingress/objects.test_support.ts";
+import { parseClientHello } from "../../../protocols/tls/client_hello.ts";
 import { address, type Endpoint, HttpFixture } from "./ingress_proxy.test_support.ts";
 import { dial, headersFrame, http2ClientPreface, pseudoHeaders, waitForHttp2Outcome } from "./peers.test_support.ts";
-import { parseClientHello } from "./tls/client_hello.ts";
 import { bunSocketProvider } from "./transport/wire_bun.ts";
 import { nodeSocketProvider } from "./transport/wire_node.ts";
 

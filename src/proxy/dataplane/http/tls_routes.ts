@@ -2,12 +2,12 @@
 import { Buffer } from "node:buffer";
 import { CidrSet } from "../../../ingress/cidr.ts";
 import type { TlsRoute } from "../../../ingress/http_state.ts";
+import { startTunnel, type TunnelOwner } from "../../../protocols/proxy/tunnel.ts";
 import type { StreamEvents } from "../relay/stream.ts";
 import type { ClientLink } from "./edge/client_link.ts";
 import type { ClientConnection } from "./interfaces.ts";
 import { chooseBackend, type LiveBackend } from "./routing/live_route.ts";
 import type { Wire } from "./transport/wire.ts";
-import { startTunnel, type TunnelOwner } from "./tunnel.ts";
 import type { Endpoint } from "./upstream/endpoints.ts";
 
 /** A TLSRoute at run time, with a load balancer for each backend. */

@@ -1,11 +1,11 @@
 import { Buffer } from "node:buffer";
 import { clientKey } from "../../../../ingress/cidr.ts";
+import type { BufferingConnection, Usage } from "../../../../protocols/proxy/client_limits.ts";
 import { parseProxyHeader } from "../../../../protocols/proxy/proxy_header.ts";
+import { parseClientHello } from "../../../../protocols/tls/client_hello.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
 import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "../interfaces.ts";
-import { parseClientHello } from "../tls/client_hello.ts";
 import type { AcceptedWire } from "../transport/wire.ts";
-import type { BufferingConnection, Usage } from "./client_limits.ts";
 import type { ConnectionWithTimeouts, SharedListenerState } from "./edge.ts";
 import { type ClientOrigin, canonicalAddress, originOf } from "./trusted_proxy.ts";
 

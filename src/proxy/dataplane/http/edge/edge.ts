@@ -2,8 +2,8 @@ import type { Clock, Timer } from "../../../../env/clock.ts";
 import type { Log } from "../../../../env/log.ts";
 import { CidrSet } from "../../../../ingress/cidr.ts";
 import { defaultHttpSettings, type HttpSettings } from "../../../../ingress/http_settings.ts";
+import { ClientLimits, type LimitName } from "../../../../protocols/proxy/client_limits.ts";
 import type { ConnectionBudget } from "../../relay/tcp.ts";
-import { ClientLimits, type LimitName } from "./client_limits.ts";
 
 const flagByLimit: Readonly<Record<LimitName, string>> = {
   maxConnections: "--ingress-max-connections",

@@ -1,8 +1,7 @@
 import { generateKeyPairSync, randomBytes, sign } from "node:crypto";
-import type { KeyPair } from "../transport/wire.ts";
 
 /**
- * Generates the self-signed fallback certificate for hosts without a certificate. Only clients that skip verification
+ * Generates a self-signed certificate. Only clients that skip verification, or that pin its key,
  * can use it. The DER is encoded by hand (RFC 5280), because a certificate library would use more memory than the rest
  * of this process.
  */
@@ -33,7 +32,7 @@ const timeText = (epochMs: number) =>
   Buffer.from(`${new Date(epochMs).toISOString().replace(/\D/g, "").slice(0, 14)}Z`);
 
 /** Generates a key pair whose certificate is valid for ten years, starting one day before `nowMs`. */
-export function createSelfSigned(name: string, nowMs: number): KeyPair {
+export function createSelfSigned(name: string, nowMs: number): { readonly certificate: string; readonly key: string } {
   const dayMs = 86_400_000;
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const subject = der(sequence, der(set, der(sequence, der(oid, commonNameOid), der(utf8, Buffer.from(name)))));

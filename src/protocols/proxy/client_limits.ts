@@ -1,5 +1,3 @@
-import type { HttpSettings } from "../../../../ingress/http_settings.ts";
-
 /** The current resource usage of one client address, or of all clients together. */
 export class Usage {
   /**
@@ -27,7 +25,7 @@ export interface BufferingConnection {
 }
 
 export type LimitName = "maxConnections" | "maxConnectionsPerClient" | "maxBufferedBytes" | "maxBufferedBytesPerClient";
-type Limits = Pick<HttpSettings, LimitName>;
+export type Limits = Readonly<Record<LimitName, number>>;
 
 /** Counts connections and buffered bytes, in total and for each client, across all listeners. */
 export class ClientLimits {

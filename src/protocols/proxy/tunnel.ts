@@ -1,6 +1,30 @@
-import type { StreamEvents } from "../relay/stream.ts";
-import type { UpgradedConnection } from "./interfaces.ts";
-import type { Wire } from "./transport/wire.ts";
+/** The events of a socket. `closed` is always the last. */
+export interface SocketEvents {
+  data(chunk: Uint8Array): void;
+  drained(): void;
+  /** The peer sent FIN. It sends no more data, but may still read. */
+  ended(): void;
+  /** `error` is undefined after a clean close. */
+  closed(error: Error | undefined): void;
+}
+
+/** The part of the proxy's `Wire` that a tunnel uses. */
+export interface TunnelSocket {
+  events: SocketEvents;
+  write(bytes: Uint8Array, from: number, to: number): boolean;
+  pause(): void;
+  resume(): void;
+  finish(): void;
+  close(): void;
+  keepAlive(): void;
+  reset(): void;
+}
+
+export interface TunnelEnd {
+  readonly wire: TunnelSocket;
+  /** Bytes that have already been read from the socket. */
+  readonly leftoverBytes: Uint8Array;
+}
 
 export interface TunnelOwner {
   /** Called when bytes pass in either direction. `isBuffered` is true if the receiver has not accepted them all. */
@@ -9,8 +33,8 @@ export interface TunnelOwner {
   onTunnelClosed(): void;
 }
 
-/** Relays bytes between two connections after a protocol upgrade, such as to WebSocket. */
-export function startTunnel(first: UpgradedConnection, second: UpgradedConnection, owner: TunnelOwner): void {
+/** Relays bytes between two connections in both directions, with back-pressure and half-close. */
+export function startTunnel(first: TunnelEnd, second: TunnelEnd, owner: TunnelOwner): void {
   const tunnel: Tunnel = { owner, endedSides: 0, isClosed: false };
   first.wire.events = new TunnelDirection(first.wire, second.wire, tunnel);
   second.wire.events = new TunnelDirection(second.wire, first.wire, tunnel);
@@ -28,12 +52,12 @@ interface Tunnel {
 }
 
 /** One direction of a tunnel. Forwards data, FIN and close events from the socket `from` to the socket `to`. */
-class TunnelDirection implements StreamEvents {
-  readonly #from: Wire;
-  readonly #to: Wire;
+class TunnelDirection implements SocketEvents {
+  readonly #from: TunnelSocket;
+  readonly #to: TunnelSocket;
   readonly #tunnel: Tunnel;
 
-  constructor(from: Wire, to: Wire, tunnel: Tunnel) {
+  constructor(from: TunnelSocket, to: TunnelSocket, tunnel: Tunnel) {
     this.#from = from;
     this.#to = to;
     this.#tunnel = tunnel;
