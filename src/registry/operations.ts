@@ -81,6 +81,7 @@ export const operations: readonly NodeOperation[] = [
     "mark-app-files-restored": "Records that saved files have been copied into a volume",
     incidents: "Returns a server's own history of findings, releases and stops of servers",
     "check-domains": "Sends a GET to the pods behind each domain",
+    "relay-link": "Reports whether the server has a link to the relay",
     "check-ports": "Reports whether the node's pods listen on their ports",
     "path-answers": "Returns how a namespace's pods have answered visitors, by method and path pattern",
     "recent-connections": "Lists what a namespace's pods have connected to in the last two minutes",

@@ -121,7 +121,7 @@ export function startScheduledBackups(
 export function startAlerts(
   api: ApiServer,
   { store, cluster }: Datastore,
-  { kubelets, nodeRpc, checks }: Pick<FindingSources, "kubelets" | "nodeRpc" | "checks">,
+  { kubelets, nodeRpc, checks, relay }: Pick<FindingSources, "kubelets" | "nodeRpc" | "checks" | "relay">,
   { nodeName, history }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -133,6 +133,7 @@ export function startAlerts(
     kubelets,
     nodeRpc,
     checks,
+    relay,
     servers: () => cluster && listMembers(cluster, env.clock),
     caPem: ca.certificatePem,
   };
@@ -195,6 +196,19 @@ export function startReleaseTasks(
   lifecycle.trackTask("releases", runWhileLeader(store, lifecycle.stopSignal, run));
 }
 
+export function certificateOptions(config: Config, env: ServerEnv): CertificateOptions {
+  const { caFile, ...acme } = config.acme;
+  return {
+    pki: env.pki,
+    http: env.httpClient,
+    resolveHost: (host) => env.resolveHost(host),
+    lego: env.lego,
+    ...acme,
+    caPem: async () => (caFile === undefined ? undefined : new TextDecoder().decode(await env.disk.readFile(caFile))),
+    userAgent: `wherry/${env.version}`,
+  };
+}
+
 /**
  * Runs the controllers and the scheduler on the leader. Their clients are tied to the current leadership term, so their
  * writes are rejected once this server has lost leadership.
@@ -214,16 +228,7 @@ export function startControlLoops(
     readRequest: (pem) => pki.readRequest(pem),
     signRequest: (pem, certification) => pki.signRequest(api.ca, pem, certification),
   };
-  const { caFile, ...acme } = config.acme;
-  const certificates: CertificateOptions = {
-    pki,
-    http: env.httpClient,
-    resolveHost: (host) => env.resolveHost(host),
-    lego: env.lego,
-    ...acme,
-    caPem: async () => (caFile === undefined ? undefined : new TextDecoder().decode(await env.disk.readFile(caFile))),
-    userAgent: `wherry/${env.version}`,
-  };
+  const certificates = certificateOptions(config, env);
   const issueSecretToken: IssueSecretToken = (...args) =>
     api.core.authentication.serviceAccountTokens.issueLegacy(...args);
   const runControllersAndDeletionRecorder = async (term: number, signal: AbortSignal) => {

@@ -19,6 +19,7 @@ import { createRequestFilters } from "./api/request_filters.ts";
 import { openApiAddress, startApiAddress } from "./api_address/api_address.ts";
 import { imageBuildRoutes } from "./builds/open_builds.ts";
 import { clusterChecks } from "./checks/cluster_checks.ts";
+import { openRelayChecks } from "./checks/relay/open_relay_checks.ts";
 import { survivalRoute } from "./checks/survival_route.ts";
 import type { Config } from "./config/config.ts";
 import { dataRoute } from "./console/data/data_route.ts";
@@ -144,6 +145,8 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
     nodeName: config.nodeName,
     clock: env.clock,
   });
+  const serverNames = () => [config.nodeName, ...datastore.servers.otherNames()];
+  const relayChecks = openRelayChecks(api, { nodeRpc: rpc.nodeRpc, serverNames }, config, env, stopSignal);
   const serverApi = (): RestClient => clientAs(componentIdentity("system:wherry", "system:masters"));
   const { port: apiPort, clientAs } = await serveApi(
     {
@@ -172,6 +175,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
           stopSignal,
         }),
         ...drills.routes,
+        ...relayChecks.routes,
         databaseRoute({ core: api.core, client: api.admin, kubelets, nodeRpc: rpc.nodeRpc, env, stopSignal }),
         filesRoute({
           core: api.core,
@@ -197,7 +201,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
             clock: env.clock,
             floatingAddress: config.apiAddress,
             membership: () => datastore.cluster && listMembers(datastore.cluster, env.clock),
-            serverNames: () => [config.nodeName, ...datastore.servers.otherNames()],
+            serverNames,
             resolveHost: (host) => env.resolveHost(host),
           },
           api.core.authorizer,
@@ -241,7 +245,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
       runWhileLeader(datastore.store, lifecycle.stopSignal, recordLogs),
     );
   }
-  startAlerts(api, datastore, { kubelets, nodeRpc: rpc.nodeRpc, checks }, config, env, lifecycle);
+  startAlerts(api, datastore, { kubelets, nodeRpc: rpc.nodeRpc, checks, relay: relayChecks }, config, env, lifecycle);
   // On a new cluster, wait for the default RBAC roles: the components started below get their permissions from them.
   await api.defaultRolesReady;
   startControlLoops(api, requestFilters, datastore, agents, controllerMetrics, config, env, lifecycle);

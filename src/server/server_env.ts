@@ -102,6 +102,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly diskStats: DiskStats;
   /** Resolves an external hostname. The result is empty if the name does not exist. */
   readonly resolveHost: (host: string) => Promise<readonly string[]>;
+  /** Returns the CAA records of exactly this name. Absent in the simulator. */
+  readonly resolveCaa?: (name: string) => Promise<readonly { readonly issue?: string | undefined }[]>;
   /** The ports on which the host's processes are listening. */
   readonly listeningPorts: () => Promise<readonly HostListeningPort[]>;
   /** The networks that the host is attached to, such as "192.0.2.0/24", sorted. */

@@ -29,6 +29,7 @@ import {
 import { findingsShownIn } from "../../health/diagnosis/findings/finding_places.ts";
 import { diskFindings } from "../../health/diagnosis/findings/host_findings.ts";
 import { manifestFindings } from "../../health/diagnosis/findings/manifest_findings.ts";
+import { relayFindings } from "../../health/diagnosis/findings/relay_findings.ts";
 import { sourceFindings } from "../../health/diagnosis/findings/source_findings.ts";
 import { type Namespaces, originOfFork, outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../health/diagnosis/storage/drill_findings.ts";
@@ -59,6 +60,7 @@ import { sourceSecretListOptions } from "../../wherry_api/deploy/source_secret.t
 import { type UpdatedNamespace, updatesAnnotation } from "../../wherry_api/deploy/updates.ts";
 import type { KubeletLookup } from "../../wherry_api/node/kubelet_request_handler.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
+import type { RelayChecks } from "../checks/relay/relay_checks.ts";
 import { collectAppFindings } from "./app_findings.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {
@@ -66,10 +68,14 @@ export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly kubelets: KubeletLookup;
   readonly nodeRpc: NodeRpcClient;
   readonly checks: CheckService;
+  readonly relay: Pick<RelayChecks, "check">;
   readonly servers: () => ClusterSnapshot["servers"];
   /** The cluster's CA certificate. Server certificates are not checked, because servers renew them automatically. */
   readonly caPem: string;
 }
+
+/** Each regular pass visits the relay again, but an urgent one need not. */
+const relayVisitMs = 20_000;
 
 /** Collects the current findings. Throws if the cluster cannot be read. */
 export async function collectAlertFindings(sources: FindingSources): Promise<Finding[]> {
@@ -106,9 +112,10 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
   ]);
   const reachableNodeNames = nodes.items.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
   const workloads = { deployments: deployments.items, statefulSets: statefulSets.items, daemonSets: daemonSets.items };
-  const [appFindings, nodeStorage] = await Promise.all([
+  const [appFindings, nodeStorage, relayReport] = await Promise.all([
     collectAppFindings(sources, { ...workloads, pods: pods.items, jobs: jobs.items }),
     readNodeHealth(sources, reachableNodeNames, volumes.items),
+    sources.relay.check(relayVisitMs),
   ]);
   const snapshot: ClusterSnapshot = {
     nowMs: clock.now(),
@@ -140,6 +147,7 @@ export async function collectAlertFindings(sources: FindingSources): Promise<Fin
     nodes: cluster.nodes.map(dated),
     appAlerts: outsideForks(appFindings, namespaces),
     disks: disks.flat(),
+    relay: relayFindings(relayReport).map((one) => ({ ...one, isOutage: one.severity === "high" })),
     // A failover cannot pass by itself, so it does not wait for `for`.
     failovers: failoverFindings(snapshot, snapshot.nowMs).map((one) => ({
       ...one,

@@ -1,7 +1,9 @@
 /** The node operations behind the checks of domains and ports. */
+
 import { z } from "zod";
 import { DomainCheckSchema, PortCheckSchema } from "../../wherry_api/networking/check_schemas.ts";
 import { PathAnswers, PathAnswersQuery } from "../../wherry_api/networking/path_answers.ts";
+import { RelayLinkStatus } from "../../wherry_api/networking/relay.ts";
 
 /** The result has no `items` if the node serves no Ingresses, or has not configured its proxy yet. */
 export const checkDomainsOperation = {
@@ -43,4 +45,13 @@ export const checkPortsOperation = {
     isFresh: z.boolean(),
   }),
   result: z.object({ items: z.array(PortCheckSchema) }),
+} as const;
+
+/** The result has no `link` if the server's proxy knows no relay. */
+export const relayLinkOperation = {
+  name: "relay-link",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: z.object({}),
+  result: z.object({ link: z.optional(RelayLinkStatus) }),
 } as const;

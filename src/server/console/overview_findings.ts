@@ -6,8 +6,10 @@ import { recordLabel } from "../../apps/model/record/keys.ts";
 import { updateReports } from "../../apps/updates/report.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
+import { readRelayReport } from "../../client/rest/relay_checks.ts";
 import { lostAccessControlFindings } from "../../health/diagnosis/findings/access_findings.ts";
 import type { ServerFindings } from "../../health/diagnosis/findings/finding_places.ts";
+import { relayFindings } from "../../health/diagnosis/findings/relay_findings.ts";
 import { outsideForks } from "../../health/diagnosis/outside_forks.ts";
 import { failoverFindings } from "../../health/diagnosis/storage/failovers.ts";
 import { lostAccessControl } from "../../ingress/lost_access_control.ts";
@@ -22,12 +24,13 @@ import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { isFork } from "../../wherry_api/storage/fork.ts";
 
 export async function readOverviewFindings(api: RestClient, nowMs: number): Promise<ServerFindings> {
-  const [namespaces, records, ingresses, classes, failovers] = await Promise.all([
+  const [namespaces, records, ingresses, classes, failovers, relayReport] = await Promise.all([
     readList(api, namespaceKind, undefined),
     readList(api, configMapKind, undefined, { labelSelector: recordLabel }),
     readList(api, ingressKind, undefined),
     readList(api, ingressClassKind, undefined),
     readFailoverFindings(api, nowMs),
+    readRelayReport(api, false),
   ]);
   return {
     accessControl: ingresses.flatMap((ingress) =>
@@ -37,6 +40,7 @@ export async function readOverviewFindings(api: RestClient, nowMs: number): Prom
     passwordChanges: outsideForks(passwordChangeFindings(records), namespaces),
     updates: updateReports(namespaces, records, nowMs).flatMap(({ problems }) => problems),
     failovers,
+    relay: relayFindings(relayReport),
   };
 }
 

@@ -28,7 +28,12 @@ import type { KubeletLink } from "../../wherry_api/node/kubelet_request_handler.
 import { type PathCheck, pathProblems } from "../../wherry_api/node/pod_network.ts";
 import { killCommandsOperation } from "../access/operations.ts";
 import { startBuilds } from "../builds/start_builds.ts";
-import { checkDomainsOperation, checkPortsOperation, pathAnswersOperation } from "../checks/operations.ts";
+import {
+  checkDomainsOperation,
+  checkPortsOperation,
+  pathAnswersOperation,
+  relayLinkOperation,
+} from "../checks/operations.ts";
 import type { Config } from "../config/config.ts";
 import { closeConnectionsOperation, holdOperation } from "../holds/operation.ts";
 import { serveAppImages } from "../images/operations.ts";
@@ -83,6 +88,7 @@ export async function startNode(
   handlers.handle(pathAnswersOperation, async (query) => ({
     items: (await proxyConnection?.pathAnswers?.(query)) ?? [],
   }));
+  handlers.handle(relayLinkOperation, async () => ({ link: (await proxyConnection?.status?.())?.publicRelay }));
   if (proxyConnection !== undefined) {
     const proxyLink = withHttpObserver(proxyConnection, (state) => {
       httpRoutes = state;

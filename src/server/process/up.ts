@@ -51,7 +51,7 @@ import { hostAddresses, hostNetworks, LoadBalancerAddresses } from "../../env/re
 import { NetnsDialer } from "../../env/real/net/netns_dialer.ts";
 import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
 import { realDialer } from "../../env/real/net/pod_dialer.ts";
-import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
+import { caaRecordsOf, publicAddressesOf } from "../../env/real/net/public_addresses.ts";
 import { RealNodeLogs } from "../../health/logs/real/node_logs.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { DockerConnection } from "../../node/docker/real/connection.ts";
@@ -398,6 +398,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       closedToIpv6: () => podNetwork.closedToIpv6(),
       hostIpv6: hostIpv6Reader(env.clock),
       resolveHost: publicAddressesOf,
+      resolveCaa: caaRecordsOf,
       lego: async (...run) => (await import("../../control/ingress/acme/real/lego.ts")).realLego(env.pki)(...run),
       openEtcdStore: async (options) => (await import("../../store/etcd/client/store.ts")).openEtcdStore(options),
       startEtcdServer: async (options) => (await import("../../store/etcd/server/server.ts")).startEtcdServer(options),

@@ -10,6 +10,10 @@ export const portChecksPath = "/wherry/v1/port-checks";
 /** The User-Agent of the requests that check a domain. */
 export const checkUserAgent = "wherry-check";
 
+/** The host for which every listener returns the requested token. The name is reserved (RFC 6761). */
+export const tokenHost = "wherry-check.invalid";
+export const tokenHeader = "wherry-check-token";
+
 export type DomainCheck = z.infer<typeof DomainCheckSchema>;
 
 /** Names a domain in a message, such as "shop.example.com" or "shop.example.com/api". */

@@ -3,6 +3,7 @@ import { unfinishedRollbackFindings } from "../../../apps/judge/trial/findings.t
 import { passwordChangeFindings } from "../../../apps/model/passwords/unfinished.ts";
 import { recordLabel } from "../../../apps/model/record/keys.ts";
 import { readList } from "../../../client/rest/object.ts";
+import { readRelayReport } from "../../../client/rest/relay_checks.ts";
 import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import { nodeService, readServiceSettings, witnessService } from "../../../cluster/installation/service.ts";
 import { containsNode } from "../../../cluster/installation/service_setup.ts";
@@ -28,6 +29,7 @@ import { memoryWaitFindings } from "../../../health/diagnosis/findings/memory_fi
 import { nodeCheckFindings } from "../../../health/diagnosis/findings/node_check_findings.ts";
 import { plainHttpFindings } from "../../../health/diagnosis/findings/plain_http_findings.ts";
 import { firewallFindings, preflightFindings, rangeFindings } from "../../../health/diagnosis/findings/preflight.ts";
+import { relayFindings } from "../../../health/diagnosis/findings/relay_findings.ts";
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
@@ -170,6 +172,7 @@ export function define(cli: Cli) {
         savedFiles: outsideForks(await readDefinitionFindings(cli, records), namespaces),
         alertSetup: canListObjects ? await readAlertSetupFindings((await cli.session()).api) : [],
         linkLocal: canListObjects ? linkLocalFindings(namespaces ?? [], clusterOrError.pods) : [],
+        relay: canListObjects ? relayFindings(await readRelayReport((await cli.session()).api, true)) : [],
         plainHttp: plainHttpFindings(appsReport?.ingresses ?? []),
         manifests: manifestFindings(manifestsReports),
         sources: sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),

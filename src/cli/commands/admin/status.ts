@@ -4,6 +4,7 @@ import { passwordChangeFindings } from "../../../apps/model/passwords/unfinished
 import { recordLabel } from "../../../apps/model/record/keys.ts";
 import { updateReports } from "../../../apps/updates/report.ts";
 import { readList } from "../../../client/rest/object.ts";
+import { readRelayReport } from "../../../client/rest/relay_checks.ts";
 import { backupProblem } from "../../../data/backup/backup_problem.ts";
 import { readBackupObjects } from "../../../data/volumes/backup/read_protection.ts";
 import { markCovered } from "../../../health/diagnosis/by_app.ts";
@@ -12,6 +13,7 @@ import type { FindingsFor } from "../../../health/diagnosis/findings/finding_pla
 import { diskForecastFindings } from "../../../health/diagnosis/findings/forecast_findings.ts";
 import { imageCopyFindings } from "../../../health/diagnosis/findings/image_copy_findings.ts";
 import { manifestFindings } from "../../../health/diagnosis/findings/manifest_findings.ts";
+import { relayFindings } from "../../../health/diagnosis/findings/relay_findings.ts";
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
@@ -64,6 +66,7 @@ import { outsideDataLines, outsideDataReport, readOutsideData } from "../../stat
 import { readOwnApps } from "../../status/own_apps.ts";
 import { recoveryLines } from "../../status/recovery.ts";
 import { lostQuorumLines, refusedNodeLines } from "../../status/refused_nodes.ts";
+import { relayLine } from "../../status/relay.ts";
 import { withSharedReads } from "../../status/shared_reads.ts";
 import { readSurvivalSection } from "../../status/survival.ts";
 import { updateLines } from "../../status/updates.ts";
@@ -279,7 +282,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         `Pods:\t${ready} ready, ${completed} completed, ${notReady} not ready`,
         `Workloads:\t${pluralize(outsideForks(deployments, namespaces).length, "deployment")}, ${pluralize(outsideForks(services, namespaces).length, "service")}`,
       );
-      const [apps, forecasts, usageOf, sources, survival, manifestsReports, nodeStorage] = await Promise.all([
+      const [apps, forecasts, usageOf, sources, survival, manifestsReports, nodeStorage, relay] = await Promise.all([
         // "Closed routes" are the routes that the ingress proxy refuses to serve.
         readClosedRoutes(cli).then((closedRoutes) =>
           readApps(cli, { pods, services, closedRoutes, namespaces }, checkOptions),
@@ -290,6 +293,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         nodes.length > 1 ? readSurvivalSection(api, checkOptions.isFresh) : undefined,
         readManifestsReports(api, membership?.members),
         readNodeStorage(cli, nodes, volumes),
+        readRelayReport(api, checkOptions.isFresh),
       ]);
       const backupsProblem = backups && backupProblem(backups, now);
       const reportInput = {
@@ -318,6 +322,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
         continuousBackups: walFindings(namespaces),
         drills: drillFindings(namespaces, pods),
         failovers: failoverFindings(reportInput, now),
+        relay: relayFindings(relay),
       };
       // The JSON output keeps every finding, because existing scripts read them.
       const appProblems = appProblemsOf(found);
@@ -346,7 +351,7 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       Object.assign(report, survival?.report);
       const releaseProblems = [...found.passwordChanges, ...found.releases];
       areAppsUp = areAppsUp && !hasHighSeverity([...releaseProblems, ...found.updates]);
-      const clusterProblems = [found.manifests, found.disks, found.continuousBackups, found.drills];
+      const clusterProblems = [found.manifests, found.disks, found.continuousBackups, found.drills, found.relay];
       isClusterHealthy = isClusterHealthy && !hasHighSeverity(clusterProblems.flat());
       if (updates.length > 0) Object.assign(report, { updates });
       lines.push(...findingLines(releaseProblems), ...updateLines(updates), ...findingLines(found.updates));
@@ -354,6 +359,10 @@ function statusCommand(baseCli: Cli, checkOptions: { readonly isFresh: boolean }
       if (sources.length > 0) {
         lines.push(`Git sources:\t${sourceCounts(sources)}`, ...findingLines(found.sources));
         report.sourceProblems = found.sources;
+      }
+      if (relay !== undefined) {
+        lines.push(relayLine(relay), ...findingLines(found.relay));
+        Object.assign(report, { relay, relayProblems: found.relay });
       }
       if (manifestsReports.length > 0) {
         lines.push(`Manifests:\t${manifestsReports.map(manifestCounts).join("; ")}`, ...findingLines(found.manifests));

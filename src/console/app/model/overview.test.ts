@@ -124,6 +124,6 @@ test("the apps are not said to lack a backup while the first built-in one runs",
 test("a failed release that the server reports leads to the app's releases", () => {
   const texts = { finding: "", risk: "", command: "", autoFixable: false };
   const releases = [{ id: "ReleaseRolledBack", about: "shop/web", severity: "medium", ...texts } as const];
-  const serverFindings = { accessControl: [], releases, passwordChanges: [], updates: [], failovers: [] };
+  const serverFindings = { accessControl: [], releases, passwordChanges: [], updates: [], failovers: [], relay: [] };
   expect(findingsFor({ serverFindings })).toEqual([["medium", "ReleaseRolledBack", "project shop web releases"]]);
 });

@@ -15,7 +15,9 @@ export const Directory = z.object({
   newAccount: url,
   newOrder: url,
   renewalInfo: url.optional(),
-  meta: z.object({ externalAccountRequired: z.boolean().optional() }).optional(),
+  meta: z
+    .object({ externalAccountRequired: z.boolean().optional(), caaIdentities: z.array(z.string()).nullish() })
+    .optional(),
 });
 export type Directory = z.infer<typeof Directory>;
 

@@ -76,6 +76,11 @@ export class AcmeSession {
     return (await this.#signer()).key;
   }
 
+  /** Registers the account, unless it exists. */
+  async accountUrl(): Promise<string | undefined> {
+    return (await this.#signer()).url;
+  }
+
   /**
    * Clears the cached directory and account. Call this after a failure, because the CA may have moved its endpoints or
    * lost the account.

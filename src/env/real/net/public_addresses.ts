@@ -1,3 +1,4 @@
+import type { CaaRecord } from "node:dns";
 import { Resolver } from "node:dns/promises";
 import { nameserversBehindStub } from "./dns_servers.ts";
 
@@ -33,4 +34,12 @@ export async function publicAddressesOf(
   throw new Error(
     `the DNS lookup of ${host} failed (${failure}, servers ${resolver.getServers().join(", ")}): check this server's /etc/resolv.conf and its internet connection`,
   );
+}
+
+/** Looks up the CAA records of exactly `name`. Throws if the lookup fails, because a record may then be missed. */
+export async function caaRecordsOf(name: string, resolver = resolverFor(name)): Promise<readonly CaaRecord[]> {
+  return resolver.resolveCaa(name).catch(({ code = "unknown error" }: NodeJS.ErrnoException) => {
+    if (missingRecordCodes.has(code)) return [];
+    throw new Error(`the DNS lookup of the CAA records of ${name} failed (${code})`);
+  });
 }

@@ -28,6 +28,7 @@ test("a place gets only the checks and the findings that the table gives it, in 
     continuousBackups: [],
     drills: [],
     failovers: [],
+    relay: [],
   };
   expect(findingsShownIn("alerts", found).map(({ id }) => id)).toEqual(["ManifestFails", "AppDown"]);
 });

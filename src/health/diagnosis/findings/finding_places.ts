@@ -91,6 +91,7 @@ export const findingPlaces = {
   },
   imageCopies: { shownIn: ["status", "doctor", "alerts", "console"], ids: ["ImageNotCopied"] },
   publicPairs: { shownIn: ["doctor", "alerts", "console"], ids: ["PodTrafficUnencrypted"] },
+  relay: { shownIn: ["status", "doctor", "alerts", "console"], ids: ["RelayFails"] },
   stuckPods: { shownIn: ["doctor", "alerts", "console"], ids: ["PodStuckOnLostNode"] },
   clocks: { shownIn: ["doctor", "alerts", "console"], ids: ["ClockOff"] },
   certificates: { shownIn: ["doctor", "alerts", "console"], ids: ["CertificateEnds", "CertificateInvalid"] },
@@ -162,7 +163,7 @@ export type FindingsFor<P extends Place> = {
 /** The console's checks that the server runs for it. */
 export type ServerFindings = Pick<
   FindingsFor<"console">,
-  "accessControl" | "releases" | "passwordChanges" | "updates" | "failovers"
+  "accessControl" | "releases" | "passwordChanges" | "updates" | "failovers" | "relay"
 >;
 
 const rows: Readonly<Record<string, Row>> = findingPlaces;

@@ -1,7 +1,7 @@
 /** Sends the requests of probes (see proxy/probe.ts), and checks that a port reaches this proxy. */
 
 import type { Clock } from "../../../env/clock.ts";
-import { checkUserAgent } from "../../../wherry_api/networking/checks.ts";
+import { checkUserAgent, tokenHeader, tokenHost } from "../../../wherry_api/networking/checks.ts";
 import { type PodProbe, type PortProbe, type ProbeResult, probeTimeoutMs } from "../../probe.ts";
 import type {
   Client,
@@ -31,9 +31,8 @@ export interface ProbeDependencies {
   readonly requestId: () => string;
 }
 
-/** The host for which every listener returns the requested token. The name is reserved (RFC 6761). */
-export const tokenHost = "wherry-check.invalid";
-const tokenHeader = "wherry-check-token";
+export { tokenHost };
+
 /** A body is read for this long, because many servers log an error if the client leaves before its end. */
 const bodyTimeoutMs = 2000;
 const maxBodyBytes = 1 << 20;
