@@ -283,7 +283,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/template-repository", "object", "Marks a repository of templates. It counts only in `kube-system`"],
     ["wherry.io/deleted", "object", "Marks the saved objects of a deleted namespace. It counts only in `kube-system`"],
   ]),
-  ...group("name", "A kubeconfig's extension", "root", [["wherry.io/ssh", "object", "Holds the SSH login for the cluster's servers"]]),
+  ...group("name", "A kubeconfig's extension", "root", [["wherry.io/ssh", "object", "Holds the SSH login for the cluster's servers"], ["wherry.io/servers", "object", "Lists the URLs of all servers, for a login whose server does not answer"]]),
 
   ...group("container label", "Docker container", "root", [
     ["io.wherry.cluster", "node", "Names the cluster. Wherry ignores containers of other clusters"],

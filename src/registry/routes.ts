@@ -188,6 +188,7 @@ export const routes: readonly Route[] = [
     ["POST /wherry/v1/login", "anyone", "An invitation's link", "Uses the link up, and returns a token for the command line"],
     ["GET /wherry/v1/refused-connections", "users", "`list` on `pods`, and `create` on `accounts.wherry` for the other apps' names", "Returns the connections that apps' limits have refused in the last hour"],
     ["GET /wherry/v1/account", "users", "Nothing", "Returns the caller's name, and the apps of the caller's account"],
+    ["GET /wherry/v1/addresses", "users", "Nothing", "Lists the names and addresses of the servers, which a login keeps"],
     ["POST /wherry/v1/account/link", "users", "A person's account", "Returns a link that signs another device in to that account"],
     ["POST /wherry/v1/trash-app", "users", "`delete` on Secrets in the namespace", "Keeps the objects of an app that the caller is removing in the trash"],
     ["POST /wherry/v1/end-access", "users", "`delete` on Secrets in the namespace", "Ends the invitations to apps that the caller is removing"],

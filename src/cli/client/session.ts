@@ -10,7 +10,8 @@ import type { CliEnv, GlobalFlags, Session } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath, directoryOf, splitPathList } from "../path.ts";
 import { httpConnection } from "./http_connection.ts";
-import { type ClusterAccess, type KubeconfigSource, parseKubeconfig, resolveClusterAccess } from "./kubeconfig.ts";
+import { type ClusterAccess, type KubeconfigSource, parseKubeconfig } from "./kubeconfig.ts";
+import { resolveReachableAccess } from "./login_servers.ts";
 import { withVersionCheck } from "./server_version.ts";
 import { waitForStartingService } from "./starting_service.ts";
 
@@ -95,6 +96,12 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
   }
 }
 
+/** Saves every server's name and address with the login that is current in the kubeconfig at `path`. */
+export async function saveServerAddresses(env: CliEnv, path: string): Promise<void> {
+  const source = await readKubeconfig(env, { kubeconfig: path });
+  await resolveReachableAccess(env, { ...source, overrides: {} }, () => undefined);
+}
+
 /** The secret in WHERRY_ACCESS, unless a flag selects a kubeconfig's credentials instead. */
 export function jobSecretOf(env: CliEnv, { kubeconfig, context, cluster, user }: GlobalFlags): string | undefined {
   return (kubeconfig ?? context ?? cluster ?? user) === undefined
@@ -119,7 +126,7 @@ export async function openSession(env: CliEnv, flags: GlobalFlags, warn: (text: 
 }
 
 async function connect(env: CliEnv, flags: GlobalFlags, warn: (text: string) => void): Promise<Session> {
-  const access = await resolveClusterAccess({ ...(await readKubeconfig(env, flags)), overrides: flags });
+  const access = await resolveReachableAccess(env, { ...(await readKubeconfig(env, flags)), overrides: flags }, warn);
   return {
     api: connectionTo(access, env, flags, warn),
     namespace: flags.namespace ?? access.namespace ?? "default",

@@ -14,9 +14,10 @@ import {
   ownAccountPath,
   ownerLoginPath,
 } from "../../wherry_api/access/routes.ts";
+import { serverAddressesPath } from "../../wherry_api/cluster/server_addresses.ts";
 import type { Caller, CallerRoute } from "../api/caller_routes.ts";
 import { accountNotFound, pathSegmentsOf } from "./account_path.ts";
-import type { AccessContext } from "./api_location.ts";
+import { type AccessContext, listServerAddresses } from "./api_location.ts";
 import { deleteBinding, findGoneGrants } from "./bindings.ts";
 import { endCommands, mayRunCommands } from "./end_commands.ts";
 import { endRuns, findUnknownRuns } from "./end_runs.ts";
@@ -99,6 +100,13 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
     {
       path: endAccessPath,
       handle: async (request, caller) => (await import("./app_removal.ts")).serveEndAccess(context, request, caller),
+    },
+    {
+      path: serverAddressesPath,
+      async handle(request) {
+        if (request.method !== "GET") throw methodNotAllowed();
+        return jsonResponse(200, listServerAddresses(context));
+      },
     },
     {
       path: ownAccountPath,

@@ -1,8 +1,9 @@
-/** Finds the addresses that a link or a job's secret carries. */
+/** Finds the addresses that a link, a job's secret or a login carries. */
 import { type ApiLocation, caFingerprintOf } from "../../cluster/access/codes.ts";
 import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import type { Env } from "../../env/env.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
+import type { ServerAddresses } from "../../wherry_api/cluster/server_addresses.ts";
 import { consoleHostHeader } from "../../wherry_api/networking/console_ingress.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
@@ -13,13 +14,34 @@ export interface AccessContext extends Pick<Env, "clock" | "random" | "log"> {
   readonly api: ApiServer;
   readonly config: Config;
   readonly nodeRpc: NodeRpcClient;
-  readonly servers: Pick<Servers, "apiAddresses">;
+  readonly servers: Pick<Servers, "apiAddresses" | "otherNames" | "otherUrls">;
   /** Aborted when the server stops. */
   readonly stopSignal: AbortSignal;
 }
 
 const maxAddresses = 6;
 const isLocal = (address: string) => /^(localhost:|127\.|\[::1\])/.test(address) || address.startsWith(hostLocalNodeIp);
+
+const addressOf = (host: string, config: Config) =>
+  `${host.includes(":") ? `[${host}]` : host}:${config.httpsListenPort}`;
+
+/** Lists every server by name and by address, so that a login survives a lost server and a new DHCP address. */
+export function listServerAddresses({ config, servers }: AccessContext): ServerAddresses {
+  const { apiAddress, nodeIp, nodeName, tlsSans = [] } = config;
+  // A home network often resolves a host's name only with mDNS.
+  const names = [nodeName, ...servers.otherNames()].flatMap((name) =>
+    name.includes(".") ? name : [name, `${name}.local`],
+  );
+  const hosts = [apiAddress ?? [], nodeIp, config.node.externalIps ?? [], names, tlsSans].flat();
+  const addresses = [
+    ...hosts.filter((host) => !host.includes("*")).map((host) => addressOf(host, config)),
+    ...servers.otherUrls().map((url) => new URL(url).host),
+  ];
+  return {
+    addresses: [...new Set(addresses.filter((address) => !isLocal(address)))].sort(),
+    floatingAddress: apiAddress,
+  };
+}
 
 /**
  * The client tries every address, so it does no harm to list one that only some networks reach. `consoleHost` is where
@@ -30,7 +52,7 @@ export async function locateApi(
   request: Request,
   given?: string,
 ): Promise<ApiLocation & { readonly consoleHost: string }> {
-  const withPort = (host: string) => `${host.includes(":") ? `[${host}]` : host}:${config.httpsListenPort}`;
+  const withPort = (host: string) => addressOf(host, config);
   const domain = await readConsoleHost(api.admin, clock.now());
   const { bindAddress, apiAddress, tlsSans = [] } = config;
   const used = new URL(request.url);

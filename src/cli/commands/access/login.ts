@@ -9,6 +9,7 @@ import type { Cli } from "../../cli.ts";
 import { findApi } from "../../client/find_api.ts";
 import { httpConnection } from "../../client/http_connection.ts";
 import { withVersionCheck } from "../../client/server_version.ts";
+import { saveServerAddresses } from "../../client/session.ts";
 import { UsageError } from "../../errors.ts";
 import { readUserKubeconfig } from "../../kubeconfig/connect.ts";
 import { saveKubeconfig } from "../../kubeconfig/edit.ts";
@@ -71,6 +72,7 @@ export function define(cli: Cli) {
           ],
         },
       );
+      await saveServerAddresses(env, path);
       await cli.print(`You are signed in as ${account.name}, and may ${abilityText(account)}. Try: wherry apps`);
       await cli.warn("To sign out, run: wherry logout");
     });
