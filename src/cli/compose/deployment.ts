@@ -29,7 +29,9 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { exactImagesAnnotation } from "../../wherry_api/deploy/exact_images.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../client/deploy_context.ts";
+import { clusterPaths } from "../deploy/cluster_paths.ts";
 import { readCheckedOutCommit } from "../deploy/repository.ts";
+import { withServerPaths } from "../deploy/server_paths.ts";
 import { currentImages, markDeployedBuilds, readBuildHistory } from "./builds/history.ts";
 import { buildsOf } from "./builds/selection.ts";
 import { bundleWithDebugRules } from "./debug_rules.ts";
@@ -79,7 +81,7 @@ export async function loadServices(
   const { definition, namespace, flags, replicas = new Map<string, number>() } = target;
   const { settings, projectForImages, saved } = definition;
   const readOrigin = async () => (await readDefinition(api, { type: "compose", name: target.name, namespace }))?.origin;
-  const directories = saved?.files ?? localDirectories(cli);
+  const directories = saved?.files ?? withServerPaths(localDirectories(cli), clusterPaths(cli, api, target));
   const collector = new DefinitionCollector(saved?.files ?? projectFiles(cli), directories);
   const scale = Object.fromEntries(Object.entries(settings?.scale ?? {}).filter(([service]) => !replicas.has(service)));
   let history: ReturnType<typeof readBuildHistory> | undefined;

@@ -37,8 +37,8 @@ export class DefinitionCollector {
     this.effects = {
       files: { readText: async (path) => remember(this.#texts, path, await files.readText(path)) },
       directories: {
-        read: async (path) => {
-          const source = remember(this.#mounts, path, await directories.read(path));
+        read: async (path, outside) => {
+          const source = remember(this.#mounts, path, await directories.read(path, outside));
           if (source === undefined) this.#absent.add(path);
           return source;
         },

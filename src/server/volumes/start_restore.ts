@@ -7,6 +7,7 @@ import type { NodeRpcClient } from "../../cluster/rpc/operation.ts";
 import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
 import { readInventoryInput } from "../../data/volumes/groups/read_inventory.ts";
 import { serveBindMountAdoption } from "../../data/volumes/move/adopt_bind_mounts.ts";
+import { servePathKind } from "../../data/volumes/move/path_kind.ts";
 import {
   type ClusterPlan,
   clusterPlanFile,
@@ -47,6 +48,7 @@ export function registerRestoreHandlers(context: VolumeContext, trash: Trash, { 
   const { restic, restoreFiles: files, clock, random, pool } = env;
   const host = { files: env.podFiles, kubeletRoot: new KubeletRoot(dataDir), nodeName };
   serveBindMountAdoption(handlers, host);
+  servePathKind(handlers, env.podFiles);
   if (restic === undefined || files === undefined) return;
   const docker = env.dockerVolumes?.(clusterUid);
   const isInUse = async ({ volume, dockerVolume }: Target) => {

@@ -8,6 +8,7 @@ import { imageOfDockerfile } from "../../../wherry_api/deploy/image_app.ts";
 import { describeService } from "../../../wherry_api/deploy/service_description.ts";
 import { either } from "../../../wherry_api/deploy/wording.ts";
 import { publicPortsAnnotation } from "../../../wherry_api/networking/local_ports.ts";
+import { parseConstraint } from "../project/placement.ts";
 import type { ProjectFiles } from "../project/project.ts";
 import { isRunToCompletionDependency, type ServiceSpec } from "../project/service_spec.ts";
 import {
@@ -303,7 +304,7 @@ function placementSelector(
 ): Record<string, string> {
   const selector: Record<string, string> = {};
   for (const constraint of deploy?.placement?.constraints ?? []) {
-    const [, key = "", value = ""] = /^node\.(hostname|labels\.[^\s=]+)\s*==\s*(.+)$/.exec(constraint) ?? [];
+    const { key, value } = parseConstraint(constraint);
     if (key === "hostname") selector["kubernetes.io/hostname"] = value;
     else if (key !== "") selector[key.slice("labels.".length)] = value;
     // Role constraints are ignored without a note, because control plane nodes also run pods.

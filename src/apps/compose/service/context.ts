@@ -32,10 +32,16 @@ export interface MountSource {
   readonly keptAs?: "copy" | { readonly node: string; readonly path: string } | undefined;
 }
 
+/** A bind mount with an absolute source outside the project, which may mean a path of a server. */
+export interface OutsideMount {
+  /** The server to which the service's placement ties it. */
+  readonly node: string | undefined;
+}
+
 /** Reads files on the host where the command runs. */
 export interface LocalDirectories {
   /** Reads a file, or all files in a directory. Returns undefined if the path does not exist. */
-  read(path: string): Promise<MountSource | undefined>;
+  read(path: string, outside?: OutsideMount): Promise<MountSource | undefined>;
   /** This host's node name, or undefined if it is not a node. Called only if the project mounts local paths. */
   nodeName(): Promise<string | undefined>;
 }

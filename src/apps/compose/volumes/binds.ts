@@ -2,6 +2,7 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { objectName } from "../project/names.ts";
+import { placedNodeOf } from "../project/placement.ts";
 import type { VolumeSpec } from "../project/service_spec.ts";
 import type { ConversionContext, LocalFile, MountSource } from "../service/context.ts";
 import { warnIfUsesDockerDns } from "../service/docker_dns.ts";
@@ -17,7 +18,7 @@ export const placeholderFilePattern = /(^|\/)\.(gitkeep|keep|gitignore)$/;
 
 /**
  * Converts a bind mount to one of three things:
- * - A path on a server, mounted in place, if the deploy runs on that server.
+ * - A path on a server, mounted in place, if the deploy runs on that server or has found the path there.
  * - The app's files, copied into a Secret.
  * - The app's data, in a PVC, if the directory is empty or missing.
  *
@@ -48,8 +49,12 @@ export async function mountBind(
     collector.pod.needsExclusiveAccess ||= readOnly !== true;
     return collector.add({ hostPath: { path: source } }, mountFields);
   }
+  const isOutside = identity.type === "path" && identity.source.startsWith("/");
+  const outside = isOutside ? { node: placedNodeOf(context.specs.get(service)) } : undefined;
   const localSource =
-    inlineContent !== undefined && localNode === undefined ? undefined : await context.directories.read(source);
+    inlineContent !== undefined && localNode === undefined
+      ? undefined
+      : await context.directories.read(source, outside);
   const mountCopy = (copied: readonly LocalFile[]) => {
     const name = copiedFilesObjectName(context, source);
     const isPrivate = copied.some(({ mode }) => (mode & 0o077) === 0);

@@ -36,7 +36,9 @@ export function tooLargeProblems(comparison: Comparison): string[] {
   });
 }
 
-function describeKind({ backing }: RecordedMount): string | undefined {
+function describeKind({ backing, identity }: RecordedMount): string | undefined {
+  if (backing.type === "claim" && identity?.type === "path" && identity.source.startsWith("/"))
+    return "is not mounted from the server, because that needs an admin's deploy and a path that exists there: a volume that starts empty replaces it";
   if (backing.type === "claim")
     return "is not among the files, and is not mounted from the server: a volume that starts empty replaces it";
   if (backing.type === "copy") return "is deployed as a copy, which each deploy updates and a rollback restores";
