@@ -41,3 +41,21 @@ test.each<[string, object, object, string[]]>([
   });
   expect(published("192.0.2.7", annotations, spec, closed)).toEqual({ addresses: ["192.0.2.7:80"], remarks: [] });
 });
+
+test.each<[string, string | undefined, object, object]>([
+  ["the floating address", "192.0.2.10", {}, { addresses: ["192.0.2.10:1883"], remarks: [] }],
+  ["every server", undefined, {}, { addresses: ["192.0.2.1:1883"], remarks: ["Also at: 192.0.2.2:1883"] }],
+  [
+    "every server, with source ranges",
+    "192.0.2.10",
+    { loadBalancerSourceRanges: ["192.0.2.0/24"] },
+    { addresses: ["192.0.2.1:1883"], remarks: ["Also at: 192.0.2.2:1883"] },
+  ],
+])("on several servers, a port is shown at %s", (_, floatingAddress, spec, expected) => {
+  const service = {
+    metadata: { annotations: { "wherry.io/all-addresses": "true" } },
+    spec: { selector: {}, ports: [{ port: 1883 }], ...spec },
+    status: { loadBalancer: { ingress: [{ ip: "192.0.2.1" }, { ip: "192.0.2.2" }] } },
+  };
+  expect<object>(publishedAddresses(service as unknown as Observed<Service>, [], floatingAddress)).toEqual(expected);
+});

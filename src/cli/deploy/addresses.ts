@@ -5,13 +5,20 @@ import { isKind } from "../../apps/model/objects/workloads.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
 import { urlsOf } from "../../apps/model/urls.ts";
 import type { KeptObject } from "../../apps/plan/facts/plan.ts";
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
-import { ipv4OnlyPortsOf, ipv6Annotation, ipv6ChoiceOf } from "../../kinds/core/service/annotations.ts";
+import {
+  ipv4OnlyPortsOf,
+  ipv6Annotation,
+  ipv6ChoiceOf,
+  usesAllNodeAddresses,
+} from "../../kinds/core/service/annotations.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { ServerAddresses, serverAddressesPath } from "../../wherry_api/cluster/server_addresses.ts";
 import { localPortsOf, loopbackAddress } from "../../wherry_api/networking/local_ports.ts";
 import { type HostReport, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
@@ -37,7 +44,8 @@ export async function printAddresses(cli: Cli, bundle: Bundle, kept: readonly Ke
     const service = await readObject(api, serviceKind, namespace, name).catch(ignoreForbiddenOrNotFound);
     if (service?.spec.type !== "LoadBalancer") continue;
     nodes ??= (await readList(api, nodeKind, undefined).catch(ignoreForbiddenOrNotFound)) ?? [];
-    const { addresses, remarks } = publishedAddresses(service, nodes);
+    const floatingAddress = nodes.length === 1 ? undefined : await readFloatingAddress(api);
+    const { addresses, remarks } = publishedAddresses(service, nodes, floatingAddress);
     published.push(...addresses);
     for (const address of addresses) await cli.print(address);
     for (const remark of remarks) await (typeof remark === "string" ? cli.warn(remark) : showNotices(cli, remark));
@@ -46,11 +54,27 @@ export async function printAddresses(cli: Cli, bundle: Bundle, kept: readonly Ke
   for (const url of urls) await cli.print(url);
 }
 
-/** Returns one address for each port that can be reached, for scripts to read, and remarks about IPv6. */
-export function publishedAddresses(service: Observed<Service>, nodes: readonly Observed<Node>[]) {
+async function readFloatingAddress(api: ApiConnection): Promise<string | undefined> {
+  const answer = await api.json({ method: "GET", path: serverAddressesPath }).catch(ignoreForbiddenOrNotFound);
+  return ServerAddresses.safeParse(answer).data?.floatingAddress;
+}
+
+/**
+ * Returns one address for each port that can be reached, for scripts to read, and remarks about the others. The
+ * floating address comes first, because it outlives a server.
+ */
+export function publishedAddresses(
+  service: Observed<Service>,
+  nodes: readonly Observed<Node>[],
+  floatingAddress?: string,
+) {
   const addresses: string[] = [];
   const remarks: (string | Notice)[] = [];
-  const ip = service.status.loadBalancer?.ingress?.[0]?.ip;
+  const ips = service.status.loadBalancer?.ingress?.flatMap((one) => one.ip ?? []) ?? [];
+  const [ip] = ips;
+  // A port with source ranges is open only at the nodes' own addresses (`wildcardListenersOf`).
+  const isOnFloatingAddress = usesAllNodeAddresses(service) && !sourceRangesOf(service);
+  const [shownIp, ...otherIps] = floatingAddress !== undefined && isOnFloatingAddress ? [floatingAddress] : ips;
   const node = nodes.find(({ status }) => status.addresses?.some(({ address }) => address === ip));
   const report = node && hostReportOf(node);
   const ipv6 =
@@ -65,9 +89,11 @@ export function publishedAddresses(service: Observed<Service>, nodes: readonly O
     const reason = whyClosedToIpv6(service, `${port}/${protocol}`, report);
     const ipv6Address = reason === undefined && ipv6 !== undefined ? `[${ipv6}]:${suffix}` : undefined;
     if (ip !== hostLocalNodeIp) {
-      addresses.push(`${ip}:${suffix}`);
+      addresses.push(`${shownIp}:${suffix}`);
+      if (otherIps.length > 0) remarks.push(`Also at: ${otherIps.map((other) => `${other}:${suffix}`).join(", ")}`);
       if (ipv6Address !== undefined && ipv6 !== ip) remarks.push(`Also over IPv6: ${ipv6Address}`);
-    } else if (ipv6Address !== undefined) addresses.push(ipv6Address);
+    } else if (ipv6 === undefined && node !== undefined) addresses.push(`${ip}:${suffix}`);
+    else if (ipv6Address !== undefined) addresses.push(ipv6Address);
     else if (reason !== undefined)
       remarks.push(
         warningOf`PortUnreachable: no other host can reach port ${suffix}, because the server has only IPv6, and ${reason}`,
@@ -76,12 +102,15 @@ export function publishedAddresses(service: Observed<Service>, nodes: readonly O
   return { addresses, remarks };
 }
 
+const sourceRangesOf = ({ metadata, spec }: Observed<Service>) =>
+  spec.loadBalancerSourceRanges?.join() ||
+  metadata.annotations?.["service.beta.kubernetes.io/load-balancer-source-ranges"]?.trim();
+
 /** Follows proxy/ipv6_ports.ts, except for NetworkPolicies and the host's own sockets. */
 function whyClosedToIpv6(service: Observed<Service>, port: string, report: HostReport | undefined): string | undefined {
   const { metadata, spec } = service;
   const choice = ipv6ChoiceOf(service);
-  const annotatedRanges = metadata.annotations?.["service.beta.kubernetes.io/load-balancer-source-ranges"];
-  const ranges = spec.loadBalancerSourceRanges?.join() || annotatedRanges?.trim();
+  const ranges = sourceRangesOf(service);
   if (ipv4OnlyPortsOf(service).includes(port)) return 'the port is bound to IPv4. Remove the host IP from "ports"';
   if (choice === "false") return `the port is closed to IPv6. Set the annotation ${ipv6Annotation} to "true"`;
   if (spec.selector === undefined) return "its Service has no selector";
