@@ -243,14 +243,27 @@ function withLiveRestore(settings: string): string | undefined {
 }
 
 function bootFindings({ units }: HostDiagnostics): Finding[] {
+  const risk = "pods do not start again after a reboot or power failure";
   return (["docker", "wherry"] as const).flatMap((unit): Finding[] => {
-    if (units === undefined || units[unit] !== "disabled") return [];
+    if (unit === "wherry" && units?.wherry === "absent")
+      return [
+        {
+          id: "NotAtBoot",
+          severity: "high",
+          finding:
+            'nothing starts Wherry at boot, because this host has no wherry.service. See "Run under systemd" in the manual',
+          risk,
+          command: "wherry manual install",
+          autoFixable: false,
+        },
+      ];
+    if (units?.[unit] !== "disabled") return [];
     return [
       {
         id: "NotAtBoot",
         severity: "high",
         finding: `${unit} is not enabled to start at boot`,
-        risk: "pods do not start again after a reboot or power failure",
+        risk,
         command: `systemctl enable ${unit}`,
         autoFixable: true,
       },

@@ -13,9 +13,9 @@ const podFindingIds: readonly Finding["id"][] = [
   "ProgramMissing",
 ];
 
-/** Whether Wherry can run on the host. A disabled wherry.service is no problem, because it is enabled afterwards. */
+/** Whether Wherry can run on the host. The unit wherry.service is no problem, because it is set up afterwards. */
 export function preflightFindings(hostInfo: HostDiagnostics, settings: NodeSettings, runsPods: boolean): Finding[] {
-  const units = hostInfo.units && ({ wherry: "absent", docker: runsPods ? hostInfo.units.docker : "absent" } as const);
+  const units = hostInfo.units && ({ wherry: "enabled", docker: runsPods ? hostInfo.units.docker : "absent" } as const);
   return hostFindings({ ...hostInfo, units }, [], settings).filter(({ id }) => runsPods || !podFindingIds.includes(id));
 }
 
