@@ -96,6 +96,8 @@ export const PrepareJoinRequest = z.object({
   role: z.enum(joinRoles),
   /** The private address at which the host has reached the server. A cluster of one node moves to that network. */
   address: z.ipv4().optional(),
+  /** Set by a host that cannot reach the server's node IP. The server then also leaves a private node IP. */
+  needsMove: z.boolean().optional(),
   /**
    * Set by a host with a public node IP and `--pod-network auto`. The server then checks the nodes for WireGuard, and
    * does not move to `address`.

@@ -66,3 +66,10 @@ test("only a single node with a public default address moves, and only to its ow
   ]);
   expect(others.flatMap(({ moves }) => moves)).toEqual([]);
 });
+
+test("a single node leaves its private address for a host that cannot reach it", async () => {
+  const request = { role: "agent", address: "10.0.0.1", needsMove: true } as const;
+  expect((await prepare(request, { nodeIp: "192.168.1.1" })).moves).toEqual(["10.0.0.1"]);
+  expect((await prepare(request, { nodeIp: "10.0.0.1" })).moves).toEqual([]);
+  expect((await prepare(request, { nodeIp: "192.168.1.1", nodes: ["a", "b"] })).moves).toEqual([]);
+});

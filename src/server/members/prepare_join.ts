@@ -37,9 +37,9 @@ export function prepareJoin(options: PrepareJoinOptions): NonNullable<ClusterSer
   const { config, disk } = options;
   return async (tokenText, readRequest) => {
     const token = await checkJoinToken(options, tokenText);
-    const { role, address, checksWireguard } = await readRequest();
+    const { role, address, needsMove = false, checksWireguard } = await readRequest();
     token.requireRole(role);
-    const wouldMove = role !== "witness" && address !== undefined && (await shouldMove(options, address));
+    const wouldMove = role !== "witness" && address !== undefined && (await shouldMove(options, address, needsMove));
     if (wouldMove && !checksWireguard) {
       options.moveToPrivateAddress?.(address);
       const message = `the server is moving to its private address ${address}`;
@@ -59,11 +59,13 @@ export function prepareJoin(options: PrepareJoinOptions): NonNullable<ClusterSer
 }
 
 /** Only the first node moves, because other nodes may not reach the private address. */
-async function shouldMove(options: PrepareJoinOptions, address: string): Promise<boolean> {
+async function shouldMove(options: PrepareJoinOptions, address: string, needsMove: boolean): Promise<boolean> {
   const { config, client, servers, localAddresses, moveToPrivateAddress } = options;
-  const isFree = !config.isNodeIpGiven && config.bindAddress === "0.0.0.0" && !isPrivateIpv4(config.nodeIp);
+  const isFree = !config.isNodeIpGiven && config.bindAddress === "0.0.0.0";
+  const gains = address !== config.nodeIp && (needsMove || !isPrivateIpv4(config.nodeIp));
   const isFloating = address === config.apiAddress || config.loadBalancerPool?.overlaps(`${address}/32`);
   const isOwn = isPrivateIpv4(address) && localAddresses?.().includes(address) && !isFloating;
-  if (!isFree || !isOwn || moveToPrivateAddress === undefined || servers.otherNames().length > 0) return false;
+  if (!isFree || !gains || !isOwn || moveToPrivateAddress === undefined || servers.otherNames().length > 0)
+    return false;
   return (await client.list(nodeKind)).items.every(({ metadata }) => metadata.name === config.nodeName);
 }

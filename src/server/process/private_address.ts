@@ -1,11 +1,12 @@
 /** Keeps a node on the private network through which its cluster was joined. See installation/DESIGN.md. */
 import { readInstallationRecord, updateInstallationRecord } from "../../cluster/installation/record.ts";
 import { containsNode } from "../../cluster/installation/service_setup.ts";
-import { sleep } from "../../env/clock.ts";
+import { abortAfter, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { isPrivateIpv4 } from "../../lib/ipv4.ts";
 import type { Config } from "../config/config.ts";
-import { JoinError, requestJoinSettings } from "../members/join.ts";
+import { ConfigError } from "../config/settings.ts";
+import { fetchCa, JoinError, requestJoinSettings } from "../members/join.ts";
 
 export interface AddressEnv extends Env {
   readonly hostAddresses: () => readonly string[];
@@ -15,12 +16,14 @@ export interface AddressEnv extends Env {
 
 /** At boot, a second interface may get its address later than the first. */
 const addressWaitMs = 30_000;
+const reachTimeoutMs = 8000;
 
-/** Makes `address` the node IP. A public address that it replaces stays the one for visitors. */
+/** Makes `address` the node IP. A public address, or the first server's own, stays the one for visitors. */
 export function atPrivateAddress(config: Config, address: string): Config {
   const { externalIps = [] } = config.node;
-  const keepsPublic = !isPrivateIpv4(config.nodeIp) && externalIps.every((one) => one.includes(":"));
-  const node = keepsPublic ? { ...config.node, externalIps: [config.nodeIp, ...externalIps] } : config.node;
+  const isForVisitors = config.server === undefined || !isPrivateIpv4(config.nodeIp);
+  const keepsAddress = isForVisitors && address !== config.nodeIp && externalIps.every((one) => one.includes(":"));
+  const node = keepsAddress ? { ...config.node, externalIps: [config.nodeIp, ...externalIps] } : config.node;
   return { ...config, nodeIp: address, node };
 }
 
@@ -57,10 +60,37 @@ async function addressTowardsServer(config: Config & { readonly server: string }
     return undefined;
   const request = { server, token, role: agent ? "agent" : "server", address } as const;
   // The join itself reports a rejection.
-  const response = await requestJoinSettings(request, env, new AbortController().signal).catch((error: unknown) => {
-    if (!(error instanceof JoinError)) throw error;
-  });
-  return response ? privateSourceTo(response.nodeIp, config, env) : undefined;
+  const askForNodeIp = (needsMove: boolean) =>
+    requestJoinSettings({ ...request, needsMove }, env, new AbortController().signal).then(
+      (response) => response?.nodeIp,
+      (error: unknown) => (error instanceof JoinError ? undefined : Promise.reject(error)),
+    );
+  let nodeIp = await askForNodeIp(false);
+  if (nodeIp === undefined) return undefined;
+  if (address !== undefined && nodeIp !== address && !(await isReachableAt(nodeIp, server, env))) {
+    nodeIp = (await askForNodeIp(true)) ?? nodeIp;
+    if (nodeIp !== address)
+      throw new ConfigError(
+        `cannot join ${server}: this host cannot reach the server's node IP ${nodeIp}, which nodes use between them. ` +
+          `Add a route to ${nodeIp}, or give each node its address in the network of ${address} with --node-ip`,
+      );
+  }
+  return privateSourceTo(nodeIp, config, env);
+}
+
+/** Whether the cluster of `server` also answers at `nodeIp`. Another LAN may have a host with the same address. */
+async function isReachableAt(nodeIp: string, server: string, env: AddressEnv): Promise<boolean> {
+  const direct = new URL(server);
+  direct.hostname = nodeIp;
+  const { signal, cancel } = abortAfter(env.clock, reachTimeoutMs);
+  try {
+    const [expected, actual] = await Promise.all([fetchCa(server, env, signal), fetchCa(direct.origin, env, signal)]);
+    return actual === expected;
+  } catch {
+    return false;
+  } finally {
+    cancel();
+  }
 }
 
 /** The private address from which this host reaches `address`. Undefined if that is its default address. */
