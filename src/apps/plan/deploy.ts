@@ -31,6 +31,7 @@ import { hostAccessHazards } from "./hazards/host_access.ts";
 import { missingConfigHazards, routedServiceHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
 import { restoredRestrictionNotes } from "./hazards/protection_changes.ts";
+import { planRelayChange } from "./hazards/relay.ts";
 import { removedRestrictionNotes, restrictionHazards } from "./hazards/restriction.ts";
 import { templateDomainHazards } from "./hazards/template_domains.ts";
 import { unfinishedSetups } from "./hazards/unfinished_setup.ts";
@@ -92,6 +93,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
 
   const unfinished = bundle.copyOf === undefined ? unfinishedSetups(comparison) : undefined;
   const exposures = planExposures(comparison);
+  const relay = planRelayChange(comparison);
   const hazards = [
     ...(unfinished ?? []).map(({ hazard }) => hazard),
     ...endedForkHazards(comparison),
@@ -109,6 +111,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...restrictionHazards(comparison, deleted),
     ...exposures.hazards,
     ...ports.hazards,
+    ...relay.hazards,
     ...firewallHazards(comparison),
     ...hostAccessHazards(comparison),
     ...templateDomainHazards(comparison),
@@ -133,6 +136,7 @@ export function planDeploy(observed: ClusterSnapshot, originalBundle: Bundle, op
     ...tooLargeProblems(comparison),
     ...updateOrderProblems(observed, bundle, options),
     ...takenRouteProblems(comparison),
+    ...relay.problems,
     ...(observed.limitProblems ?? []),
     ...labelProblems(comparison, deleted),
   ];

@@ -42,6 +42,9 @@ import { rfc3339 } from "../../env/clock.ts";
 import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
+import { fieldOf } from "../../lib/record.ts";
+import { relayConfigMap } from "../../wherry_api/networking/relay.ts";
+import { relayKeys } from "../../wherry_api/networking/relay_config.ts";
 import { builtInKeyFile } from "../../wherry_api/storage/built_in_backups.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { endQuarantineCommand } from "../../wherry_api/storage/quarantine.ts";
@@ -130,7 +133,8 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const nonDefaultSettings = Object.entries(manifest.settings).filter(
     ([name, value]) => defaultSettings[name] !== value,
   );
-  const answer = flags.practice ? "no" : await askIfReplacesOriginal(cli);
+  const hasRelay = hasRelayIn(backup, revision, env);
+  const answer = flags.practice ? "no" : await askIfReplacesOriginal(cli, hasRelay);
   const replacesOriginal = answer === "yes";
   const isPractice = answer === "no";
   const files = {
@@ -159,6 +163,10 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   if (!replacesOriginal && !isBuiltIn)
     await cli.print(
       "Backups to the original's destination are paused. If this cluster replaces the original, run this when the server is up: wherry backup adopt",
+    );
+  if (!replacesOriginal && hasRelay)
+    await cli.print(
+      "This cluster does not dial the relay yet, so visitors from outside do not reach it. If it replaces the original, run this when the server is up: wherry backup adopt",
     );
   await cli.print(
     "Logins are as they were in the backup. When the server is up, connect each laptop again: wherry connect USER@SERVER",
@@ -191,14 +199,26 @@ async function readLogs(cli: Cli, { repository, until, bases = [], backup }: Res
   return recovery;
 }
 
+function hasRelayIn(backup: Backup, revision: number | undefined, { random }: Cli["env"]): boolean {
+  const { namespace, name } = relayConfigMap;
+  if (!objectNamesInBackup(backup, "namespaces", revision).includes(namespace)) return false;
+  return readNamespaceFromBackup(backup, namespace, revision, random).objects.some(
+    ({ plural, object }) =>
+      plural === "configmaps" &&
+      fieldOf(object, "metadata", "name") === name &&
+      fieldOf(object, "data", relayKeys.relay) !== undefined,
+  );
+}
+
 /**
  * Returns undefined unless the owner types an answer, because a real recovery must never be taken for practice. Ctrl-C
  * ends the command, which has written nothing yet.
  */
-async function askIfReplacesOriginal({ env: { terminal } }: Cli): Promise<"yes" | "no" | undefined> {
+async function askIfReplacesOriginal({ env: { terminal } }: Cli, hasRelay: boolean): Promise<"yes" | "no" | undefined> {
   if (!terminal.inputIsTerminal || !terminal.outputIsTerminal) return undefined;
+  const aboutRelay = hasRelay ? " It also takes the visitors of the relay, which then refuses the original." : "";
   await terminal.write(
-    "Does this cluster replace the original? It then continues the original's backups, and its schedule prunes the old ones. If you only practise, type no: its apps then reach no outside services. Enter only pauses the backups. [y/N] ",
+    `Does this cluster replace the original? It then continues the original's backups, and its schedule prunes the old ones.${aboutRelay} If you only practise, type no: its apps then reach no outside services. Enter only pauses the backups${hasRelay ? " and the relay" : ""}. [y/N] `,
   );
   for await (const line of readLines(terminal.input())) {
     if (/^y(es)?$/i.test(line.trim())) return "yes";

@@ -8,6 +8,7 @@ import type { PolicyChange } from "../../apps/deploy/protocol/protocol.ts";
 import type { App } from "../../apps/deploy/steps/app.ts";
 import type { DeployContext } from "../../apps/model/api/context.ts";
 import type { Cli } from "../cli.ts";
+import { RelayDuringDeploy } from "../relay/during_deploy.ts";
 import { noteFirewallGaps } from "./firewall_notes.ts";
 import { reportAllowedHazards } from "./hazards.ts";
 import { releasePortReservations } from "./port_reservations.ts";
@@ -39,6 +40,11 @@ export interface CommandDeploy extends Pick<App, "bundle" | "review" | "build" |
 export async function runDeploy(cli: Cli, context: DeployContext, deploy: CommandDeploy): Promise<DeployResult> {
   const { options, flags, build } = deploy;
   let { bundle } = deploy;
+  const relay = options.relay && new RelayDuringDeploy(cli, options.relay);
+  const report: DeployContext["report"] = async (event) => {
+    await relay?.onEvent(event);
+    return context.report(event);
+  };
 
   const buildImages =
     build &&
@@ -50,6 +56,7 @@ export async function runDeploy(cli: Cli, context: DeployContext, deploy: Comman
     });
   const prepareHost = async (preview: Preview) => {
     await options.onPreviewed?.(preview);
+    await relay?.beforeApply();
     const applied = bundle.manifests.filter((manifest) => options.only?.(manifest) !== false);
     await releasePortReservations(cli, applied);
     await noteFirewallGaps(cli, bundle.manifests, preview);
@@ -58,7 +65,7 @@ export async function runDeploy(cli: Cli, context: DeployContext, deploy: Comman
     if (!deploy.isQuiet) await reportAllowedHazards(cli, preview, options.allow);
   };
 
-  return deployApp(context, {
+  const app: App = {
     bundle,
     review: deploy.review,
     build: buildImages,
@@ -75,5 +82,13 @@ export async function runDeploy(cli: Cli, context: DeployContext, deploy: Comman
       onPreviewed: prepareHost,
       onChecked: reportHazards,
     },
+  };
+  if (relay === undefined) return deployApp(context, app);
+  const result = await deployApp({ ...context, report }, app).catch(async (error: unknown) => {
+    // The deploy's own error matters more.
+    await relay.finish(undefined).catch(() => undefined);
+    throw error;
   });
+  await relay.finish(result);
+  return result;
 }

@@ -30,6 +30,10 @@ export async function deployManifests(
     throw new UsageError(
       `${paths[0]} is a manifest, and ${settingTable[setting].flag} needs a Compose file or a Dockerfile. Put the setting in the manifests, or name another file with -f`,
     );
+  if (request.relay !== undefined)
+    throw new UsageError(
+      `${paths[0]} is a manifest, and the relay publishes only apps from a Compose file, a Dockerfile, source code or an image. Name such a file with -f`,
+    );
   if (name === undefined)
     throw new UsageError(
       `${paths[0]} is a manifest, and manifests need a name for their releases: add --name NAME${alternative ? `. To build the app instead, add -f ${alternative}` : ""}`,

@@ -36,6 +36,7 @@ import { withFailure } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
 import { printableLines } from "../output/printable_lines.ts";
 import { printable } from "../output/table.ts";
+import { printRelayDryRun, relayChangeOf } from "../relay/deploy_relay.ts";
 import type { KeptMounts } from "./kept_mounts.ts";
 import { isAboutMounts } from "./mounts/allow_flags.ts";
 import { type DeployedApp, printChanges } from "./report.ts";
@@ -49,17 +50,18 @@ export async function deployProject(
   keptMounts?: KeptMounts,
 ): Promise<DeployedApp | undefined> {
   cli.events?.setResult({ app: target.name, namespace: target.namespace });
-  const options = {
-    allow: keptMounts ? request.allow?.filter((one) => !isAboutMounts(one)) : request.allow,
-    prunes: request.prunes,
-    refreshesServices: true,
-    settingsChange: request.change,
-  };
   // Plan once before building. The last argument gives the images of the services that must be built. A dry run passes
   // `undefined`, which means "use the images that are deployed now". A real deploy passes `{}` (no images), because the
   // new builds may expose different ports than the deployed images.
   const preBuildPlan = await planWithImages(cli, target, request.isDryRun ? undefined : {});
   await checkDataNotInUseOnHost(cli, preBuildPlan);
+  const options = {
+    allow: keptMounts ? request.allow?.filter((one) => !isAboutMounts(one)) : request.allow,
+    prunes: request.prunes,
+    refreshesServices: true,
+    settingsChange: request.change,
+    relay: await relayChangeOf(cli, preBuildPlan.bundle, request),
+  };
   const review = (preview: Preview) => checkDomainIsKept(cli, target, request, preview);
   const { builds } = preBuildPlan.converted;
   const selection = await selectProjectFiles(cli, preBuildPlan, builds, request.allow, request.envFiles ?? []).catch(
@@ -80,6 +82,7 @@ export async function deployProject(
     const { notes } = await resolvePolicy(await deployContext(cli), preBuildPlan.bundle, request.policy);
     const codedNotes = [...(preview.codedNotes ?? []), ...notes];
     await printChanges(cli, { ...preview, services, codedNotes, notes: [...preview.notes, ...textsOf(notes)] });
+    await printRelayDryRun(cli, options.relay);
     // These come last, because they correct the list.
     for (const { service } of builds)
       await showNotices(

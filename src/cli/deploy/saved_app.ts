@@ -30,6 +30,7 @@ import { UsageError, withFailure } from "../errors.ts";
 import { showNotices, warningOf } from "../output/events.ts";
 import { printableLines } from "../output/printable_lines.ts";
 import { baseName } from "../path.ts";
+import { changeRelayOfRunningApp, printRelayDryRun, relayChangeOf } from "../relay/deploy_relay.ts";
 import { acceptsHazards, canAskAboutHazards } from "../settings/hazard_prompt.ts";
 import { hasPolicyFlags } from "../settings/setting_flags.ts";
 import { callSourceApi, waitAndReportSync } from "../sources/source_api.ts";
@@ -44,7 +45,7 @@ import { changeNotes, type DeployRequest } from "./settings.ts";
  */
 export async function findAppToReconfigure(
   cli: Cli,
-  { name, directory, change, policy, pull }: DeployRequest,
+  { name, directory, change, policy, pull, relay }: DeployRequest,
   isForced: boolean,
 ): Promise<TargetProject | undefined> {
   if (isForced && name === undefined) throw new UsageError("--saved-files needs the app's name: add --name APP");
@@ -71,7 +72,7 @@ export async function findAppToReconfigure(
   ];
   const found = await Promise.all(candidates.map((file) => cli.env.files.kindOf(`${directory}/${file}`)));
   const file = candidates.find((_, at) => found[at] === "file");
-  const hasFlags = Object.values({ ...change, ...policy, pull }).some((one) => one !== undefined);
+  const hasFlags = Object.values({ ...change, ...policy, pull, relay }).some((one) => one !== undefined);
   // A job has not typed the name, and means its checkout.
   const meansImage = file === undefined || (hasFlags && (await cli.session()).onlyApp === undefined);
   if (imageOfApp(definition?.files) !== undefined) return meansImage ? app : undefined;
@@ -124,8 +125,14 @@ export async function deploySavedApp(
     throw withFailure(new Error(`there is no app ${name} in the namespace ${namespace}`), { code: "NotFound" });
   cli.events?.setResult({ app: name, namespace });
   const { owner } = record;
-  const keepsSettings = !flags.isDryRun && !flags.prunes && Object.values(change).every((one) => one === undefined);
+  const changesNothing = !flags.prunes && Object.values(change).every((one) => one === undefined);
+  const keepsSettings = changesNothing && !flags.isDryRun;
   const source = keepsSettings && pull ? await findOwningSource(context.api, record) : undefined;
+  if (flags.relay !== undefined && (source !== undefined || (changesNothing && !pull && !flags.noCache))) {
+    const { settings } = (await readDefinition(context.api, id)) ?? {};
+    await changeRelayOfRunningApp(cli, { name, namespace, settings }, flags, flags.relay);
+    if (flags.isDryRun || (source === undefined && !hasPolicyFlags(policy))) return undefined;
+  }
   // A schedule needs no deploy, so it can also be changed while the app is stopped or broken.
   if (source !== undefined || (keepsSettings && hasPolicyFlags(policy) && !pull && !flags.noCache)) {
     await changePolicy(context, record.id, policy);
@@ -181,8 +188,12 @@ export async function deployFiles(
   });
   const { bundle, buildPlan } = loaded;
   cli.events?.setResult({ app: files.name, namespace: bundle.namespace });
-  const options = { ...loaded.options, howToPrune: "add --remove-orphans", settingsChange: flags.change };
-  if (flags.isDryRun) return printDryRun(cli, context, bundle, options);
+  const relay = await relayChangeOf(cli, bundle, flags);
+  const options = { ...loaded.options, howToPrune: "add --remove-orphans", settingsChange: flags.change, relay };
+  if (flags.isDryRun) {
+    await printDryRun(cli, context, bundle, options);
+    return void (await printRelayDryRun(cli, relay));
+  }
   const build =
     buildPlan &&
     (async () => {

@@ -16,6 +16,7 @@ import { isRecord } from "../../lib/record.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { ReleaseFlags } from "../compose/run_deploy.ts";
 import type { Notice } from "../output/events.ts";
+import type { RelayRequest } from "../relay/deploy_relay.ts";
 
 export interface DeployRequest extends ReleaseFlags {
   /** An absolute path. */
@@ -24,6 +25,8 @@ export interface DeployRequest extends ReleaseFlags {
   /** Relative to `directory`. */
   readonly files?: string[] | undefined;
   readonly change: SettingsChange;
+  /** Set by --relay and --no-relay, which are not settings. */
+  readonly relay?: RelayRequest | undefined;
   readonly hasEnvFile: boolean;
   /** The absolute paths of --env-file, which a build must not get unasked. */
   readonly envFiles?: readonly string[] | undefined;

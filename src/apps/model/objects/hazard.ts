@@ -17,6 +17,8 @@ export type HazardKind =
   | "tables"
   /** An access restriction, such as a NetworkPolicy, would be removed. */
   | "restriction"
+  /** The internet would reach a port, or a domain that trusts public addresses, through the relay. */
+  | "relay"
   /** An object would be taken over from another project, deployment or Git source. */
   | "owner"
   /** A build would get, or would lose, a file that Git does not track. Its ID starts with the answer, not the kind. */

@@ -10,6 +10,8 @@ import type { Login, LoginOutcome } from "../../../wherry_api/deploy/database_lo
 import type { ClaimToConvert } from "../../../wherry_api/deploy/failover.ts";
 import type { Note } from "../../../wherry_api/deploy/note.ts";
 import type { ServiceDescription } from "../../../wherry_api/deploy/service_description.ts";
+import type { Published, Owner as RelayOwner } from "../../../wherry_api/networking/relay.ts";
+import type { Entries } from "../../../wherry_api/networking/relay_change.ts";
 import type { EndedFork } from "../../../wherry_api/storage/fork.ts";
 import type { Original } from "../../../wherry_api/storage/namespace_copy.ts";
 import type { Mount } from "../../compose/service/mounts.ts";
@@ -218,6 +220,7 @@ export interface PlanOptions {
         readonly continuousBackup?: string | null | undefined;
       }
     | undefined;
+  readonly relay?: RelayPlanInput | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
   /**
@@ -225,6 +228,12 @@ export interface PlanOptions {
    * source's status. An entry has a `uid` if this deployment created the object.
    */
   readonly previous?: readonly RecordedObject[] | undefined;
+}
+
+/** The relay's list, and what `--relay` changes in it. The plan only reviews the change, which the command makes. */
+export interface RelayPlanInput {
+  readonly published: Published;
+  readonly change: { readonly owner: RelayOwner; readonly add: Entries; readonly withdraw: Entries };
 }
 
 /** A JSON-serializable removal request, from `compose down`, `delete -f` or the web console. */

@@ -7,18 +7,19 @@ import { endPractice } from "../../backup/end_practice.ts";
 import { clientOf, findSchedule } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
+import { adoptRelay } from "../../relay/adopt_relay.ts";
 
 const ClusterIdResponse = z.object({ clusterId: z.string() });
 
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Adopt existing backups, so that the schedule counts and prunes them. On a restored cluster, this says that it replaces the original, resumes its backups and ends its quarantine",
+      "Adopt existing backups, so that the schedule counts and prunes them. On a restored cluster, this says that it replaces the original, resumes its backups, ends its quarantine and takes over its relay",
     )
     .argument("[files...]", "Backups to adopt (default: all of this cluster's scheduled backups so far)")
     .addHelpText(
       "after",
-      "\nDo not run this in a cluster that you restored for practice: the backups of the original cluster would be pruned.\n\nExamples:\n  wherry backup adopt\n  wherry backup adopt wherry-20261123T120000Z.tar.gz.age",
+      "\nDo not run this in a cluster that you restored for practice: the backups of the original cluster would be pruned, and its relay would refuse it.\n\nExamples:\n  wherry backup adopt\n  wherry backup adopt wherry-20261123T120000Z.tar.gz.age",
     )
     .action(async (fileArguments) => {
       const { api } = await cli.session();
@@ -28,7 +29,8 @@ export function define(cli: Cli) {
       const resume = async () => {
         const resumed = await resumeDestinations(client, nowMs);
         if (resumed.length > 0) await cli.print(`This cluster may now write backups to ${resumed.join(", ")}`);
-        return (await endPractice(cli)) || resumed.length > 0;
+        const hasEndedPractice = await endPractice(cli);
+        return (await adoptRelay(cli)) || hasEndedPractice || resumed.length > 0;
       };
       if (schedule === undefined) {
         if (fileArguments.length === 0 && (await resume())) return;

@@ -22,10 +22,16 @@ import { collect, parseDurationMs } from "../../flags.ts";
 import { rejectEmptyNamespace } from "../../global_flags.ts";
 import { eventsOption, showNotices } from "../../output/events.ts";
 import { absolutePath } from "../../path.ts";
+import { readRelayFor } from "../../relay/deploy_relay.ts";
+import { parseRelayFlags, type RelayFlag } from "../../relay/relay_flags.ts";
 import { envFilesOf, policyChangeOf, settingsChangeOf, withSettingFlags } from "../../settings/setting_flags.ts";
 
 export function define(cli: Cli) {
+  // The parser keeps only the last value of an option whose value is optional.
+  const relayFlags: RelayFlag[] = [];
   return withSettingFlags(new Command())
+    .on("option:relay", (value: string | null) => relayFlags.push(value ?? true))
+    .on("option:no-relay", () => relayFlags.push(false))
     .description("Build and deploy a directory, wait until it serves, and print its URL. Needs no local Docker")
     .argument("[dir]", "Directory with source code, a Compose file, a Dockerfile or manifests (default: .)")
     .option("--name <name>", "Name of the app; required for manifests (default: the project's or the directory's name)")
@@ -37,6 +43,11 @@ export function define(cli: Cli) {
     .option("--image <image>", "Deploy an image instead of a directory, with a Dockerfile app's settings; needs --name")
     .option("--template <name>", "Deploy a template instead of a directory; wherry template list shows them")
     .option("--saved-files", "Deploy the files of the app's newest release instead of a directory; needs --name")
+    .option(
+      "--relay [domain|port]",
+      "Publish a domain or a TCP port through the relay, or withdraw it with a trailing -; repeatable (default: this command's --host domains, or else the main one)",
+    )
+    .option("--no-relay", "Withdraw all of the app's domains and ports from the relay")
     .option("--pull", "Ask the registries for the app's tags and base images, and deploy what has changed")
     .option("--no-cache", "Run every build step again")
     .option("--verbose", "Print the whole output of each build (default: its steps, and the output of one that fails)")
@@ -57,7 +68,7 @@ export function define(cli: Cli) {
     .option("--print-dockerfile", "Print the Dockerfile that is generated for the source code, and change nothing")
     .addHelpText(
       "after",
-      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\nAn invited user's deploy keeps the mounted files that Git ignores. --allow replace:PATH deploys their own instead.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy --image nginx:1.27 --name site --host www.example.com\n  wherry deploy\n  wherry deploy --rehearse\n  wherry deploy --name shop --pull\n  wherry deploy --name shop --auto-update '0 4 * * *'\n  wherry deploy --name shop --host +www.example.com\n  wherry deploy ./k8s --name shop",
+      "\nLater deploys of a project keep its settings. With --name, they can be changed without the directory.\nAn invited user's deploy keeps the mounted files that Git ignores. --allow replace:PATH deploys their own instead.\n\nExamples:\n  wherry deploy --host shop.example.com --env-file production.env\n  wherry deploy --host shop.example.com --relay\n  wherry deploy --with postgres --release-command './manage.py migrate'\n  wherry deploy --template wordpress --host blog.example.com\n  wherry deploy --image nginx:1.27 --name site --host www.example.com\n  wherry deploy\n  wherry deploy --rehearse\n  wherry deploy --name shop --pull\n  wherry deploy --name shop --auto-update '0 4 * * *'\n  wherry deploy --name shop --host +www.example.com\n  wherry deploy ./k8s --name shop",
     )
     .action(async (givenPath, flags) => {
       const path = givenPath ?? ".";
@@ -79,12 +90,16 @@ export function define(cli: Cli) {
       if (flags.timeout === 0) throw new UsageError("--timeout must be more than 0, such as 10m");
       // A job's checkout is named after its repository, which need not be the app's name.
       const { name = cli.env.environment.WHERRY_ACCESS ? (await cli.session()).onlyApp : undefined, allow } = flags;
+      const relay = parseRelayFlags(relayFlags);
+      if (relay !== undefined && (flags.printCompose ?? flags.printDockerfile))
+        throw new UsageError("--relay and --no-relay cannot be combined with --print-compose or --print-dockerfile");
       const request: DeployRequest = {
         directory,
         name,
         allow,
         files: flags.file?.map((file) => posix.relative(directory, absolutePath(directory, file)) || "."),
         change: await settingsChangeOf(cli, flags),
+        relay: relay && { ...(await readRelayFor(cli, relay)), flags: relay },
         hasEnvFile: "envFile" in flags,
         envFiles: envFilesOf(cli, flags),
         dropsFailedFlags: flags.dropFailedFlags,
@@ -123,7 +138,9 @@ export function define(cli: Cli) {
       const detected = await detectFirst(cli, request).catch((error: unknown) => {
         const meansSavedApp =
           !namesFiles &&
-          Object.values({ ...request.change, ...request.policy, pull: request.pull }).some((one) => one !== undefined);
+          Object.values({ ...request.change, ...request.policy, pull: request.pull, relay }).some(
+            (one) => one !== undefined,
+          );
         if (meansSavedApp && request.name !== undefined && error instanceof Error)
           error.message += `. Also, no app is named ${request.name}`;
         throw error;

@@ -1,0 +1,140 @@
+/** Tests what passes through the relay, by the state that a server sends to its proxy. */
+import { expect } from "bun:test";
+import { checkVersionSupportsFormats } from "../../../client/stored_formats.ts";
+import { RelayInfo, relayKeyPath, relayPath } from "../../../wherry_api/networking/relay.ts";
+import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
+
+async function enrol(cluster: SimCluster, { key = "A", replaces = false } = {}): Promise<string> {
+  const { clusterKey } = JSON.parse(await cluster.post(relayKeyPath, {}));
+  const identity = { publicKey: `${key.repeat(59)}=`, protocols: [1], version: "0.7.0", clusterKey };
+  return cluster.post(relayPath, { address: "relay.test", ips: ["203.0.113.9"], identity, replaces }, "PUT");
+}
+
+async function relayState(cluster: SimCluster) {
+  await cluster.sleep(500);
+  return cluster.node.proxy.state?.publicRelay;
+}
+
+/** The domains and ports that the proxy lets through. */
+async function passing(cluster: SimCluster) {
+  const { domains = [], ports = [] } = (await relayState(cluster)) ?? {};
+  return [...domains, ...ports.map(({ port }) => port)];
+}
+
+async function listed(shop: Shop) {
+  const { domains, ports } = RelayInfo.parse(JSON.parse(await shop.mustRun(`get --raw ${relayPath}`))).published;
+  return [...domains.map(({ domain }) => domain), ...ports.map(({ port }) => port)];
+}
+
+async function refusal(shop: Shop, line: string): Promise<string> {
+  const { code, stdout, stderr } = await shop.run(line);
+  expect(code, `${line}: ${stdout}${stderr}`).not.toBe(0);
+  return stderr;
+}
+
+const web = (fields = {}) => service("web", { expose: [80], ...fields });
+
+scenario("a domain passes the relay only from its publication until it leaves with its app", async (shop, cluster) => {
+  await cluster.writeProjectFiles(projectDir, composeFile(web()));
+  const first = "deploy --host a.test --host +b.test --tls internal";
+  expect(await refusal(shop, `${first} --relay`)).toContain("wherry setup root@ADDRESS --role relay");
+  await enrol(cluster);
+  expect(await shop.mustRun(`${first} --relay --dry-run`)).toContain("would let the internet reach a.test, b.test");
+  expect(await refusal(shop, `${first} --relay c.test`)).toContain("c.test cannot pass the relay");
+  expect(await cluster.containers("shop")).toEqual([]);
+
+  expect(await shop.mustRun(`${first} --relay`)).toContain("through the relay at relay.test: a.test, b.test");
+  expect(await passing(cluster)).toEqual(["a.test", "b.test"]);
+  await shop.mustRun("deploy --name shop --saved-files --relay b.test-");
+  expect(await passing(cluster)).toEqual(["a.test"]);
+
+  // Another deploy and a rollback leave the list alone, even if they drop the domain.
+  await shop.mustRun("deploy --host a.test-");
+  expect([await passing(cluster), await listed(shop)]).toEqual([[], ["a.test"]]);
+  await shop.mustRun("deploy --name blog --host a.test --tls internal");
+  expect(await passing(cluster)).toEqual([]);
+  await shop.mustRun("compose -p blog down");
+  await cluster.sleep(180_000);
+  await shop.mustRun("rollback shop");
+  expect(await passing(cluster)).toEqual(["a.test"]);
+
+  await shop.mustRun("compose down");
+  await shop.mustRun("deploy --host a.test --tls internal");
+  expect([await passing(cluster), await listed(shop)]).toEqual([[], []]);
+  await shop.mustRun("deploy --name shop --saved-files --relay");
+  expect(await passing(cluster)).toEqual(["a.test"]);
+  await shop.mustRun("delete namespace shop");
+  expect(await listed(shop)).toEqual([]);
+});
+
+scenario("ports and allow-lists are asked about once, and a failed deploy publishes nothing", async (shop, cluster) => {
+  const ports = ["1883:1883", "53:53/udp", "127.0.0.1:9000:9000"];
+  await cluster.writeProjectFiles(projectDir, composeFile(web(), service("broker", { ports })));
+  await enrol(cluster);
+  const deploy = "deploy --host a.test=web --tls internal --allow-from 198.51.100.7";
+  const refused = await refusal(shop, `${deploy} --relay 53 --relay 9000 --relay 22`);
+  for (const cause of ["it is UDP", "without a host address", "needs it for SSH"]) expect(refused).toContain(cause);
+  const answers = "--allow relay:1883 --allow relay:a.test";
+  expect(await refusal(shop, `${deploy} --relay 1883 --relay`)).toContain(answers);
+  await shop.mustRun(`${deploy} --relay 1883 --relay ${answers}`);
+  await shop.mustRun("deploy --name shop --saved-files --relay 1883 --relay");
+  const patch = JSON.stringify({ spec: { loadBalancerSourceRanges: ["198.51.100.0/24"] } });
+  await shop.mustRun(`patch service broker-published -n shop -p ${patch}`);
+  expect((await relayState(cluster))?.ports).toMatchObject([{ port: 1883, allowLists: [["198.51.100.0/24"]] }]);
+
+  await cluster.writeProjectFiles(projectDir, composeFile(web({ command: "sim sleep 1000 exit 1" })));
+  expect(await refusal(shop, "deploy --host +new.test=web --password a:secret-words --relay --relay 1883-")).toContain(
+    "the relay does not pass new.test, because the deploy has failed",
+  );
+  expect(await listed(shop)).toEqual(["a.test"]);
+  await shop.mustRun("deploy --name shop --saved-files --no-relay");
+  expect(await listed(shop)).toEqual([]);
+});
+
+scenario("the roster follows the servers, and the relay survives a restart", async (shop, cluster) => {
+  await enrol(cluster);
+  const { roster } = (await relayState(cluster)) ?? {};
+  await enrol(cluster);
+  await shop.mustRun("relay publish api");
+  const published = await relayState(cluster);
+  expect(published).toMatchObject({ roster, ports: [{ port: 6443, isApi: true }] });
+  expect(
+    cluster.node.disk
+      .readFile(`${cluster.node.config.dataDir}/pki/added-names`)
+      .then((bytes) => new TextDecoder().decode(bytes)),
+  ).toBeDefined();
+
+  const { proxy } = cluster.node;
+  const states: unknown[] = [];
+  const apply = proxy.apply.bind(proxy);
+  proxy.apply = (state) => {
+    states.push(state.publicRelay);
+    return apply(state);
+  };
+  await cluster.restartServer();
+  await cluster.sleep(5000);
+  expect(new Set(states.map((one) => JSON.stringify(one)))).toEqual(new Set([JSON.stringify(published)]));
+
+  await cluster.addServer();
+  await cluster.sleep(10_000);
+  const joined = (await relayState(cluster))?.roster;
+  expect(joined?.servers).toHaveLength(2);
+  await shop.mustRun("member remove s2 --yes");
+  await cluster.sleep(5000);
+  const left = (await relayState(cluster))?.roster;
+  expect(left).toMatchObject({ claim: roster?.claim, servers: roster?.servers });
+  expect(left?.revision).toBeGreaterThan(joined?.revision ?? Infinity);
+
+  expect(await enrol(cluster, { key: "B" })).toContain("already has a relay");
+  await enrol(cluster, { key: "B", replaces: true });
+  expect(await passing(cluster)).toEqual([6443]);
+
+  const downgrade = () => checkVersionSupportsFormats(cluster.node.server.client, "0.6.0").catch(String);
+  expect(await downgrade()).toContain("wherry relay remove");
+  await shop.mustRun("relay remove --yes");
+  expect([await relayState(cluster), await downgrade()]).toEqual([undefined, undefined]);
+  await enrol(cluster);
+  expect((await relayState(cluster))?.clusterKey).not.toBe(published?.clusterKey);
+  expect(await passing(cluster)).toEqual([]);
+});
