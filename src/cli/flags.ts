@@ -42,8 +42,11 @@ export function normaliseFlags(
       if (assignment) normalised.push(option.long ?? name, assignment[2] ?? "");
       else if (index + 1 < argv.length) normalised.push(name, argv[++index] ?? "");
       else normalised.push(name);
+    } else if (option.optional && option.presetArg === undefined) {
+      // Such a flag is not kubectl's, and takes its value from the next argument too.
+      normalised.push(arg);
     } else if (option.optional) {
-      // Safe cast: every option with an optional value has a string preset.
+      // Safe cast: every preset is a string.
       normalised.push(`${option.long ?? name}=${assignment ? assignment[2] : (option.presetArg as string)}`);
     } else if (assignment === null || trueValues.has(assignment[2] ?? "")) {
       booleanFlagsByPosition.set(normalised.length, option);

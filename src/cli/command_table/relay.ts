@@ -3,9 +3,29 @@ import type { CommandEntry } from "../command_entry.ts";
 export const relayCommands: readonly CommandEntry[] = [
   {
     name: "relay",
-    example: "wherry relay identity",
+    example: "wherry relay status",
     summary: "Manage the relay, through which visitors reach servers behind a router",
     subcommands: [
+      {
+        name: "status",
+        summary: "Show and check the relay, and list what is published",
+        load: () => import("../commands/relay/status.ts"),
+      },
+      {
+        name: "publish",
+        summary: "Publish the API or the console through the relay",
+        load: () => import("../commands/relay/publish.ts"),
+      },
+      {
+        name: "withdraw",
+        summary: "Stop passing the API, the console, a domain or a port",
+        load: () => import("../commands/relay/withdraw.ts"),
+      },
+      {
+        name: "remove",
+        summary: "Remove the relay, and revoke its key",
+        load: () => import("../commands/relay/remove.ts"),
+      },
       {
         name: "serve",
         summary: "Run a relay on this host, in the foreground",

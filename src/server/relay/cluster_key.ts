@@ -5,7 +5,7 @@ import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import type { Random } from "../../env/random.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { orUndefinedIfMissing } from "./record.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 
 export const relayKeySecret = { namespace: "kube-system", name: "wherry-relay-key" } as const;
 const dataKey = "cluster.key";
@@ -23,7 +23,7 @@ const publicKeyOf = (pem: string) => createPublicKey(pem).export({ type: "spki",
 
 /** The base64 of the key's SubjectPublicKeyInfo. */
 export async function findClusterKey(client: Client): Promise<string | undefined> {
-  const pem = privateKeyIn(await client.get(secretKind, relayKeySecret).catch(orUndefinedIfMissing));
+  const pem = privateKeyIn(await client.get(secretKind, relayKeySecret).catch(ignoreNotFound));
   return pem && publicKeyOf(pem);
 }
 
@@ -41,5 +41,5 @@ export function ensureClusterKey(client: Client, random: Random): Promise<string
 }
 
 export async function deleteClusterKey(client: Client): Promise<void> {
-  await client.delete(secretKind, relayKeySecret).catch(orUndefinedIfMissing);
+  await client.delete(secretKind, relayKeySecret).catch(ignoreNotFound);
 }

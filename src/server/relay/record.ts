@@ -3,7 +3,7 @@ import type { Client } from "../../client/client.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import { type RelayInfo, relayConfigMap } from "../../wherry_api/networking/relay.ts";
 import { readRelay, relayKeys } from "../../wherry_api/networking/relay_config.ts";
 import { readRoster, type StoredRoster } from "./roster.ts";
@@ -12,12 +12,8 @@ export interface StoredRelay extends RelayInfo {
   readonly roster?: StoredRoster | undefined;
 }
 
-export const orUndefinedIfMissing = (error: unknown): undefined => {
-  if (!isNotFound(error)) throw error;
-};
-
 export const findRelay = async (client: Client): Promise<RelayInfo> =>
-  readRelay(await client.get(configMapKind, relayConfigMap).catch(orUndefinedIfMissing));
+  readRelay(await client.get(configMapKind, relayConfigMap).catch(ignoreNotFound));
 
 /** Stores what `edit` returns, unless that changes nothing. Without a relay, the ConfigMap has no data. */
 export function updateRelay(
@@ -25,7 +21,7 @@ export function updateRelay(
   edit: (stored: StoredRelay) => StoredRelay | Promise<StoredRelay>,
 ): Promise<RelayInfo> {
   return retryOnConflict(async () => {
-    const configMap = await client.get(configMapKind, relayConfigMap).catch(orUndefinedIfMissing);
+    const configMap = await client.get(configMapKind, relayConfigMap).catch(ignoreNotFound);
     const stored = { ...readRelay(configMap), roster: readRoster(configMap) };
     const data = dataOf(await edit(stored));
     if (JSON.stringify(data) !== JSON.stringify(dataOf(stored))) {

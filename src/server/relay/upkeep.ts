@@ -6,8 +6,11 @@ import { describeError, type Log } from "../../env/log.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { childAbortController, untilAborted } from "../../lib/abort.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import { consoleHosts, consoleIngressRef } from "../../wherry_api/networking/console_ingress.ts";
 import { type Owner, type Published, relayConfigMap } from "../../wherry_api/networking/relay.ts";
 import { isSameOwner } from "../../wherry_api/networking/relay_change.ts";
 import { readRelay } from "../../wherry_api/networking/relay_config.ts";
@@ -31,8 +34,11 @@ async function withoutRemovedApps(client: Client, published: Published): Promise
   const removed: Owner[] = [];
   for (const owner of new Map(owners.map((one) => [`${one.namespace}/${one.app}`, one])).values())
     if (!(await exists(client, owner))) removed.push(owner);
-  const stays = ({ owner }: { readonly owner?: Owner | undefined }) => !removed.some((one) => isSameOwner(one, owner));
-  return { ...published, domains: published.domains.filter(stays), ports: published.ports.filter(stays) };
+  const hasApp = ({ owner }: { readonly owner?: Owner | undefined }) => !removed.some((one) => isSameOwner(one, owner));
+  const consoleIngress = await client.get(ingressKind, consoleIngressRef).catch(ignoreNotFound);
+  const ofConsole = consoleIngress === undefined ? [] : consoleHosts(consoleIngress);
+  const domains = published.domains.filter((one) => (one.owner ? hasApp(one) : ofConsole.includes(one.domain)));
+  return { ...published, domains, ports: published.ports.filter(hasApp) };
 }
 
 /** Watches no apps, and sets no timer, until the cluster has a relay. */
@@ -57,6 +63,9 @@ export async function runRelayUpkeep(
       void informer.synced.then(recheckApps);
       watches.push(informer.run(signal));
     }
+    const consoleIngress = new Informer(ingressKind, { ...context, select: selecting(consoleIngressRef) });
+    consoleIngress.on({ update: recheckApps, delete: recheckApps });
+    watches.push(consoleIngress.run(signal));
   };
   const sync = async () => {
     const roster = readRoster(configMaps.list()[0]);

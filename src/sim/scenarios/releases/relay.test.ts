@@ -99,11 +99,8 @@ scenario("the roster follows the servers, and the relay survives a restart", asy
   await shop.mustRun("relay publish api");
   const published = await relayState(cluster);
   expect(published).toMatchObject({ roster, ports: [{ port: 6443, isApi: true }] });
-  expect(
-    cluster.node.disk
-      .readFile(`${cluster.node.config.dataDir}/pki/added-names`)
-      .then((bytes) => new TextDecoder().decode(bytes)),
-  ).toBeDefined();
+  const addedNames = await cluster.node.disk.readFile(`${cluster.node.config.dataDir}/pki/added-names`);
+  expect(new TextDecoder().decode(addedNames).split("\n")).toEqual(["203.0.113.9", "relay.test"]);
 
   const { proxy } = cluster.node;
   const states: unknown[] = [];
