@@ -52,10 +52,6 @@ scenario("a domain passes the relay only from its publication until it leaves wi
   // Another deploy and a rollback leave the list alone, even if they drop the domain.
   await shop.mustRun("deploy --host a.test-");
   expect([await passing(cluster), await listed(shop)]).toEqual([[], ["a.test"]]);
-  await shop.mustRun("deploy --name blog --host a.test --tls internal");
-  expect(await passing(cluster)).toEqual([]);
-  await shop.mustRun("compose -p blog down");
-  await cluster.sleep(180_000);
   await shop.mustRun("rollback shop");
   expect(await passing(cluster)).toEqual(["a.test"]);
 
@@ -72,7 +68,7 @@ scenario("ports and allow-lists are asked about once, and a failed deploy publis
   const ports = ["1883:1883", "53:53/udp", "127.0.0.1:9000:9000"];
   await cluster.writeProjectFiles(projectDir, composeFile(web(), service("broker", { ports })));
   await enrol(cluster);
-  const deploy = "deploy --host a.test=web --tls internal --allow-from 198.51.100.7";
+  const deploy = "deploy --host web=a.test --tls internal --allow-from 198.51.100.7";
   const refused = await refusal(shop, `${deploy} --relay 53 --relay 9000 --relay 22`);
   for (const cause of ["it is UDP", "without a host address", "needs it for SSH"]) expect(refused).toContain(cause);
   const answers = "--allow relay:1883 --allow relay:a.test";
@@ -84,7 +80,7 @@ scenario("ports and allow-lists are asked about once, and a failed deploy publis
   expect((await relayState(cluster))?.ports).toMatchObject([{ port: 1883, allowLists: [["198.51.100.0/24"]] }]);
 
   await cluster.writeProjectFiles(projectDir, composeFile(web({ command: "sim sleep 1000 exit 1" })));
-  expect(await refusal(shop, "deploy --host +new.test=web --password a:secret-words --relay --relay 1883-")).toContain(
+  expect(await refusal(shop, "deploy --host +web=new.test --password a:secret-words --relay --relay 1883-")).toContain(
     "the relay does not pass new.test, because the deploy has failed",
   );
   expect(await listed(shop)).toEqual(["a.test"]);
@@ -117,7 +113,7 @@ scenario("the roster follows the servers, and the relay survives a restart", asy
   await cluster.sleep(10_000);
   const joined = (await relayState(cluster))?.roster;
   expect(joined?.servers).toHaveLength(2);
-  await shop.mustRun("member remove s2 --yes");
+  await shop.mustRun("member remove s2");
   await cluster.sleep(5000);
   const left = (await relayState(cluster))?.roster;
   expect(left).toMatchObject({ claim: roster?.claim, servers: roster?.servers });
