@@ -180,6 +180,10 @@ try {
     join(directory, "src/env/real/built_at.ts"),
     `export const builtAtMs: number | undefined = ${lastCommit(root)?.time.getTime()};\n`,
   );
+  writeFileSync(
+    join(directory, "src/cli/setup/release_url.ts"),
+    `export const releaseUrl: string | undefined = ${JSON.stringify(values["download-url"])};\n`,
+  );
   const packages = neededPackages();
   for (const path of packages) cpSync(join(root, path), join(directory, path), { recursive: true });
   const notices = JSON.stringify(collectNotices(root, packages));

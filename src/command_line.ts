@@ -94,6 +94,11 @@ export async function runCli(host?: NodeHost): Promise<number> {
     environment: process.env,
     workingDirectory: process.cwd(),
     hostName: async () => (await import("node:os")).hostname(),
+    executablePath: process.execPath,
+    resolveHost: async (name) => {
+      const { lookup } = await import("node:dns/promises");
+      return (await lookup(name, { all: true })).map(({ address }) => address);
+    },
     memoryBytes: (await import("./env/real/host/total_memory.ts")).totalMemoryBytes(),
     version,
     platform: process.platform,

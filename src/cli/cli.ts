@@ -44,6 +44,10 @@ export interface CliEnv {
   readonly workingDirectory: string;
   /** This computer's name, which its logins get. */
   hostName?(): Promise<string>;
+  /** The path of this executable. */
+  readonly executablePath?: string | undefined;
+  /** Returns the IP addresses of a host name. Throws if it has none. */
+  resolveHost?(name: string): Promise<string[]>;
   /** True for the tools of `wherry mcp`. They deploy as a colleague, whatever their credential is. */
   readonly isCodingAgent?: boolean;
   /** This host's total memory. */

@@ -18,6 +18,11 @@ export const adminCommands: readonly CommandEntry[] = [
     load: () => import("../commands/admin/kubeconfig.ts"),
   },
   {
+    name: "setup",
+    summary: "Install Wherry on a host over SSH, or add the host to the cluster",
+    load: () => import("../commands/cluster/setup.ts"),
+  },
+  {
     name: "connect",
     summary: "Log this computer in as the owner, over SSH",
     load: () => import("../commands/cluster/connect.ts"),

@@ -21,7 +21,7 @@ const sectionCommandNames = {
   Data: "backup restore volume fork undelete",
   Health: "status why doctor alerts",
   "People and jobs": "invite login logout access mcp",
-  Servers: "up join witness relay token member upgrade encryption uninstall",
+  Servers: "setup up join witness relay token member upgrade encryption uninstall",
   Images: "build push images",
   "This client": "connect kubeconfig completion version manual licenses",
   "Kubernetes objects": "get describe create apply diff replace delete edit patch label annotate wait explain events",

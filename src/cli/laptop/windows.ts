@@ -63,6 +63,7 @@ export function onWindows(env: CliEnv): CliEnv {
     ...env,
     environment: { ...environment, HOME: home && fromWindowsPath(home), PWD: workingDirectory },
     workingDirectory,
+    executablePath: env.executablePath && fromWindowsPath(env.executablePath),
     disk,
     files: windowsFiles(env.files, disk),
     commandRunner: {

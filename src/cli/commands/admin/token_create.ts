@@ -1,13 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { z } from "zod";
-import type { ApiConnection } from "../../../client/rest/api_connection.ts";
 import { isPrivateIpv4 } from "../../../lib/ipv4.ts";
 import { joinRoles } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import { joinCommand } from "../../../wherry_api/cluster/join_command.ts";
 import type { Cli } from "../../cli.ts";
 import { ttlSecondsOf } from "../../flags.ts";
-
-const TokenResponse = z.object({ token: z.string(), expiresAt: z.string() });
+import { createJoinToken, joinServerOf } from "../../nodes/join_token.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -27,27 +24,13 @@ export function define(cli: Cli) {
     .action(async ({ ttl, description, role }) => {
       const ttlSeconds = ttlSecondsOf(ttl, "minute");
       const { api } = await cli.session();
-      const body = { ttlSeconds, description, role };
-      const { token } = TokenResponse.parse(await api.json({ method: "POST", path: "/wherry/v1/tokens", body }));
+      const token = await createJoinToken(api, { ttlSeconds, description, role });
       await cli.print(token);
-      const urls = await serverUrls(api);
-      // The kubeconfig's URL is the last resort, because it may be loopback or a tunnel.
-      const server = urls.includes(api.server) ? api.server : (urls[0] ?? api.server);
+      const { server, serverCount } = await joinServerOf(api);
       await cli.warn(
         `\nOn the new host, install Wherry and run as root:\n  ${joinCommand(role ?? "server", server, token)}`,
       );
-      if (role !== "witness" && urls.length === 1 && !isPrivateIpv4(new URL(server).hostname))
+      if (role !== "witness" && serverCount === 1 && !isPrivateIpv4(new URL(server).hostname))
         await cli.warn("If the hosts share a private network, put this server's address on it in --server.");
     });
-}
-
-const Members = z.object({
-  members: z.array(z.object({ connected: z.boolean(), clientUrls: z.array(z.url()).default([]) })),
-});
-
-/** The URLs at which other nodes reach the connected servers. Empty if they cannot be read. */
-async function serverUrls(api: ApiConnection): Promise<string[]> {
-  const response = await api.json({ method: "GET", path: "/wherry/v1/members" }).catch(() => undefined);
-  const members = Members.safeParse(response).data?.members ?? [];
-  return members.flatMap(({ connected, clientUrls }) => (connected ? clientUrls.slice(0, 1) : []));
 }

@@ -1,14 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
-import { resourcePath } from "../../../client/rest/api_connection.ts";
-import { secretKind } from "../../../kinds/core/secret.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
-import {
-  bootstrapTokenName,
-  bootstrapTokenNamespace,
-  parseJoinToken,
-} from "../../../wherry_api/cluster/bootstrap_token.ts";
+import { parseJoinToken } from "../../../wherry_api/cluster/bootstrap_token.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
+import { revokeJoinToken } from "../../nodes/join_token.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -23,8 +18,7 @@ export function define(cli: Cli) {
           'the argument is neither a join token nor the six-character ID of one; see "wherry token list"',
         );
       const { api } = await cli.session();
-      const path = resourcePath(secretKind, bootstrapTokenNamespace, bootstrapTokenName(id));
-      await api.json({ method: "DELETE", path }).catch((error: unknown) => {
+      await revokeJoinToken(api, id).catch((error: unknown) => {
         if (!isNotFound(error)) throw error;
         throw new Error(`token "${id}" not found: it has expired or was revoked; see "wherry token list"`);
       });
