@@ -152,7 +152,7 @@ install_client() {
     *":$bin_dir:"*) ;;
     *) printf 'Add this line to the profile of your shell, and run it:\n  export PATH="%s:%s"\n' "$bin_dir" "\$PATH" ;;
   esac
-  printf 'Installed. Log in with the link of your invitation:\n  wherry login LINK\n'
+  printf 'Installed. Log in with the link of your invitation:\n  wherry login LINK\nOr set up a server of your own:\n  wherry setup USER@HOST\n'
 }
 
 bin=/usr/local/bin/wherry
@@ -253,11 +253,14 @@ units=/etc/systemd/system
 share=/usr/local/share
 record=$share/wherry/installed
 # The source and destination of each file. Each unit also has a pristine copy, which a later run uses to detect edits.
-files="wherry $bin
-wherry.service $units/wherry.service
-wherry.service $share/wherry/wherry.service
-wherry-witness.service $units/wherry-witness.service
-wherry-witness.service $share/wherry/wherry-witness.service
+files="wherry $bin"
+for unit in wherry.service wherry-witness.service wherry-relay.service; do
+  # The archive of an earlier version has no unit for a relay.
+  [ ! -f "$source/$unit" ] || files="$files
+$unit $units/$unit
+$unit $share/wherry/$unit"
+done
+files="$files
 wherry.1 $share/man/man1/wherry.1
 completion/bash $share/bash-completion/completions/wherry
 completion/zsh $share/zsh/site-functions/_wherry
@@ -339,6 +342,10 @@ else
       printf 'Start the node in %s:\n  systemctl enable --now %s\n' "$(cat "$pointer")" "$unit"
     fi
   done
+  if systemctl is-active --quiet wherry-relay; then
+    has_node=1
+    printf 'Restart the relay to use a new version (that drops its connections):\n  systemctl restart wherry-relay\n'
+  fi
   [ -n "$has_node" ] || cat "$source/first-start"
 fi
 if [ -z "$root" ] && ! command -v restic >/dev/null; then

@@ -74,6 +74,7 @@ test("a Debian package and an archive hold the executable with its unit, complet
     "first-start",
     "install.sh",
     "wherry",
+    "wherry-relay.service",
     "wherry-witness.service",
     "wherry.1",
     "wherry.service",

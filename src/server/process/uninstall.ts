@@ -53,6 +53,7 @@ import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory, runningNodeDataDir } from "./host.ts";
 import { HostSwapFile } from "./swap_file.ts";
+import { describeRelayRemoval, removeRelayFromHost } from "./uninstall_relay.ts";
 import { clearServiceSettings, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
@@ -82,6 +83,7 @@ export async function describeHostRemoval(node: LocalNode): Promise<string[]> {
         lines.push(`the settings of ${unit}, which is stopped and disabled`);
   }
   if (!node.removesBinary) return lines;
+  lines.push(...describeRelayRemoval());
   const swapFiles = new HostSwapFile().files();
   if (swapFiles.length > 0) lines.push(`the swap that Wherry added: ${swapFiles.join(", ")}`);
   const files = await installedFiles();
@@ -105,6 +107,7 @@ export async function uninstallFromHost(node: LocalNode, print: (line: string) =
     }
   }
   if (!node.removesBinary) return;
+  await removeRelayFromHost(print);
   // The apps have stopped by now, so little is left in the swap file.
   const swapFile = new HostSwapFile();
   if (swapFile.files().length > 0) await print(await swapFile.remove());

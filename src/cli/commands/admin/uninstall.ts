@@ -10,11 +10,11 @@ import { askForConfirmation } from "../../volumes/replica_prompts.ts";
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Remove Wherry from this host: the node's containers, networks, firewall rules and data, and the binary if install.sh installed it",
+      "Remove Wherry from this host: the node's containers, networks, firewall rules and data, a relay, and the binary if install.sh installed it",
     )
     .option(
       "--keep-program",
-      "Remove the node but keep the binary and any witness, for example to join another cluster",
+      "Remove the node but keep the binary and any witness or relay, for example to join another cluster",
     )
     .option(
       "--data-dir <dir>",
