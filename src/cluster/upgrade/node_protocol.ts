@@ -57,6 +57,8 @@ export const NodeStatus = z.object({
   replacement: z.string().optional(),
   // The version that a "stage" request has unpacked.
   staged: z.string().optional(),
+  /** For "stage", the version of the relay's link that the staged executable uses, if it has one. */
+  stagedRelayProtocol: z.int().optional(),
   // The version that the node can roll back to.
   previous: z.string().optional(),
   /**

@@ -4,6 +4,7 @@
  * rollback would restore.
  */
 
+import { whyRelayWouldBeLost } from "./relay_protocol.ts";
 import { checkVersionSupportsFormats } from "../../client/stored_formats.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -65,6 +66,8 @@ export async function planUpgrade(
   const mixingProblem =
     whyNodesAreTooOld(runningNodes, stageResult?.data) ?? whyTargetIsTooOld(runningNodes.length, version ?? "");
   if (mixingProblem !== undefined) throw conflictError(mixingProblem);
+  const relayProblem = await whyRelayWouldBeLost(cluster.client, stageResult?.stagedRelayProtocol);
+  if (relayProblem !== undefined) throw conflictError(relayProblem);
 
   const problems: string[] = [];
   const nodes: NodeProgress[] = [];

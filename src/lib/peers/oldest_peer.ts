@@ -1,5 +1,6 @@
 /** The oldest release that may share a cluster with this one, and what to do about a node that is too old. */
 import { isOlderRelease } from "../version.ts";
+import { findDeclaration } from "./declaration.ts";
 
 /**
  * Each release raises this to its predecessor, and deletes the code whose comments name the version that it drops. The
@@ -22,14 +23,5 @@ export const tooOldPeerReason = (version: string): string =>
   `Wherry ${version} is too old for this cluster, whose nodes need ${oldestPeerRelease} or later. ${jointRestartSteps}`;
 
 /** Returns the oldest permitted peer that an executable declares. Releases before 0.7.0 declare none. */
-export async function findOldestPeer(executable: AsyncIterable<Uint8Array>): Promise<string | undefined> {
-  const decoder = new TextDecoder("latin1");
-  let previousEnd = "";
-  for await (const chunk of executable) {
-    const text = previousEnd + decoder.decode(chunk);
-    const release = declarationPattern.exec(text)?.[1];
-    if (release !== undefined) return release;
-    previousEnd = text.slice(-64);
-  }
-  return undefined;
-}
+export const findOldestPeer = (executable: AsyncIterable<Uint8Array>): Promise<string | undefined> =>
+  findDeclaration(executable, declarationPattern);

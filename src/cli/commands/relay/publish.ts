@@ -1,10 +1,12 @@
 import { Argument, Command } from "@commander-js/extra-typings";
 import { HazardError } from "../../../apps/model/api/context.ts";
 import { type Hazard, hazardText } from "../../../apps/model/objects/hazard.ts";
+import { query } from "../../../client/rest/api_connection.ts";
 import { readList } from "../../../client/rest/object.ts";
 import { ingressKind } from "../../../kinds/networking/ingress.ts";
 import { consoleHosts, consoleIngressRef } from "../../../wherry_api/networking/console_ingress.ts";
 import { entriesOwnedBy } from "../../../wherry_api/networking/relay_change.ts";
+import { CaaCheck, relayCaaPath } from "../../../wherry_api/networking/relay_check.ts";
 import { relayApiPort } from "../../../wherry_api/networking/relay_ports.ts";
 import type { Cli } from "../../cli.ts";
 import { allowOption, unconfirmedHazards, withAllowFlagHints } from "../../compose/hazards.ts";
@@ -38,7 +40,9 @@ async function publishConsole(cli: Cli, { relay, published }: RelayInUse, allow:
   const { api } = await cli.session();
   const domains = (await readList(api, ingressKind, consoleIngressRef.namespace)).flatMap(consoleHosts);
   if (domains.length === 0)
-    throw new Error("nothing was changed, because the console has no domain. First run: wherry console --host DOMAIN");
+    throw new Error(
+      "nothing was changed, because the console has no domain. First run: wherry console --host DOMAIN",
+    );
   const listed = entriesOwnedBy(published, undefined).domains;
   const hazards = await Promise.all(
     domains.filter((one) => !listed.includes(one)).map((one) => findImpersonation(cli, one)),
@@ -53,8 +57,15 @@ async function publishConsole(cli: Cli, { relay, published }: RelayInUse, allow:
 }
 
 /** The relay receives the domain's HTTP challenges, so only a CAA record keeps it from getting a certificate. */
-function findImpersonation(_cli: Cli, domain: string): Hazard[] {
-  const message = `anyone who controls the relay could get a certificate for ${domain}, and take over the cluster when an administrator signs in`;
-  const remedy = "To stay safe, use the console only on your own network";
-  return [{ id: `relay:${domain}`, kind: "relay", message: printable(message), remedy }];
+async function findImpersonation(cli: Cli, domain: string): Promise<Hazard[]> {
+  const { api } = await cli.session();
+  const answer = await api.json({ method: "POST", path: relayCaaPath, query: query({ domain }) });
+  const { isRestricted, problem, record } = CaaCheck.parse(answer);
+  if (isRestricted) return [];
+  const message = `anyone who controls the relay could get a certificate for ${domain}, and take over the cluster when an administrator signs in, because ${problem}`;
+  const remedy =
+    record === undefined
+      ? "To stay safe, use the console only on your own network"
+      : `To prevent that, add this DNS record, and try again: ${record}`;
+  return [{ id: `relay:${domain}`, kind: "relay", message: printable(message), remedy: printable(remedy) }];
 }

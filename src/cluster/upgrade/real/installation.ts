@@ -11,6 +11,8 @@ import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { findDeclaration } from "../../../lib/peers/declaration.ts";
+import { relayProtocolPattern } from "../../../wherry_api/networking/relay_protocol.ts";
 import { findOldestPeer } from "../../../lib/peers/oldest_peer.ts";
 import { whyVersionIsTooOld } from "../data_version.ts";
 import type { NodeRequest, NodeStatus, NodeUpgradeHandler } from "../node_protocol.ts";
@@ -202,7 +204,11 @@ export class NodeInstallation implements NodeUpgradeHandler {
       const pendingResult = this.#requestQueue.then(() => this.#perform(request));
       this.#requestQueue = pendingResult.catch(() => undefined);
       const data = await pendingResult;
-      return { ...(await this.#status()), ...(data === undefined ? {} : { data }) };
+      const status = { ...(await this.#status()), ...(data === undefined ? {} : { data }) };
+      if (request.type !== "stage") return status;
+      const staged = createReadStream(this.#files.stagedPath, { highWaterMark: 1 << 20 });
+      const protocol = await findDeclaration(staged, relayProtocolPattern);
+      return protocol === undefined ? status : { ...status, stagedRelayProtocol: Number(protocol) };
     } catch (error) {
       throw new StatusError(422, "UpgradeRejected", describeError(error));
     }
