@@ -4,13 +4,13 @@
  * rollback would restore.
  */
 
-import { whyRelayWouldBeLost } from "./relay_protocol.ts";
 import { checkVersionSupportsFormats } from "../../client/stored_formats.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { UpgradeCluster, UpgradeNode } from "./cluster.ts";
 import { whyNodesAreTooOld, whyTargetIsTooOld } from "./mixing.ts";
 import type { NodeStatus } from "./node_protocol.ts";
+import { whyRelayWouldBeLost } from "./relay_protocol.ts";
 import type { ArchiveInfo, NodeProgress, Upgrade } from "./status.ts";
 
 export const conflictError = (message: string) => new StatusError(409, "Conflict", message);

@@ -53,5 +53,9 @@ export const relayLinkOperation = {
   allowed: "servers",
   isAlwaysAvailable: true,
   request: z.object({}),
-  result: z.object({ link: z.optional(RelayLinkStatus) }),
+  result: z.object({
+    link: z.optional(RelayLinkStatus),
+    /** The published domains that the proxy lets through now. */
+    domains: z.optional(z.array(z.string())),
+  }),
 } as const;

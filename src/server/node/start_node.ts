@@ -88,7 +88,10 @@ export async function startNode(
   handlers.handle(pathAnswersOperation, async (query) => ({
     items: (await proxyConnection?.pathAnswers?.(query)) ?? [],
   }));
-  handlers.handle(relayLinkOperation, async () => ({ link: (await proxyConnection?.status?.())?.publicRelay }));
+  handlers.handle(relayLinkOperation, async () => ({
+    link: (await proxyConnection?.status?.())?.publicRelay,
+    domains: proxy?.appliedRoutes()?.state.publicRelay?.domains.slice(),
+  }));
   if (proxyConnection !== undefined) {
     const proxyLink = withHttpObserver(proxyConnection, (state) => {
       httpRoutes = state;

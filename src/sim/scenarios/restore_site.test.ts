@@ -9,6 +9,7 @@ import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
+import { enrol } from "./relay/enrol.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 await loadLazyModules();
@@ -268,6 +269,45 @@ test.each([
     await wherry(command.includes("--practice") ? "backup end-quarantine" : "backup adopt");
     expect(await quarantined()).toBeNull();
     expect(await run("create -f -", { input: pod })).toMatchObject({ code: 0 });
+  }),
+);
+
+test.each([
+  ["yes\n", true],
+  ["\n", false],
+])("after the answer %p, a restored cluster dials the relay with a new claim at once: %p", (input, dials) =>
+  simulate(1, async (sim) => {
+    const old = createHost(sim, "n1");
+    await old.start();
+    const post = (path: string, body: object, method = "POST") => {
+      const headers = { authorization: `Bearer ${old.node.token}`, "content-type": "application/json" };
+      const request = { method, headers, body: JSON.stringify(body) };
+      const response = old.node.http.client().fetch(`https://127.0.0.1:6443${path}`, request);
+      return sim.clock.complete(
+        response.then((one) => one.text()),
+        10_000,
+      );
+    };
+    const { claim } = JSON.parse(await enrol({ post })).relay;
+    await old.wherry("relay publish api");
+    await old.wherry("backup now --to /mnt/backups --no-volumes");
+    old.cutPower();
+    const { node, run, wherry, start } = createHost(sim, "spare", old.node);
+    const { stdout } = await run("restore /mnt/backups", { input, isTerminal: true });
+    expect(stdout.includes("does not dial the relay")).toBe(!dials);
+    const claims: string[] = [];
+    const apply = node.proxy.apply.bind(node.proxy);
+    node.proxy.apply = (state) => {
+      if (state.publicRelay !== undefined) claims.push(state.publicRelay.roster.claim);
+      return apply(state);
+    };
+    await start();
+    await sim.clock.advance(5000);
+    expect(claims.length > 0).toBe(dials);
+    if (!dials) await wherry("backup adopt");
+    await sim.clock.advance(1000);
+    expect(node.proxy.state?.publicRelay?.ports).toMatchObject([{ isApi: true }]);
+    expect(claims).not.toContain(claim);
   }),
 );
 

@@ -80,6 +80,8 @@ export const RelayCheck = z.object({
   ports: z.array(z.object({ port: z.int(), problem: z.optional(z.string()) })),
   /** Each relayed domain, visited at the relay's address. */
   domains: z.array(z.object({ domain: z.string(), problem: z.optional(z.string()) })),
+  /** The published domains that their apps do not hold now. They get no visit. */
+  unheldDomains: z.optional(z.array(z.string())),
 });
 export type RelayCheck = z.infer<typeof RelayCheck>;
 

@@ -40,9 +40,7 @@ async function publishConsole(cli: Cli, { relay, published }: RelayInUse, allow:
   const { api } = await cli.session();
   const domains = (await readList(api, ingressKind, consoleIngressRef.namespace)).flatMap(consoleHosts);
   if (domains.length === 0)
-    throw new Error(
-      "nothing was changed, because the console has no domain. First run: wherry console --host DOMAIN",
-    );
+    throw new Error("nothing was changed, because the console has no domain. First run: wherry console --host DOMAIN");
   const listed = entriesOwnedBy(published, undefined).domains;
   const hazards = await Promise.all(
     domains.filter((one) => !listed.includes(one)).map((one) => findImpersonation(cli, one)),

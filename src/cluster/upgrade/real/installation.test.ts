@@ -165,6 +165,20 @@ test("a node rejects an archive if upgrades are disabled", async () => {
   await expect(uploadAndStage(node, archiveOf(fakeWherryScript("0.3.0")))).rejects.toThrow("turned off");
 });
 
+test("staging reports the version of the relay's link that the executable declares", async () => {
+  const { node } = await startNode("0.2.0");
+  const script = fakeWherryScript("0.3.0", "# wherry-relay-protocol=2;");
+  expect((await uploadAndStage(node, archiveOf(script))).stagedRelayProtocol).toBe(2);
+});
+
+test("an older executable starts again after the relay is removed", async () => {
+  const relay = { release: "0.7.0", format: "relay" };
+  await recordMinimumVersion(realDisk, dataDir(), relay);
+  expect((await startNode("0.6.0")).exitCode).toBe(2);
+  await recordMinimumVersion(realDisk, dataDir(), { release: "0.3.0", format: "forks" });
+  expect([(await startNode("0.6.0")).exitCode, (await startNode("0.2.0")).exitCode]).toEqual([undefined, 2]);
+});
+
 test("an executable that is too old for the data directory does not start", async () => {
   await recordMinimumVersion(realDisk, dataDir(), { release: "0.3.0", format: "new-things" });
   await recordMinimumVersion(realDisk, dataDir(), { release: "0.2.0", format: "older-things" });

@@ -31,10 +31,11 @@ export async function visitRelay(options: VisitOptions, info: RelayInfo, relay: 
   const facts = { address: relay.address, isActive, isInUse };
   if (!isActive) return { ...facts, servers: [], ports: [], domains: [] };
   const ip = mainRelayIp(relay.ips) ?? relay.address;
-  const [servers, ...connectProblems] = await Promise.all([
+  const [answers, ...connectProblems] = await Promise.all([
     Promise.all(options.serverNames().map((name) => readLink(options, name))),
     ...relayPorts.map((port) => connectProblem(options, ip, port)),
   ]);
+  const servers = answers.map(({ passing: _passing, ...server }) => server);
   // A connection alone does not show who answers. The pinned link does, with a token that comes back through it.
   const hasLink = servers.some(({ link }) => link.isConnected);
   const checkPort = async (port: number, index: number) => {
@@ -48,17 +49,22 @@ export async function visitRelay(options: VisitOptions, info: RelayInfo, relay: 
   };
   const ports = await Promise.all(relayPorts.map(checkPort));
   const problem = ports.find(({ port }) => port === 443)?.problem;
-  const names = [...new Set(relayedDomains(info))];
+  const passingLists = answers.flatMap(({ passing }) => (passing === undefined ? [] : [passing]));
+  const isHeld = (domain: string) => passingLists.length === 0 || passingLists.some((list) => list.includes(domain));
+  const names = relayedDomains(info).filter(isHeld);
+  const unheldDomains = relayedDomains(info).filter((domain) => !isHeld(domain));
   const domains =
     problem === undefined ? await visitDomains(options, ip, names) : names.map((domain) => ({ domain, problem }));
-  return { ...facts, servers, ports, domains };
+  return { ...facts, servers, ports, domains, ...(unheldDomains.length > 0 && { unheldDomains }) };
 }
 
-async function readLink({ nodeRpc }: VisitOptions, name: string): Promise<RelayReport["servers"][number]> {
+type ServerAnswer = RelayReport["servers"][number] & { readonly passing?: readonly string[] | undefined };
+
+async function readLink({ nodeRpc }: VisitOptions, name: string): Promise<ServerAnswer> {
   const unconnected = (problem: string) => ({ isConnected: false, problem, closedPorts: [] });
   try {
-    const { link } = await nodeRpc.call(name, relayLinkOperation, {}, { timeoutMs });
-    return { name, link: link ?? unconnected("its proxy has not dialled the relay yet") };
+    const { link, domains: passing } = await nodeRpc.call(name, relayLinkOperation, {}, { timeoutMs });
+    return { name, passing, link: link ?? unconnected("its proxy has not dialled the relay yet") };
   } catch (error) {
     return { name, link: unconnected(`the server did not answer (${describeError(error)})`), isSilent: true };
   }

@@ -1,15 +1,11 @@
 /** Tests what passes through the relay, by the state that a server sends to its proxy. */
 import { expect } from "bun:test";
 import { checkVersionSupportsFormats } from "../../../client/stored_formats.ts";
-import { RelayInfo, relayKeyPath, relayPath } from "../../../wherry_api/networking/relay.ts";
+import { whyRelayWouldBeLost } from "../../../cluster/upgrade/relay_protocol.ts";
+import { RelayInfo, relayPath } from "../../../wherry_api/networking/relay.ts";
 import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
-
-async function enrol(cluster: SimCluster, { key = "A", replaces = false } = {}): Promise<string> {
-  const { clusterKey } = JSON.parse(await cluster.post(relayKeyPath, {}));
-  const identity = { publicKey: `${key.repeat(59)}=`, protocols: [1], version: "0.7.0", clusterKey };
-  return cluster.post(relayPath, { address: "relay.test", ips: ["203.0.113.9"], identity, replaces }, "PUT");
-}
+import { enrol } from "./enrol.test_support.ts";
 
 async function relayState(cluster: SimCluster) {
   await cluster.sleep(500);
@@ -52,6 +48,7 @@ scenario("a domain passes the relay only from its publication until it leaves wi
   // Another deploy and a rollback leave the list alone, even if they drop the domain.
   await shop.mustRun("deploy --host a.test-");
   expect([await passing(cluster), await listed(shop)]).toEqual([[], ["a.test"]]);
+  expect((await shop.run("relay status")).stdout).toMatch(/a\.test +shop +not passed/);
   await shop.mustRun("rollback shop");
   expect(await passing(cluster)).toEqual(["a.test"]);
 
@@ -123,6 +120,8 @@ scenario("the roster follows the servers, and the relay survives a restart", asy
   await enrol(cluster, { key: "B", replaces: true });
   expect(await passing(cluster)).toEqual([6443]);
 
+  expect(await whyRelayWouldBeLost(cluster.node.server.client, 1)).toBeUndefined();
+  expect(await whyRelayWouldBeLost(cluster.node.server.client, 2)).toContain("does not speak");
   const downgrade = () => checkVersionSupportsFormats(cluster.node.server.client, "0.6.0").catch(String);
   expect(await downgrade()).toContain("wherry relay remove");
   await shop.mustRun("relay remove --yes");
@@ -131,3 +130,22 @@ scenario("the roster follows the servers, and the relay survives a restart", asy
   expect((await relayState(cluster))?.clusterKey).not.toBe(published?.clusterKey);
   expect(await passing(cluster)).toEqual([]);
 });
+
+scenario(
+  "the console needs a confirmation without a CAA record, and leaves the list with its domain",
+  async (shop, cluster) => {
+    await enrol(cluster);
+    expect(await refusal(shop, "relay publish console")).toContain("the console has no domain");
+    // The simulator issues no certificate that the command would accept, but the route stays.
+    await shop.run("console --host admin.test --tls internal");
+    expect(await refusal(shop, "relay publish console")).toContain("--allow relay:admin.test");
+    await shop.mustRun("relay publish console --allow relay:admin.test");
+    expect(await passing(cluster)).toEqual(["admin.test"]);
+    expect(await refusal(shop, "relay withdraw admn.test")).toContain("does not have admn.test");
+    await shop.mustRun("relay withdraw console");
+    expect(await passing(cluster)).toEqual([]);
+    await shop.mustRun("relay publish console --allow relay:admin.test");
+    await shop.mustRun("console --remove-host");
+    expect([await passing(cluster), await listed(shop)]).toEqual([[], []]);
+  },
+);
