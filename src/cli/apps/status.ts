@@ -1,6 +1,7 @@
 /** `wherry status APP`. */
 
 import { readList } from "../../client/rest/object.ts";
+import { readRelayedNames } from "../../client/rest/relay_checks.ts";
 import { workloadStateOf } from "../../health/diagnosis/app_state.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -42,7 +43,16 @@ export async function printAppStatus(
   const namespaces = state.workloads.map((one) => one.namespace);
   const [promise, usageOf] = await Promise.all([readPromise(cli, state), readUsage(cli, namespaces)]);
   const memory = memoryOf(state, usageOf);
-  const report = { healthy, ...stateToJson(state), promise, memory, ...outsideDataReport(data) };
+  const { domains } = await readRelayedNames((await cli.session()).api, namespace);
+  const relayed = state.urls.filter((url) => domains.includes(url.replace(/^https?:\/\//, "")));
+  const report = {
+    healthy,
+    ...stateToJson(state),
+    ...(relayed.length > 0 && { relayed }),
+    promise,
+    memory,
+    ...outsideDataReport(data),
+  };
   await cli.print(
     isJson ? JSON.stringify(report, null, 4) : await statusText(cli, state, report, outsideDataLines(data)),
   );
@@ -87,7 +97,11 @@ function withServedAddress(port: string, { workloads }: AppState): string {
 async function statusText(
   cli: Cli,
   state: AppState,
-  { promise, memory }: { promise: FailoverPromise | undefined; memory: ReturnType<typeof memoryOf> },
+  {
+    promise,
+    memory,
+    relayed,
+  }: { promise: FailoverPromise | undefined; memory: ReturnType<typeof memoryOf>; relayed?: readonly string[] },
   dataLines: readonly string[],
 ): Promise<string> {
   const nowMs = cli.env.clock.now();
@@ -114,7 +128,7 @@ async function statusText(
       [pauseText(state) ?? (health === "stopped" ? `stopped. To start it, run: ${appCommand("start", id)}` : health)],
     ],
     ["Quarantine", await quarantineLines((await cli.session()).api, id.namespace)],
-    ["URL", urls],
+    ["URL", urls.map((url) => (relayed?.includes(url) ? `${url} (public through the relay)` : url))],
     ["Ports", shown.flatMap(({ ports }) => ports).map((port) => withServedAddress(port, state))],
     [
       "Release",

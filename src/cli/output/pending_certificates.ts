@@ -4,6 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
+import { readRelayedNames } from "../../client/rest/relay_checks.ts";
 import { sleep } from "../../env/clock.ts";
 import { certificateStatus, tlsSecretName } from "../../health/diagnosis/app_settings/certificate_status.ts";
 import { tlsSecretSelector } from "../../health/diagnosis/causes/ingress_causes.ts";
@@ -14,8 +15,10 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
+import { isRelayName } from "../../wherry_api/networking/apps_domain.ts";
 import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
+import { trustInternalCaHint } from "../objects/expose_host.ts";
 import { showNotices } from "./events.ts";
 
 /** Long enough for the cluster to look up the DNS records. An order may take longer, and is not waited for. */
@@ -39,18 +42,33 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
   // The deploy has succeeded, so a failure to read must not fail the command.
   const read = () => findPending(api, namespace, hosts, clock.now()).catch(() => []);
   let pending = await read();
-  while (pending.some(({ reason }) => reason === undefined) && clock.monotonicMs() < deadlineMs) {
+  while (
+    pending.some(({ host, reason }) => reason === undefined && !isRelayName(host)) &&
+    clock.monotonicMs() < deadlineMs
+  ) {
     await sleep(clock, 1000);
     pending = await read();
   }
+  if (pending.length === 0) return;
+  const relayed = await readRelayedNames(api, namespace).catch(() => undefined);
   for (const { host, reason, addresses, ingress, project } of pending) {
+    if (isRelayName(host)) {
+      await showNotices(
+        cli,
+        noteOf`InterimCertificate: ${host} has a certificate from Wherry's own CA until a public one arrives, so a browser may ask before it opens the site. ${trustInternalCaHint}`,
+      );
+      continue;
+    }
     const command = project
       ? appCommand("why", { name: project, namespace })
       : wherryCommand(["describe", "ingress", ingress], namespace);
-    const record = [
-      ...addresses.map((address) => `  DNS record: ${host} ${address.includes(":") ? "AAAA" : "A"} ${address}`),
-      "  Behind NAT, a CDN or a floating address, the record needs that public address instead.",
-    ];
+    const recordFor = (address: string) => `  DNS record: ${host} ${address.includes(":") ? "AAAA" : "A"} ${address}`;
+    const record = relayed?.domains.includes(host)
+      ? relayed.ips.map(recordFor)
+      : [
+          ...addresses.map(recordFor),
+          "  Behind NAT, a CDN or a floating address, the record needs that public address instead.",
+        ];
     const lines = [
       `the certificate of ${host} is pending: ${reason ?? "it is being ordered"}`,
       // A wildcard is validated through a TXT record, so its address does not matter.
@@ -76,7 +94,8 @@ async function findPending(api: RestClient, namespace: string, hosts: readonly s
     const secret = secrets?.find(({ metadata }) => metadata.name === tlsSecretName(ingress, host));
     if (secret?.metadata.labels?.[tlsAnnotation] !== "internal" && covers(secret?.data?.["tls.crt"], host)) return [];
     const status = certificateStatus({ ingress, host, events, nowMs, secret: secrets && null, siblingHosts: hosts });
-    if (status.state === "ready") return [];
+    // The internal CA's certificate counts as made. Only the Secret tells it from a public one.
+    if (status.state === "ready" && !(secrets && isRelayName(host))) return [];
     const addresses = (ingress.status.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []);
     const reason = status.state === "failing" ? status.reason : undefined;
     const { name, labels } = ingress.metadata;

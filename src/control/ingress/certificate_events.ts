@@ -1,7 +1,7 @@
 import type { EventRecorder, EventSubject } from "../../client/events.ts";
-import { eventHostsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import { eventHostsAnnotation, interimReason } from "../../wherry_api/networking/tls_annotation.ts";
 import type { ControlContext } from "../context.ts";
-import type { CertificateSpec } from "./certificate_plan.ts";
+import { type CertificateSpec, hasInterimCertificate } from "./certificate_plan.ts";
 
 type EventType = "Normal" | "Warning";
 
@@ -41,6 +41,17 @@ export class CertificateEvents {
   }
 
   #report(spec: CertificateSpec, type: EventType, reason: string, message: string, hosts: string[] = []): void {
+    // The internal CA serves such a name meanwhile, and may do so permanently, so its app has no fault.
+    if (type === "Warning" && hasInterimCertificate(spec)) {
+      this.#report(
+        spec,
+        "Normal",
+        interimReason,
+        `Wherry's own CA is used until a public one succeeds: ${message}`,
+        hosts,
+      );
+      return;
+    }
     const annotations = { [eventHostsAnnotation]: hosts.join() };
     for (const ingress of spec.ingresses) this.#recorder.report(ingress, type, reason, message, undefined, annotations);
     const fields = { secret: `${spec.namespace}/${spec.secretName}`, reason, message };

@@ -6,6 +6,7 @@ import type { HostOwners } from "../../ingress/owners/host_owners.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { isRelayName } from "../../wherry_api/networking/apps_domain.ts";
 import { consoleHosts, isConsoleIngress } from "../../wherry_api/networking/console_ingress.ts";
 import { type TlsMode, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 
@@ -161,6 +162,23 @@ export function partialRenewalTimeMs({ notBeforeMs, notAfterMs }: Validity): num
 
 export function uncoveredHosts(current: ServedCertificate | undefined, hosts: readonly string[]): string[] {
   return hosts.filter((host) => !matchesHost(current?.names ?? [], host));
+}
+
+/** The relay passes no content over HTTP, and its automatic names may never get a public certificate. */
+export const hasInterimCertificate = ({ mode, hosts }: CertificateSpec): boolean =>
+  mode === "auto" && hosts.every(isRelayName);
+
+/** When the internal CA must issue the interim certificate. It replaces a public one only a day before its expiry. */
+export function interimDueAtMs(
+  secret: Observed<Secret> | undefined,
+  current: ServedCertificate | undefined,
+  hosts: readonly string[],
+): number {
+  if (current === undefined) return 0;
+  const uncovered = uncoveredHosts(current, hosts);
+  if (secret?.metadata.labels?.[managedLabel] === "internal") return uncovered.length > 0 ? 0 : renewalTimeMs(current);
+  if (uncovered.length === hosts.length) return 0;
+  return current.notAfterMs - Math.min(dayMs, (current.notAfterMs - current.notBeforeMs) / 10);
 }
 
 /** A host that cannot be included in an ACME order now. */

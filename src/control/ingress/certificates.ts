@@ -3,20 +3,32 @@
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { sleepUntilNextTick } from "../../env/clock.ts";
+import type { ServedCertificate } from "../../ingress/certificates.ts";
 import { createServingCheck } from "../../ingress/ingress_classes.ts";
 import { OnDemandSecretWatcher } from "../../ingress/on_demand_watcher.ts";
 import { ingressesOverRouteLimit } from "../../ingress/owners/namespace_limits.ts";
 import { ObservedHosts } from "../../ingress/owners/observed_hosts.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import type { ObjectMeta } from "../../kinds/meta/meta.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { dnsZonesSecret } from "../../wherry_api/networking/dns_zones.ts";
+import { relayConfigMap } from "../../wherry_api/networking/relay.ts";
+import { readRelay } from "../../wherry_api/networking/relay_config.ts";
 import { internalCaConfigMap, type TlsMode } from "../../wherry_api/networking/tls_annotation.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { AcmeIssuer, type AcmeOptions } from "./acme/acme_issuer.ts";
 import { challengeNodes } from "./acme/http_challenges.ts";
 import { CertificateEvents, eventRepeatMs } from "./certificate_events.ts";
-import { type CertificateSpec, certificateSpecs, secretState, uncoveredHosts } from "./certificate_plan.ts";
+import {
+  type CertificateSpec,
+  certificateSpecs,
+  hasInterimCertificate,
+  interimDueAtMs,
+  secretState,
+  uncoveredHosts,
+} from "./certificate_plan.ts";
 import { storeCertificate } from "./certificate_secrets.ts";
 import { issueFromInternalCa, wasIssuedAhead } from "./internal_ca.ts";
 import { readSecret } from "./secret_data.ts";
@@ -38,7 +50,12 @@ export async function runCertificates(
   const classes = informers.of(ingressClassKind);
   const nodes = informers.of(nodeKind);
   const events = new CertificateEvents(eventRecorder(context, "certificates"), context);
-  const acme = new AcmeIssuer(context, acmeOptions, events, () => challengeNodes(nodes.list()), signal);
+  const configMaps = informers.of(configMapKind);
+  const network = {
+    nodes: () => challengeNodes(nodes.list()),
+    relay: () => readRelay(configMaps.get(relayConfigMap.namespace, relayConfigMap.name)),
+  };
+  const acme = new AcmeIssuer(context, acmeOptions, events, network, signal);
   // Each TLS mode has its own queue, so that an unresponsive ACME CA ("auto") does not delay certificates from the
   // internal CA.
   const queues: Record<TlsMode, WorkQueue> = { auto: new WorkQueue(clock), internal: new WorkQueue(clock) };
@@ -78,6 +95,36 @@ export async function runCertificates(
     delete: enqueueAll,
   });
 
+  const enqueueIfRelay = ({ metadata }: { readonly metadata: Pick<ObjectMeta, "namespace" | "name"> }) =>
+    metadata.namespace === relayConfigMap.namespace && metadata.name === relayConfigMap.name && enqueueAll();
+  configMaps.on({ add: enqueueIfRelay, update: enqueueIfRelay, delete: enqueueIfRelay });
+
+  /** Returns the time until the next reconcile. */
+  const issueInternally = async (spec: CertificateSpec, hasSecret: boolean, current: ServedCertificate | undefined) => {
+    for (const [key, atMs] of issuedAtMs) if (clock.monotonicMs() - atMs >= minReissueMs) issuedAtMs.delete(key);
+    const issueKey = `${spec.namespace}/${spec.secretName} ${spec.hosts.join()}`;
+    if (hasSecret && issuedAtMs.has(issueKey)) {
+      const message = `Secret ${spec.secretName} does not hold the certificate that Wherry has just stored. Wherry tries again every minute. If another controller or a webhook changes the Secret, use another secretName`;
+      events.reportState(spec, "Warning", "CertificateFailed", message);
+      return minReissueMs;
+    }
+    const nowMs = clock.now();
+    const notYetValid = current && current.notBeforeMs > nowMs ? { notAfterMs: current.notAfterMs, nowMs } : undefined;
+    await storeCertificate(
+      client,
+      { ...spec, mode: "internal" },
+      await issueFromInternalCa(client, acmeOptions.pki, spec.hosts, notYetValid),
+      acmeOptions.directoryUrl,
+    );
+    issuedAtMs.set(issueKey, clock.monotonicMs());
+    const { namespace, name } = internalCaConfigMap;
+    events.reportIssued(
+      spec,
+      `for ${spec.hosts.join(", ")}; clients must trust the CA in ConfigMap ${namespace}/${name}, key ca.crt`,
+    );
+    return 1000;
+  };
+
   /** Issues or renews one certificate if needed. Returns the time until the next reconcile. */
   const sync = async (spec: CertificateSpec): Promise<number> => {
     const secret = await readSecret(client, { namespace: spec.namespace, name: spec.secretName });
@@ -97,35 +144,18 @@ export async function runCertificates(
       events.reportState(spec, "Normal", "CertificateKept", message);
       return Math.min(untilRenewalMs, eventRepeatMs);
     }
+    if (hasInterimCertificate(spec)) {
+      const untilInterimMs = interimDueAtMs(secret, state.current, spec.hosts) - clock.now();
+      if (untilInterimMs <= 0) return issueInternally(spec, secret !== undefined, state.current);
+      return Math.min(untilInterimMs, await acme.sync(spec, secret, state));
+    }
     if (spec.mode === "auto") return acme.sync(spec, secret, state);
     if (isUpToDate && !(await wasIssuedAhead(client, acmeOptions.pki, state.current, clock.now())))
       return untilRenewalMs;
-    for (const [key, atMs] of issuedAtMs) if (clock.monotonicMs() - atMs >= minReissueMs) issuedAtMs.delete(key);
-    const issueKey = `${spec.namespace}/${spec.secretName} ${spec.hosts.join()}`;
-    if (secret !== undefined && issuedAtMs.has(issueKey)) {
-      const message = `Secret ${spec.secretName} does not hold the certificate that Wherry has just stored. Wherry tries again every minute. If another controller or a webhook changes the Secret, use another secretName`;
-      events.reportState(spec, "Warning", "CertificateFailed", message);
-      return minReissueMs;
-    }
-    const { current } = state;
-    const nowMs = clock.now();
-    const notYetValid = current && current.notBeforeMs > nowMs ? { notAfterMs: current.notAfterMs, nowMs } : undefined;
-    await storeCertificate(
-      client,
-      spec,
-      await issueFromInternalCa(client, acmeOptions.pki, spec.hosts, notYetValid),
-      acmeOptions.directoryUrl,
-    );
-    issuedAtMs.set(issueKey, clock.monotonicMs());
-    const { namespace, name } = internalCaConfigMap;
-    events.reportIssued(
-      spec,
-      `for ${spec.hosts.join(", ")}; clients must trust the CA in ConfigMap ${namespace}/${name}, key ca.crt`,
-    );
-    return 1000;
+    return issueInternally(spec, secret !== undefined, state.current);
   };
 
-  const synced = [hostsSynced, nodes.synced];
+  const synced = [hostsSynced, nodes.synced, configMaps.synced];
   const run = (mode: TlsMode, name: string, workers: number) => {
     const reconcile: ControllerOptions["reconcile"] = async (key) => {
       const spec = specs.get(key);

@@ -1,4 +1,5 @@
 /** Collects what `judgeSurvival` needs: the objects, the servers' images, the DNS records and the scheduler's view. */
+
 import { recordLabel } from "../../apps/model/record/keys.ts";
 import { parseRecord } from "../../apps/model/record/store.ts";
 import { anyObject } from "../../client/rest/object.ts";
@@ -25,8 +26,11 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import type { SurvivalReport } from "../../wherry_api/cluster/survival.ts";
 import { appKeyOf, appsWithFailover } from "../../wherry_api/deploy/failover.ts";
+import { relayConfigMap } from "../../wherry_api/networking/relay.ts";
+import { readRelay, relayedDomains } from "../../wherry_api/networking/relay_config.ts";
 import { isNodeReady } from "../../wherry_api/node/node_ready.ts";
 import { findImages } from "../images/operations.ts";
 import { isSpreadImage } from "../images/spread.ts";
@@ -74,6 +78,7 @@ export async function readSurvival(options: SurvivalOptions): Promise<SurvivalRe
     lookUp(options, domainsOf(toCheck)),
     findImageCopies(options, toCheck),
   ]);
+  const relay = readRelay(await client.get(configMapKind, relayConfigMap).catch(ignoreNotFound));
   const apps = deployRecords.items.map((configMap) => parseRecord(anyObject(configMap)));
   const withFailover = appsWithFailover({ deployments, claims: input.claims ?? [], volumes: input.volumes ?? [] });
   return withPlacementChecker({ client, clock }, (placement) =>
@@ -82,6 +87,7 @@ export async function readSurvival(options: SurvivalOptions): Promise<SurvivalRe
       workloads,
       floatingAddress,
       records,
+      relayedDomains: relayedDomains(relay),
       lacksImageElsewhere,
       nodes: allNodes.items.filter(isNodeReady),
       items: takeInventory(input),

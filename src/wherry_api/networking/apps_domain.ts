@@ -11,6 +11,8 @@ export const appsDomainConfigMap = { namespace: "kube-system", name: "wherry-app
 export interface AppsDomain {
   /** The owner's, or else the address domain of a node. Absent if neither exists. */
   readonly domain?: string | undefined;
+  /** Set if the cluster has a relay. Relayed apps use it, unless the owner has a domain. */
+  readonly relayDomain?: string | undefined;
   /** The owner's earlier domains, under which apps keep their names. */
   readonly former: readonly string[];
 }
@@ -27,6 +29,11 @@ export function addressInHost(host: string): string | undefined {
   return text?.replaceAll("-", /^\d+(-\d+){3}$/.test(text) ? "." : ":");
 }
 
+/** The label "relay" marks the names that always have HTTPS, because the relay passes no content over HTTP. */
+export const relayDomainOf = (ip: string): string => `relay.${addressDomainOf(ip)}`;
+
+export const isRelayName = (host: string): boolean => /\.relay\.ip-[\da-f-]+\.sslip\.io$/.test(host);
+
 /** All of sslip.io shares one quota of public certificates, so only HTTP is sure to work for its names. */
 export const urlOfHost = (host: string, tls?: TlsMode): string =>
-  `${addressInHost(host) !== undefined && tls !== "internal" ? "http" : "https"}://${host}`;
+  `${addressInHost(host) && !isRelayName(host) && tls !== "internal" ? "http" : "https"}://${host}`;

@@ -6,7 +6,7 @@
 import { lookUpImage } from "../../../wherry_api/deploy/database_table.ts";
 import { mayServeHttp } from "../../../wherry_api/deploy/image_ports.ts";
 import { either, type Message, worded } from "../../../wherry_api/deploy/wording.ts";
-import { addressInHost } from "../../../wherry_api/networking/apps_domain.ts";
+import { addressInHost, isRelayName } from "../../../wherry_api/networking/apps_domain.ts";
 import type { TlsMode } from "../../../wherry_api/networking/tls_annotation.ts";
 import { isHostname } from "../labels/route.ts";
 import { mainDomainBackend } from "../project/main_domain.ts";
@@ -64,7 +64,7 @@ export function resolveDomains(context: DomainContext, options: DomainOptions): 
         either(main ? `use --host ${service}:PORT=${host}` : "use --port", "enter the domain's port"),
       );
     };
-    const tls = options.tls ?? (addressInHost(host) === undefined ? "auto" : undefined);
+    const tls = options.tls ?? (addressInHost(host) === undefined || isRelayName(host) ? "auto" : undefined);
     domains.push({ service, host, tls, port: choosePort() });
   }
   return domains;

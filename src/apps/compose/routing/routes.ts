@@ -1,7 +1,7 @@
 /** Turns the routing labels of Traefik and caddy-docker-proxy, and Coolify's domain variables, into Ingresses. */
 
 import { either } from "../../../wherry_api/deploy/wording.ts";
-import { addressInHost } from "../../../wherry_api/networking/apps_domain.ts";
+import { addressInHost, isRelayName } from "../../../wherry_api/networking/apps_domain.ts";
 import { httpsRedirectAnnotation, httpsRedirectValue } from "../../../wherry_api/networking/https_redirect.ts";
 import { requestLogAnnotation } from "../../../wherry_api/networking/request_log.ts";
 import { type TlsMode, tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
@@ -257,14 +257,16 @@ export function ingressesOf(
   // The first Ingress names the certificate, which must stay when an automatic name without one is removed.
   const isLast = ({ host }: (typeof entries)[number]) => Number(addressInHost(host) !== undefined);
   unique.sort((a, b) => isLast(a) - isLast(b));
-  return [...Map.groupBy(unique, ({ host }) => modeOf(host))].map(([tls, ingressEntries], at) => ({
+  // A relay's automatic name has a certificate of its own, which is from the internal CA at first.
+  const groupOf = (host: string) => (modeOf(host) === "auto" && isRelayName(host) ? "relay" : modeOf(host));
+  return [...Map.groupBy(unique, ({ host }) => groupOf(host))].map(([group, ingressEntries], at) => ({
     apiVersion: "networking.k8s.io/v1",
     kind: "Ingress",
     metadata: {
-      name: `${objectName(service)}-routes${at === 0 ? "" : `-${tls ?? "http"}`}`,
+      name: `${objectName(service)}-routes${at === 0 ? "" : `-${group ?? "http"}`}`,
       labels,
       ...annotationsOf(
-        tls,
+        group === "relay" ? "auto" : group,
         ingressEntries.map(({ host }) => host),
       ),
     },

@@ -4,7 +4,7 @@ import { checkAnnotation } from "../../../kinds/networking/check_annotation.ts";
 import { isPrivateIpv4 } from "../../../lib/ipv4.ts";
 import { fieldOf, listAt } from "../../../lib/record.ts";
 import { type Note, noteOf } from "../../../wherry_api/deploy/note.ts";
-import { addressInHost } from "../../../wherry_api/networking/apps_domain.ts";
+import { addressInHost, isRelayName } from "../../../wherry_api/networking/apps_domain.ts";
 import { httpsRedirectOf, undecidedHttpsHosts } from "../../../wherry_api/networking/https_redirect.ts";
 import { requestLogAnnotation } from "../../../wherry_api/networking/request_log.ts";
 import { type ConversionOptions, type ConvertedProject, projectToObjects } from "../../compose/objects.ts";
@@ -162,15 +162,17 @@ function domainNotes(
 function addressDomainNotes(host: string, { tls }: ConversionSettings, hasLogin: boolean): Note[] {
   const address = addressInHost(host);
   if (address === undefined) return [];
-  const limit =
-    tls === undefined
-      ? `, and has ${hasLogin ? "a certificate from Wherry's own CA" : "no HTTPS"}, so a browser may ask before it opens the site`
-      : tls === "auto"
-        ? ", and may never get a certificate"
-        : "";
+  const limit = addressDomainLimit(host, tls, hasLogin);
   const trial = noteOf`AddressDomain: ${host} is for trying things out: it depends on sslip.io${limit}. For names under your own domain, run: wherry set apps-domain DOMAIN`;
   const reach = noteOf`PrivateAddressDomain: ${address} is a private address, so ${host} works only in the server's network. If the server has a public address, run: wherry set apps-domain ADDRESS`;
   return isPrivateIpv4(address) || /^(127\.|169\.254\.|f[cde][\da-f]{2}:)/.test(address) ? [trial, reach] : [trial];
+}
+
+function addressDomainLimit(host: string, tls: ConversionSettings["tls"], hasLogin: boolean): string {
+  if (tls === "internal") return "";
+  if (isRelayName(host)) return ", and may never get a public certificate";
+  if (tls === "auto") return ", and may never get a certificate";
+  return `, and has ${hasLogin ? "a certificate from Wherry's own CA" : "no HTTPS"}, so a browser may ask before it opens the site`;
 }
 
 /** Names the existing domains that keep serving HTTP although their labels ask for the redirect. */

@@ -1,7 +1,7 @@
 /** Finds the cluster's apps domain, and replaces the domain "auto" in settings with a name under it. */
 
 import { type RestClient, resourcePath } from "../../../client/rest/api_connection.ts";
-import { findObject, readList } from "../../../client/rest/object.ts";
+import { findObject, readList, readObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
@@ -16,7 +16,11 @@ import {
   appsDomainConfigMap,
   appsDomainPath,
   autoHost,
+  relayDomainOf,
 } from "../../../wherry_api/networking/apps_domain.ts";
+import { relayConfigMap } from "../../../wherry_api/networking/relay.ts";
+import { mainRelayIp } from "../../../wherry_api/networking/relay_check.ts";
+import { readRelay } from "../../../wherry_api/networking/relay_config.ts";
 import { objectName } from "../../compose/project/names.ts";
 import { backendText, entryText, parseDomainText } from "../../compose/syntax/domain_text.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
@@ -29,9 +33,17 @@ export async function findAppsDomain(api: RestClient): Promise<AppsDomain> {
   const stored = await findObject(api, path).catch(ignoreForbiddenOrNotFound);
   const textOf = (key: string) => String(fieldOf(stored, "data", key) ?? "");
   const former = textOf("former").split("\n").filter(Boolean);
-  if (textOf("domain") !== "") return { domain: textOf("domain"), former };
+  const relayDomain = await findRelayDomain(api);
+  if (textOf("domain") !== "") return { domain: textOf("domain"), relayDomain, former };
   const address = await nodeAddress(api);
-  return { domain: address && addressDomainOf(address), former };
+  return { domain: address && addressDomainOf(address), relayDomain, former };
+}
+
+async function findRelayDomain(api: RestClient): Promise<string | undefined> {
+  const { namespace, name } = relayConfigMap;
+  const { relay } = readRelay(await readObject(api, configMapKind, namespace, name).catch(ignoreForbiddenOrNotFound));
+  const ip = mainRelayIp(relay?.ips ?? []);
+  return ip && relayDomainOf(ip);
 }
 
 /** Returns a node's external IPv4 address, or a private address if no node has an external one, or else IPv6. */
@@ -65,18 +77,28 @@ export interface NamedApp {
   readonly namespace?: string | undefined;
 }
 
+/** An app that this command publishes through the relay has `isRelayed`. */
+export type AppToName = NamedApp & { readonly isRelayed?: boolean | undefined };
+
 /** An app keeps the automatic name that it has, even if the apps domain or the server's address has changed. */
-function autoHostOf(found: AppsDomain, { name, namespace = name }: NamedApp, before: ConversionSettings | undefined) {
+function autoHostOf(all: AppsDomain, app: AppToName, before: ConversionSettings | undefined) {
+  const { name, namespace = name } = app;
+  const relayDomain = app.isRelayed ? all.relayDomain : undefined;
+  const hasOwnDomain = all.domain !== undefined && addressInHost(all.domain) === undefined;
+  const found = hasOwnDomain ? all : { ...all, domain: relayDomain ?? all.domain };
   const own = objectName(name);
   const label = objectName([own, "default"].includes(objectName(namespace)) ? own : `${own}-${namespace}`);
   const kept = hostsOf(before ?? {}).find((host) => {
     const [, first = "", parent = ""] = /^([^.]+)\.(.*)/.exec(host) ?? [];
     const isAutomatic = [found.domain, ...found.former].includes(parent) || addressInHost(parent) !== undefined;
-    return isAutomatic && [own, label].includes(first);
+    // A name for another address cannot lead to the relay.
+    const bypassesRelay = relayDomain !== undefined && addressInHost(parent) !== undefined && parent !== relayDomain;
+    return isAutomatic && !bypassesRelay && [own, label].includes(first);
   });
   const host = kept ?? `${label}.${requireDomain(found)}`;
   const current = `${label}.${found.domain}`;
-  const isOutdated = host !== current && found.domain !== undefined;
+  const isCurrentAtRelay = !hasOwnDomain && host === `${label}.${all.relayDomain}`;
+  const isOutdated = host !== current && !isCurrentAtRelay && found.domain !== undefined;
   return {
     host,
     notes: isOutdated
@@ -90,7 +112,7 @@ const mapsByHost = ["domains", "redirects", "passwords", "allowFrom"] as const;
 /** `before` are the app's saved settings. Without "auto", it reads nothing, and returns `change` itself. */
 export async function withAutoHost<Change extends SettingsChange>(
   api: RestClient,
-  app: NamedApp,
+  app: AppToName,
   before: ConversionSettings | undefined,
   change: Change,
 ): Promise<{ readonly change: Change; readonly notes: readonly Note[] }> {

@@ -1,4 +1,5 @@
 /** Issues and renews the certificate in a TLS Secret through an ACME CA. See DESIGN.md. */
+
 import { createHash, X509Certificate } from "node:crypto";
 import { rfc3339 } from "../../../env/clock.ts";
 import type { HttpClient } from "../../../env/http.ts";
@@ -9,6 +10,8 @@ import { tlsRetryAnnotation } from "../../../ingress/managed_tls.ts";
 import type { Secret } from "../../../kinds/core/secret.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { dnsZonesSecret, parseDnsZones } from "../../../wherry_api/networking/dns_zones.ts";
+import type { RelayInfo } from "../../../wherry_api/networking/relay.ts";
+import { relayWaitReason } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { ControlContext } from "../../context.ts";
 import { type CertificateEvents, eventRepeatMs } from "../certificate_events.ts";
 import {
@@ -55,6 +58,7 @@ type Failures = ReadonlyMap<string, Failure>;
 type Validations = ReadonlyMap<string, Validation>;
 
 const dnsRecheckMs = 60_000;
+const relayRecheckMs = 5000;
 /**
  * How long to wait before warning that no node serves port 80. Nodes open the port a few seconds after the first
  * Ingress is created.
@@ -66,6 +70,7 @@ export class AcmeIssuer {
   readonly #options: AcmeOptions;
   readonly #events: CertificateEvents;
   readonly #challenges: ChallengeOptions;
+  readonly #relay: () => RelayInfo;
   readonly #store: AccountStore;
   readonly #session: AcmeSession;
   readonly #advisor: RenewalAdvisor;
@@ -80,7 +85,7 @@ export class AcmeIssuer {
     context: ControlContext,
     acmeOptions: AcmeOptions,
     events: CertificateEvents,
-    nodes: () => readonly ChallengeNode[],
+    { nodes, relay }: { nodes(): readonly ChallengeNode[]; relay(): RelayInfo },
     signal: AbortSignal,
   ) {
     const { client, clock, log, random } = context;
@@ -88,6 +93,7 @@ export class AcmeIssuer {
     this.#options = acmeOptions;
     this.#events = events;
     this.#challenges = { client, clock, random, http: acmeOptions.http, nodes, signal };
+    this.#relay = relay;
     this.#store = new AccountStore(client, clock);
     this.#session = new AcmeSession({
       ...acmeOptions,
@@ -172,10 +178,11 @@ export class AcmeIssuer {
     isSameCa: boolean,
   ): Promise<number> {
     const { clock } = this.#context;
-    const { validations, problems } = await this.#checkHosts(spec);
+    const { validations, problems, waitsForRelay } = await this.#checkHosts(spec);
     const backoffs = await this.#store.backoffs();
     const mayNeedDnsChange = problems.length > 0 || [...validations.values()].some(({ isUnproven }) => isUnproven);
     let waitMs = mayNeedDnsChange ? dnsRecheckMs : eventRepeatMs;
+    if (waitsForRelay) waitMs = relayRecheckMs;
     const isBackingOff = (key: string, hosts: string[]): boolean => {
       const backoff = backoffs[key];
       if (backoff === undefined || !isBackoffActive(backoff, retryTokens(spec), clock.now())) return false;
@@ -219,18 +226,21 @@ export class AcmeIssuer {
   /** Sorts the hosts into those that can be ordered and those with a problem, which it reports. */
   async #checkHosts(spec: CertificateSpec) {
     const zones = parseDnsZones((await readSecret(this.#context.client, dnsZonesSecret))?.data);
-    const options = { ...this.#challenges, resolveHost: this.#options.resolveHost, zones };
+    const options = { ...this.#challenges, resolveHost: this.#options.resolveHost, zones, relay: this.#relay() };
     const validations = new Map<string, Validation>();
     const problems: HostProblem[] = [];
+    let waitsForRelay = false;
     const check = async (host: string) => {
       const result = await checkHost(options, spec, host);
       if ("problem" in result) {
         problems.push({ host, lacksDnsRecords: result.lacksDnsRecords === true });
-        this.#events.reportState(spec, "Warning", "CertificateWaits", result.problem, [host]);
+        if (result.waitsForRelay) waitsForRelay = true;
+        const reason = result.waitsForRelay ? relayWaitReason : "CertificateWaits";
+        this.#events.reportState(spec, "Warning", reason, result.problem, [host]);
       } else validations.set(host, result);
     };
     await Promise.all(spec.hosts.map(check));
-    return { validations, problems };
+    return { validations, problems, waitsForRelay };
   }
 
   /** Orders and stores a certificate for the hosts in `validations`. */
@@ -338,9 +348,9 @@ export class AcmeIssuer {
 
   /** The key depends on how the host is validated, so that correcting its record or its zone ends the back-off. */
   #hostBackoffKey(host: string, validations: Validations): string {
-    const { zone, isUnproven } = validations.get(host) ?? {};
+    const { zone, isUnproven, isRelayed } = validations.get(host) ?? {};
     const suffix = zone !== undefined ? ` dns ${digestOf(zone)}` : isUnproven ? " unproven" : "";
-    return `${this.#options.directoryUrl} host ${host}${suffix}`;
+    return `${this.#options.directoryUrl} host ${host}${suffix}${isRelayed ? " relayed" : ""}`;
   }
 
   /**

@@ -2,12 +2,15 @@
  * Decides how the CA is to validate a host, or why it cannot. The messages name no zone, because `certificateStatus`
  * would take its name for that of another host.
  */
+
 import { describeError } from "../../../env/log.ts";
 import { matchesHost } from "../../../ingress/certificates.ts";
 import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { allowsNamespace, type DnsZone, zoneOf } from "../../../wherry_api/networking/dns_zones.ts";
+import type { RelayInfo } from "../../../wherry_api/networking/relay.ts";
 import { type CertificateSpec, foreignAddresses, isIpv6, isPrivate } from "../certificate_plan.ts";
 import { type ChallengeOptions, destinationOf } from "./http_challenges.ts";
+import { checkRelayedHost } from "./relayed_host.ts";
 
 export interface Validation {
   /** Set for the DNS challenge. */
@@ -16,15 +19,18 @@ export interface Validation {
   readonly addresses: readonly string[];
   /** True if the addresses may or may not lead to the cluster. */
   readonly isUnproven?: boolean;
+  readonly isRelayed?: boolean;
   /** Sentences to add if the CA refuses the host. */
   readonly advice?: readonly string[];
 }
 
-type HostCheck = Validation | { readonly problem: string; readonly lacksDnsRecords?: boolean };
+export type HostCheck =
+  Validation | { readonly problem: string; readonly lacksDnsRecords?: boolean; readonly waitsForRelay?: boolean };
 type Requester = Pick<CertificateSpec, "namespace" | "overlappingWildcards">;
 
 interface CheckOptions extends ChallengeOptions {
   readonly zones: readonly DnsZone[];
+  readonly relay: RelayInfo;
   resolveHost(host: string): Promise<readonly string[]>;
 }
 
@@ -54,6 +60,8 @@ async function checkAddresses(options: CheckOptions, host: string, dnsAdvice: st
     .filter((address) => address !== hostLocalNodeIp)
     .sort();
   const addresses = await options.resolveHost(host);
+  const relayed = await checkRelayedHost(options, options.relay, { host, addresses });
+  if (relayed !== undefined) return relayed;
   const mayBePrivate = zoneOf(options.zones, host) !== undefined || [...nodeAddresses, ...addresses].some(isPrivate);
   const adviceIfPrivate = mayBePrivate ? [dnsAdvice] : [];
   if (addresses.length === 0) {

@@ -116,6 +116,17 @@ export async function destinationOf(
   return results.some(isOtherServer) ? "otherServer" : "unknown";
 }
 
+/** Whether a challenge for the host is served at an address that an administrator has chosen. */
+export function isServedAt(options: ChallengeOptions, host: string, address: string): Promise<boolean> {
+  const token = nameSuffix(options.random, 32);
+  const challenge = { host, token, keyAuthorization: token };
+  return whileServingChallenges(
+    options,
+    [challenge],
+    async () => (await probe(options, address, challenge)) === "served",
+  );
+}
+
 export interface Ipv6Problem {
   readonly host: string;
   readonly message: string;

@@ -7,7 +7,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
 import type { Ingress } from "../../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { eventHostsAnnotation, tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
+import { eventHostsAnnotation, relayWaitReason, tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import { isFromFuture, lastSeenMs } from "../pod_view.ts";
 
 export type CertificateStatus =
@@ -22,7 +22,7 @@ export function tlsSecretName({ metadata, spec: { tls = [] } }: Observed<Ingress
   return entry?.secretName || (isIssuedByWherry ? `${metadata.name}-tls` : undefined);
 }
 
-const issuanceFailureReasons = ["CertificateWaits", "CertificateFailed", "CertificateRefused"];
+const issuanceFailureReasons = ["CertificateWaits", "CertificateFailed", "CertificateRefused", relayWaitReason];
 const secretFailureReasons = ["TLSSecretUnusable", "TLSCertificateEnded", "TLSHostMismatch"];
 
 /** How long to wait for the first success or failure event after a certificate is requested. */

@@ -8,7 +8,7 @@ import {
   rejectionRepeatMs,
   rulesAcceptedReason,
 } from "../../../wherry_api/networking/host_record.ts";
-import { tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
+import { relayWaitReason, tlsAnnotation } from "../../../wherry_api/networking/tls_annotation.ts";
 import { wherryCommand } from "../command_text.ts";
 import { isFromFuture, isWithinGracePeriod, lastSeenMs } from "../pod_view.ts";
 import type { ReachabilityInput, ReachabilityProblem } from "../reachability.ts";
@@ -132,6 +132,14 @@ function certificateProblems(
   // Report a problem if the latest event is a failure. If there is no event, report a problem only if all Secrets are
   // missing.
   if (latestEvent === undefined ? !areAllSecretsMissing : !isFailure(latestEvent.reason)) return [];
+  // The finding about the relay stands for every certificate that waits for it.
+  const waitsForRelay = events.some(
+    (event) =>
+      event.involvedObject.uid === uid &&
+      event.reason === relayWaitReason &&
+      (latestEvent === undefined || lastSeenMs(event) > lastSeenMs(latestEvent)),
+  );
+  if (waitsForRelay) return [];
   const isBeingIssued = latestEvent === undefined && isWithinGracePeriod(creationTimestamp, nowMs);
   return [
     {
@@ -143,7 +151,7 @@ function certificateProblems(
           : `the certificate for ${hosts} cannot be issued or renewed`,
         evidence: latestEvent?.message,
         remedy: {
-          text: `Check that the hostname resolves to ${terms.isForOwner ? "your server" : "the cluster"} and that port 80 is reachable. To ${terms.isForOwner ? "check again" : "see each attempt"}`,
+          text: `Check that the hostname resolves to ${terms.isForOwner ? "your server" : "the cluster"} (or to the relay, if it is relayed) and that port 80 is reachable. To ${terms.isForOwner ? "check again" : "see each attempt"}`,
           command: wherryCommand(
             isManagedByWherry
               ? ["describe", (ingress.kind || "Ingress").toLowerCase(), name]

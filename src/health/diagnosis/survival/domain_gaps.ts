@@ -9,17 +9,19 @@ export interface DomainInput {
   readonly floatingAddress: string | undefined;
   /** The A and AAAA records of each domain. There are none if its lookup has failed. */
   readonly records: ReadonlyMap<string, readonly string[]>;
+  /** The relay sends their visitors to any server that is up, whatever the local resolver answers. */
+  readonly relayedDomains?: readonly string[];
 }
 
 export function judgeDomains(
   domains: readonly string[],
-  { nodes, floatingAddress, records }: DomainInput,
+  { nodes, floatingAddress, records, relayedDomains = [] }: DomainInput,
 ): { readonly gaps: SurvivalGap[]; readonly conditions: string[] } {
   const nodeAt = (address: string) =>
     nodes.find(({ status }) => status.addresses?.some((one) => one.address === address))?.metadata.name;
   const unknown: string[] = [];
   const tied: { readonly domain: string; readonly node: string }[] = [];
-  for (const domain of domains) {
+  for (const domain of domains.filter((one) => !relayedDomains.includes(one))) {
     const all = records.get(domain) ?? [];
     // Some visitors have only IPv4, and the others fall back to it.
     const ipv4 = all.filter((address) => !address.includes(":"));
