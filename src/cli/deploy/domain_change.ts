@@ -4,9 +4,11 @@ import { isServedInFork, unservedDomainError } from "../../apps/load/fork/fit_bu
 import { type NamedApp, withAutoHost } from "../../apps/model/settings/auto_host.ts";
 import { hostsOf } from "../../apps/model/settings/domains.ts";
 import type { ConversionSettings, SettingsChange } from "../../apps/model/settings/schema.ts";
+import { autoHost } from "../../wherry_api/networking/apps_domain.ts";
 import type { Fork } from "../../wherry_api/storage/fork.ts";
 import type { Cli } from "../cli.ts";
 import { type Notice, showNotices } from "../output/events.ts";
+import type { RelayFlags } from "../relay/relay_flags.ts";
 import { domainChangeNotes } from "../settings/domain_flags.ts";
 
 /** Returns the notes to print. Throws if the change adds a domain that the fork would not serve. */
@@ -31,8 +33,10 @@ export async function withNamedHost(
   app: NamedApp,
   before: ConversionSettings | undefined,
   flags: SettingsChange,
+  relay: RelayFlags | undefined,
 ): Promise<SettingsChange> {
-  const { change, notes } = await withAutoHost((await cli.session()).api, app, before, flags);
+  const isRelayed = relay?.addsHosts || relay?.add.domains.includes(autoHost);
+  const { change, notes } = await withAutoHost((await cli.session()).api, { ...app, isRelayed }, before, flags);
   await showNotices(cli, ...notes);
   return change;
 }

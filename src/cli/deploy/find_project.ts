@@ -78,7 +78,7 @@ export async function findProject(
         `${detected.ambiguity} with -f. To build the app, add -f ${detected.alternative} to the command, and a flag such as --with postgres if it needs a database`,
       ),
     );
-  const change = await withNamedHost(cli, target, saved, request.change);
+  const change = await withNamedHost(cli, target, saved, request.change, request.relay?.flags);
   const flagged = withFlags(saved, { ...request, change }, detected.isDockerfileApp === true);
   checkSettings(flagged, appKindOf(detected));
   const { code, tree, unloadedPaths, ignoredPaths } = detected;

@@ -25,7 +25,7 @@ export async function deployImage(cli: Cli, image: string, request: DeployReques
   const { api } = await cli.session();
   const app = await findTarget(cli, { projectName: request.name });
   const before = await findEarlierSettings(cli, app);
-  const change = await withNamedHost(cli, app, before, request.change);
+  const change = await withNamedHost(cli, app, before, request.change, request.relay?.flags);
   const settings = mergeSettings(before, change, "dockerfile");
   const fork = await findFork(api, app.namespace);
   const domainNotes = reviewDomainChange(app.namespace, fork, before ?? {}, settings, change);

@@ -154,7 +154,7 @@ export async function deploySavedApp(
       `nothing was changed, because the newest release of ${name} has no saved files, or you may not read Secrets. Run wherry deploy in its directory once`,
     );
   const isDockerfileApp = (await readSettings(context.api, id))?.isDockerfileApp;
-  const named = await withNamedHost(cli, id, definition.settings, change);
+  const named = await withNamedHost(cli, id, definition.settings, change, flags.relay?.flags);
   const settings = mergeSettings(definition.settings, named, appKindOf({ isDockerfileApp }));
   const fork = await findFork(context.api, namespace);
   const domainNotes = reviewDomainChange(namespace, fork, definition.settings, settings, named);

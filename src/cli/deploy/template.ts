@@ -46,7 +46,7 @@ async function deploy(cli: Cli, templateName: string, request: DeployRequest): P
   const app = await findTarget(cli, { projectName: request.name ?? template.appName });
   const earlier = await findEarlierDeploy(cli, app, template);
   const answers = await withMissingValues(cli, template, earlier, request.change);
-  const change = await withNamedHost(cli, app, earlier?.settings, answers);
+  const change = await withNamedHost(cli, app, earlier?.settings, answers, request.relay?.flags);
   const settings = mergeSettings(earlier?.settings, change, "compose");
   const domain = earlier && replacedDomain(earlier.settings, settings, change);
   if (domain !== undefined && request.name === undefined)

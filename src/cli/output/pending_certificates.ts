@@ -94,8 +94,7 @@ async function findPending(api: RestClient, namespace: string, hosts: readonly s
     const secret = secrets?.find(({ metadata }) => metadata.name === tlsSecretName(ingress, host));
     if (secret?.metadata.labels?.[tlsAnnotation] !== "internal" && covers(secret?.data?.["tls.crt"], host)) return [];
     const status = certificateStatus({ ingress, host, events, nowMs, secret: secrets && null, siblingHosts: hosts });
-    // The internal CA's certificate counts as made. Only the Secret tells it from a public one.
-    if (status.state === "ready" && !(secrets && isRelayName(host))) return [];
+    if (status.state === "ready") return [];
     const addresses = (ingress.status.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []);
     const reason = status.state === "failing" ? status.reason : undefined;
     const { name, labels } = ingress.metadata;

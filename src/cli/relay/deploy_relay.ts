@@ -1,4 +1,5 @@
 /** Turns the relay's flags of `wherry deploy` into a change of the list, and makes it. See server/relay/DESIGN.md. */
+
 import { objectName } from "../../apps/compose/project/names.ts";
 import { parseDomainText } from "../../apps/compose/syntax/domain_text.ts";
 import { HazardError } from "../../apps/model/api/context.ts";
@@ -15,7 +16,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
-import { autoHost } from "../../wherry_api/networking/apps_domain.ts";
+import { addressInHost, autoHost } from "../../wherry_api/networking/apps_domain.ts";
 import { type Owner, type RelayInfo, relayPath } from "../../wherry_api/networking/relay.ts";
 import { type Entries, entriesOwnedBy } from "../../wherry_api/networking/relay_change.ts";
 import type { Cli } from "../cli.ts";
@@ -23,6 +24,7 @@ import { unconfirmedHazards } from "../compose/hazards.ts";
 import { UsageError, withFailure } from "../errors.ts";
 import { showNotices, warningOf } from "../output/events.ts";
 import { acceptsHazards } from "../settings/hazard_prompt.ts";
+import { noteLocalDns } from "./local_dns.ts";
 import { callRelayApi, changePublished, describeEntries, isEmpty, pausedNotice, requireRelay } from "./relay_api.ts";
 import type { RelayFlags } from "./relay_flags.ts";
 
@@ -64,6 +66,11 @@ function defaultDomains({ name, settings, objects }: App, { host, domains }: Set
   throw new UsageError(`--relay needs a domain, and ${name} has none. Add --host DOMAIN, or name a port: --relay PORT`);
 }
 
+function leadsElsewhere(domain: string, { relay }: RelayInfo): boolean {
+  const address = addressInHost(domain);
+  return address !== undefined && !relay?.ips.includes(address);
+}
+
 async function resolveChange(cli: Cli, app: App, relay: RelayRequest, change: SettingsChange): Promise<RelayPlanInput> {
   const { flags, published } = relay;
   const { api } = await cli.session();
@@ -77,6 +84,11 @@ async function resolveChange(cli: Cli, app: App, relay: RelayRequest, change: Se
   const asked = { domains: await named(flags.withdraw.domains), ports: flags.withdraw.ports };
   const hosts = flags.addsHosts ? defaultDomains(app, change) : [];
   const add = without({ domains: await named([...hosts, ...flags.add.domains]), ports: flags.add.ports }, asked);
+  const bypassing = add.domains.find((domain) => leadsElsewhere(domain, relay));
+  if (bypassing !== undefined)
+    throw new UsageError(
+      `${bypassing} cannot pass the relay, because it always resolves to ${addressInHost(bypassing)}. For a name at the relay's address, use: --host auto --relay`,
+    );
   const unknown = without(asked, own);
   if (!isEmpty(unknown))
     await showNotices(
@@ -121,10 +133,12 @@ export async function withdrawFromRelay(cli: Cli, { change: { owner, withdraw } 
   await cli.warn(`Withdrawn from the relay: ${describeEntries(withdraw)}`);
 }
 
-export async function publishAtRelay(cli: Cli, { change: { owner, add } }: RelayPlanInput): Promise<void> {
+export async function publishAtRelay(cli: Cli, { published, change }: RelayPlanInput): Promise<void> {
+  const { owner, add } = change;
   if (isEmpty(add)) return;
   const { relay, isActive } = await changePublished(cli, { owner, add });
   await cli.warn(`Published through the relay at ${relay?.address}: ${describeEntries(add)}`);
+  await noteLocalDns(cli, owner.namespace, without(add, entriesOwnedBy(published, owner)).domains);
   if (!isActive) await showNotices(cli, warningOf`RelayPaused: ${pausedNotice}`);
 }
 

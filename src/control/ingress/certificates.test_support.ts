@@ -18,6 +18,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
+import { tokenHeader, tokenHost } from "../../wherry_api/networking/checks.ts";
 import { type DnsZoneSettings, dnsZonesSecret } from "../../wherry_api/networking/dns_zones.ts";
 import { type CertificateOptions, runCertificates } from "./certificates.ts";
 import { mergeIntoSecret, secretText } from "./secret_data.ts";
@@ -63,7 +64,9 @@ export class CertificateCluster implements Disposable {
       const server = hostname === nodeAddress ? "node" : this.otherServers.get(hostname);
       if (server === undefined) throw new Error("unreachable");
       if (server !== "node") return new Response("another site", { status: server });
-      const body = this.responseTo(new Headers(init?.headers).get("host") ?? "", pathname);
+      const host = new Headers(init?.headers).get("host") ?? "";
+      if (host === tokenHost) return new Response("", { headers: { [tokenHeader]: pathname.slice(1) } });
+      const body = this.responseTo(host, pathname);
       return new Response(body ?? "", { status: body === undefined ? 404 : 200 });
     },
   };

@@ -10,7 +10,7 @@ export const internalCaConfigMap = { namespace: "kube-public", name: "wherry-int
 export const eventHostsAnnotation = "wherry.io/certificate-hosts";
 /** An Ingress annotation. Changing its value retries a failed certificate order without waiting for the back-off. */
 export const tlsRetryAnnotation = "wherry.io/tls-retry";
-/** The reason of an Event about a certificate that waits for the relay. That is the relay's fault, and not the app's. */
+/** The reason of an Event about a certificate that waits for the relay. The app has no fault then. */
 export const relayWaitReason = "CertificateWaitsForRelay";
 /** The reason of an Event that tells why an automatic relayed name still has the internal CA's certificate. */
 export const interimReason = "CertificateInterim";

@@ -34,9 +34,10 @@ import { AcmeError } from "./acme_messages.ts";
 import { type DnsSolver, orderCertificate } from "./acme_order.ts";
 import { type AcmeServer, AcmeSession } from "./acme_session.ts";
 import { explainLegoFailure, type Lego } from "./dns_challenges.ts";
-import { checkHost, type Validation } from "./host_check.ts";
+import { checkHost } from "./host_check.ts";
 import { type ChallengeNode, type ChallengeOptions, ipv6Problems, whileServingChallenges } from "./http_challenges.ts";
 import { certificateId, RenewalAdvisor } from "./renewal_info.ts";
+import type { Validation } from "./validation.ts";
 
 export interface AcmeOptions extends AcmeServer {
   readonly pki: Pki;

@@ -11,21 +11,8 @@ import type { RelayInfo } from "../../../wherry_api/networking/relay.ts";
 import { type CertificateSpec, foreignAddresses, isIpv6, isPrivate } from "../certificate_plan.ts";
 import { type ChallengeOptions, destinationOf } from "./http_challenges.ts";
 import { checkRelayedHost } from "./relayed_host.ts";
+import type { HostCheck } from "./validation.ts";
 
-export interface Validation {
-  /** Set for the DNS challenge. */
-  readonly zone?: DnsZone;
-  /** The host's A and AAAA records. Empty for the DNS challenge, which does not depend on them. */
-  readonly addresses: readonly string[];
-  /** True if the addresses may or may not lead to the cluster. */
-  readonly isUnproven?: boolean;
-  readonly isRelayed?: boolean;
-  /** Sentences to add if the CA refuses the host. */
-  readonly advice?: readonly string[];
-}
-
-export type HostCheck =
-  Validation | { readonly problem: string; readonly lacksDnsRecords?: boolean; readonly waitsForRelay?: boolean };
 type Requester = Pick<CertificateSpec, "namespace" | "overlappingWildcards">;
 
 interface CheckOptions extends ChallengeOptions {

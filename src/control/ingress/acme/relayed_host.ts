@@ -3,8 +3,8 @@ import { tokenProblem } from "../../../ingress/checks/token_visit.ts";
 import type { RelayInfo, RelayRecord } from "../../../wherry_api/networking/relay.ts";
 import { mainRelayIp } from "../../../wherry_api/networking/relay_check.ts";
 import { isIpv6, isPrivate } from "../certificate_plan.ts";
-import type { HostCheck } from "./host_check.ts";
 import { type ChallengeOptions, destinationOf, isServedAt } from "./http_challenges.ts";
+import type { HostCheck } from "./validation.ts";
 
 interface RelayedHost {
   readonly host: string;
