@@ -36,6 +36,7 @@ export const operations: readonly NodeOperation[] = [
     "volume-sizes": "Measures volumes",
     "volume-room": "Reports how much more a volume can take",
     "bind-mounts-adopt": "Accepts the present file system of bind mounts whose disk is missing",
+    "path-kind": "Reports whether the source of a bind mount exists",
     "directory-inspect": "Describes a directory",
     "move-copy": "Copies a volume from another node",
     "move-finish": "Completes and verifies that copy",

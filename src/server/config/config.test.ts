@@ -206,8 +206,8 @@ describe("readConfig", () => {
     expect(() => read([], { WHERRY_NODE_IP: address })).toThrow(`WHERRY_NODE_IP ${address}: pods`);
   });
 
-  test("only a server that joins no cluster starts on a host with only IPv6", () => {
-    const host = { hostName: () => "a", hostAddress: () => undefined, ipv6OnlyAddresses: () => ["2001:db8::7"] };
+  test("only a server that joins no cluster starts on a host without an IPv4 address", () => {
+    const host = { hostName: () => "a", hostAddress: () => undefined, hasWaitedForDhcp: () => true };
     const read = (...argv: string[]) => readConfig({ argv, environment: {}, readYaml: () => undefined, ...host });
     expect(read().nodeIp).toBe("192.0.0.8");
     expect(() => read("--server", "https://192.0.2.7:6443", "--token", "a".repeat(16))).toThrow(NoAddressYet);

@@ -138,8 +138,8 @@ export interface ConfigSources extends SettingSources {
   readonly hostName: () => string;
   /** Returns undefined if the host has no reachable address yet. */
   readonly hostAddress: () => string | undefined;
-  /** The IPv6 addresses of a host without an IPv4 address. */
-  readonly ipv6OnlyAddresses?: () => readonly string[];
+  /** Whether the host has had enough time since its boot to get an IPv4 address. */
+  readonly hasWaitedForDhcp?: () => boolean;
 }
 
 function oidcOf(values: z.infer<typeof Settings>, sourceOf: (name: string) => string): Config["oidc"] {
@@ -225,7 +225,7 @@ export function readConfig(sources: ConfigSources): Config {
   const ipv4Address = nodeIpFlag ?? sources.hostAddress();
   // Nodes reach each other over IPv4, so only a single server can do without it.
   const isAlone = values.server === undefined && !values.agent;
-  const nodeIp = ipv4Address ?? (isAlone && sources.ipv6OnlyAddresses?.().length ? hostLocalNodeIp : undefined);
+  const nodeIp = ipv4Address ?? (isAlone && sources.hasWaitedForDhcp?.() ? hostLocalNodeIp : undefined);
   if (nodeIp === undefined) throw new NoAddressYet();
   return {
     datastore,

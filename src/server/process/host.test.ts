@@ -3,7 +3,9 @@ import { chmod, chown, mkdtemp, readdir, rm, stat, symlink, writeFile } from "no
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { sleep } from "../../env/clock.ts";
 import { ProxyDirectory } from "../../proxy/dataplane/directory.ts";
+import { VirtualClock } from "../../sim/clock.ts";
 import {
   DataDirectoryInUse,
   hostAddress,
@@ -12,6 +14,7 @@ import {
   makePrivate,
   NetworkInUse,
   runningNodeDataDir,
+  waitForNetwork,
 } from "./host.ts";
 
 let directory: string;
@@ -141,4 +144,15 @@ test("runningNodeDataDir waits for a node that responds slowly", async () => {
   await new Promise<void>((resolve) => slowNode.listen({ path: name }, resolve));
   expect(await runningNodeDataDir(name)).toBe(directory);
   await new Promise((resolve) => slowNode.close(resolve));
+});
+
+test.each([
+  ["an IPv4 address", "192.0.2.7", ["2001:db8::7"], true, "192.0.2.7"],
+  ["its first IPv6 address", undefined, ["2001:db8::7"], false, "192.0.0.8"],
+  ["nothing new", undefined, ["2001:db8::7"], true, undefined],
+  ["nothing", undefined, [], false, undefined],
+])("a server without IPv4 restarts only for a new address: %s", async (_, ipv4, ipv6, hadIpv6, expected) => {
+  const clock = new VirtualClock();
+  const waiting = waitForNetwork(clock, { hostAddress: () => ipv4, hostIpv6Addresses: () => ipv6 }, hadIpv6);
+  expect(await clock.complete(Promise.race([waiting, sleep(clock, 30_000)]), 60_000)).toBe(expected);
 });

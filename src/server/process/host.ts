@@ -5,6 +5,7 @@ import { connect, createServer } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { join, resolve as resolveRelative } from "node:path";
 import { type Clock, sleep, sleepUntilNextTick } from "../../env/clock.ts";
+import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { isValidEndpointAddress } from "../config/reachable_address.ts";
 import { NoAddressYet } from "../config/settings.ts";
 
@@ -84,12 +85,17 @@ export async function waitForAddressChange(
 
 const addressChangePollMs = 5000;
 
-/** Resolves with the host's IPv4 address once it has one. */
-export async function waitForIpv4(clock: Clock): Promise<string> {
+/** Resolves with the node IP for a restart, once a host without IPv4 gets an IPv4 address or its first IPv6 address. */
+export async function waitForNetwork(
+  clock: Clock,
+  host: { readonly hostAddress: () => string | undefined; readonly hostIpv6Addresses: () => readonly string[] },
+  hadIpv6: boolean,
+): Promise<string> {
   for (;;) {
     await sleepUntilNextTick(clock, addressChangePollMs);
-    const address = hostAddress();
+    const address = host.hostAddress();
     if (address !== undefined) return address;
+    if (!hadIpv6 && host.hostIpv6Addresses().length > 0) return hostLocalNodeIp;
   }
 }
 

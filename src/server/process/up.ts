@@ -45,7 +45,7 @@ import { isHostShuttingDown, orderUnitsForShutdown } from "../../env/real/host/u
 import { resolveIpv4, sourceAddressTo } from "../../env/real/net/host_routing.ts";
 import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import { hostIpv6Addresses } from "../../env/real/net/ipv6_addresses.ts";
-import { addHostLocalNodeIp, ipv6OnlyAddresses } from "../../env/real/net/ipv6_only_host.ts";
+import { addHostLocalNodeIp, hasWaitedForDhcp } from "../../env/real/net/ipv6_only_host.ts";
 import { readListeningPorts } from "../../env/real/net/listening_ports.ts";
 import { hostAddresses, hostNetworks, LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { NetnsDialer } from "../../env/real/net/netns_dialer.ts";
@@ -91,7 +91,7 @@ import {
   resolvePath,
   waitForAddress,
   waitForAddressChange,
-  waitForIpv4,
+  waitForNetwork,
 } from "./host.ts";
 import { checkHost, creationRefusal, logFindings, withAgentRanges } from "./host_checks.ts";
 import { recordStart } from "./installation.ts";
@@ -117,7 +117,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     readYaml: (path: string) => parseYaml(readFileSync(path, "utf8")),
     hostName,
     hostAddress,
-    ipv6OnlyAddresses,
+    hasWaitedForDhcp,
   };
   let config: Config;
   let setup: NodeSetup;
@@ -258,7 +258,13 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   );
 
   const defaultAddress = config.nodeIp;
-  config = await withPrivateAddress(config, { ...env, hostAddresses, resolveIpv4, sourceAddressTo });
+  try {
+    config = await withPrivateAddress(config, { ...env, hostAddresses, resolveIpv4, sourceAddressTo });
+  } catch (error) {
+    await unlock();
+    print(`error: ${describeError(error)}`);
+    return exitCodeOf(error);
+  }
   const publicJoin = await openPublicJoin(config, env.disk);
   let isOnPrivateAddress = config.nodeIp !== defaultAddress;
   // Resolves if a host joins this server through a private address, which then becomes the node IP.
@@ -420,8 +426,9 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   try {
     // If the node IP changes, restart the server in this process. Pods, rules and proxied connections are unaffected.
     for (let currentConfig = config; ;) {
-      const isIpv6Only = currentConfig.nodeIp === hostLocalNodeIp;
-      const starting = start(isIpv6Only && touchesNetwork ? await prepareIpv6Only(currentConfig) : currentConfig);
+      const isHostLocal = currentConfig.nodeIp === hostLocalNodeIp;
+      const hadIpv6 = hostIpv6Addresses().length > 0;
+      const starting = start(isHostLocal && touchesNetwork ? await prepareHostLocal(currentConfig) : currentConfig);
       // If a signal arrives while the start hangs, abandon the start. It needs no cleanup.
       starting.catch(() => undefined);
       const serverOrExitCode = await Promise.race([starting, exit.promise]);
@@ -439,8 +446,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       );
       const addressChangeOrExit = config.isNodeIpGiven
         ? exit.promise
-        : isIpv6Only
-          ? waitForIpv4(env.clock)
+        : isHostLocal
+          ? waitForNetwork(env.clock, { hostAddress, hostIpv6Addresses }, hadIpv6)
           : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces);
       const change: number | string | { readonly privateAddress: string } = await Promise.race([
         exit.promise,
@@ -471,8 +478,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   }
 }
 
-/** Adds the node IP to a host with only IPv6, and makes the IPv6 address the default external IP. */
-async function prepareIpv6Only(config: Config): Promise<Config> {
+/** Adds the node IP to a host without IPv4, and makes its IPv6 address, if any, the default external IP. */
+async function prepareHostLocal(config: Config): Promise<Config> {
   await addHostLocalNodeIp();
   const { externalIps = hostIpv6Addresses().slice(0, 1) } = config.node;
   return { ...config, node: { ...config.node, externalIps } };

@@ -1,13 +1,13 @@
-/** Lets a single server run on a host that has only IPv6. Pods and Services need an IPv4 node IP, so it gets one. */
+/** Lets a single server run on a host with only IPv6, or no address. Pods need an IPv4 node IP, so it gets one. */
 import { networkInterfaces, uptime } from "node:os";
 import { hostLocalNodeIp } from "../../../lib/node_ipv6.ts";
 import { run, runOrThrow } from "../host/run_tool.ts";
-import { hostIpv6Addresses, reachesOnlyIpv6 } from "./ipv6_addresses.ts";
+import { reachesOnlyIpv6 } from "./ipv6_addresses.ts";
 
-/** At boot, a host with both families often gets its IPv6 address first. */
+/** A start with the host-local address is followed by a restart with the real one, so DHCP gets this time first. */
 const dhcpGraceSeconds = 30;
 
-export const ipv6OnlyAddresses = (): string[] => (uptime() < dhcpGraceSeconds ? [] : hostIpv6Addresses());
+export const hasWaitedForDhcp = (): boolean => uptime() >= dhcpGraceSeconds;
 
 /** A missing IPv4 default route is not enough, because a host with IPv4 can lose it for a while. */
 export const isIpv6OnlyHost = (): boolean =>
