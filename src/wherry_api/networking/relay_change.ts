@@ -41,9 +41,9 @@ export const entriesOwnedBy = ({ domains, ports }: Published, owner: Owner | und
 });
 
 function domainProblem(domain: string): string | undefined {
-  if (domain.startsWith("*")) return `${domain} cannot pass the relay, because it takes only exact names`;
+  if (domain.startsWith("*")) return `${domain} cannot pass the relay: it takes only exact names`;
   if (ipFamily(domain) !== undefined || dnsSubdomainProblems(domain).length > 0)
-    return `"${domain}" cannot pass the relay, because it is not a domain in lower case`;
+    return `"${domain}" cannot pass the relay: it is not a domain in lower case`;
   return undefined;
 }
 

@@ -23,7 +23,7 @@ export function findPortPublisher<Service>(
   app: string,
   port: number,
 ): PortPublisher<Service> {
-  const refusal = (reason: string) => ({ problem: `port ${port} cannot pass the relay, because ${reason}` });
+  const refusal = (reason: string) => ({ problem: `port ${port} cannot pass the relay: ${reason}` });
   const reserved = reservedPorts.get(port);
   if (reserved !== undefined) return refusal(reserved);
   const loadBalancers = services.filter(

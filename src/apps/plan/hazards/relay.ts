@@ -49,9 +49,7 @@ export function reviewRelayChange(
   const missing = awaitsBuild ? [] : domains.filter((domain) => !served.includes(domain));
   const services = objects.filter(({ kind }) => kind === "Service");
   const problems = [
-    ...missing.map(
-      (domain) => `${domain} cannot pass the relay, because it is not a domain of ${owner.app}. ${others}`,
-    ),
+    ...missing.map((domain) => `${domain} cannot pass the relay: it is not a domain of ${owner.app}. ${others}`),
     ...ports.flatMap((port) => findPortPublisher(services, owner.app, port).problem ?? []),
     changeProblem(published, change) ?? [],
   ].flat();

@@ -4,6 +4,7 @@ import { checkVersionSupportsFormats } from "../../../client/stored_formats.ts";
 import { whyRelayWouldBeLost } from "../../../cluster/upgrade/relay_protocol.ts";
 import { RelayInfo, relayPath } from "../../../wherry_api/networking/relay.ts";
 import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
+import { Job } from "../access/people.test_support.ts";
 import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 import { enrol } from "./enrol.test_support.ts";
 
@@ -149,3 +150,17 @@ scenario(
     expect([await passing(cluster), await listed(shop)]).toEqual([[], []]);
   },
 );
+
+scenario("only an administrator publishes a Git source's app, and a push changes nothing", async (shop, cluster) => {
+  await enrol(cluster);
+  await cluster.writeProjectFiles(projectDir, { README: "" });
+  const url = await cluster.push("shop", composeFile(web()));
+  await shop.mustRun(`source add ${url} --name shop --host a.test --tls internal`);
+  const job = await Job.invite(shop, "ci --app shop --role deploy --force");
+  const publish = "deploy --name shop --saved-files --relay";
+  expect((await job.run(publish)).stderr).toContain("only an administrator");
+  await shop.mustRun(publish);
+  await cluster.push("shop", composeFile(web({ labels: { version: "2" } })));
+  await shop.mustRun("source sync shop");
+  expect(await passing(cluster)).toEqual(["a.test"]);
+});
