@@ -22,7 +22,12 @@ apt_get update || true
 if dpkg -s wherry 2>/dev/null | grep -q '^Status: .* reinstreq'; then dpkg --unpack "$package"; fi
 apt-get check >/dev/null 2>&1 || apt_get install --fix-broken`;
 
+/** A power cut leaves a run's directory behind. */
+const removeOldUploads =
+  "find /var/tmp -maxdepth 1 -name 'wherry-setup.??????' -user root -mmin +120 -exec rm -rf {} +";
+
 export async function uploadPackage(shell: RootShell, { name, sha256 }: Package, bytes: Uint8Array): Promise<void> {
+  await shell.run(removeOldUploads, "remove the files of an interrupted run");
   await shell.upload(name, bytes);
   await shell.run(`cd "$scratch" && echo "${sha256}  ${name}" | sha256sum --check`, `verify ${name} on the host`);
 }
@@ -52,18 +57,22 @@ apt_get install --reinstall --allow-downgrades --no-install-recommends "$package
 
 /**
  * apt installs a package's recommendations only together with the package, so an interrupted run would lose them. A
- * distribution may lack some, such as buildx, and only Docker is required.
+ * distribution may lack some, such as buildx, so only Docker and restic are required.
  */
 export async function addPrograms(shell: RootShell): Promise<void> {
   const script = `${aptFunction}
-command -v docker >/dev/null || apt_get update || true
+has() { command -v "$1" >/dev/null; }
+has dockerd && has restic || apt_get update || true
 dpkg -s wherry | sed -n 's/^Recommends: //p' | tr , '\\n' | while read -r program; do
   case $program in
-    docker-ce*) command -v docker >/dev/null || apt_get satisfy --install-recommends "$program" </dev/null ;;
+    docker-ce*) has dockerd || has /snap/bin/docker || apt_get satisfy --install-recommends "$program" </dev/null ;;
     *) apt_get satisfy --no-install-recommends "$program" </dev/null || true ;;
   esac
-done`;
-  await change(shell, script, "install Docker");
+done
+# Since Debian 13, docker.io only recommends its command.
+has docker || has /snap/bin/docker || apt_get install docker-cli
+has restic || apt_get install restic`;
+  await change(shell, script, "install Docker and restic");
 }
 
 /** A setting that cannot be applied does not matter here, because `checkHost` follows. */
@@ -71,9 +80,9 @@ export async function tuneHost(shell: RootShell): Promise<void> {
   await change(shell, "wherry doctor --before-install --fix --yes || true", "apply the recommended settings");
 }
 
-/** Throws with the findings if a node cannot run on the host. */
-export async function checkHost(shell: RootShell): Promise<void> {
-  await shell.run("wherry doctor --before-install 2>&1", "run a node on this host");
+/** Returns the report. Throws with it if a node cannot run on the host. */
+export async function checkHost(shell: RootShell): Promise<string> {
+  return shell.run("wherry doctor --before-install 2>&1", "run a node on this host");
 }
 
 export async function startServer(shell: RootShell): Promise<void> {

@@ -1,12 +1,12 @@
 /** Adds a host to the current cluster as a server, an agent or a witness. */
 import { z } from "zod";
 import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
+import { describeError } from "../../env/log.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { wherryVersionFromKubeletVersion } from "../../lib/version.ts";
 import { caHash, type JoinRole, parseJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import type { Cli } from "../cli.ts";
 import { createJoinToken, joinServerOf, revokeJoinToken } from "../nodes/join_token.ts";
-import { printable } from "../output/table.ts";
 import { shellQuote } from "../ssh.ts";
 import { change } from "./install.ts";
 import { type ClusterFacts, refusal } from "./plan.ts";
@@ -28,14 +28,15 @@ export async function readClusterFacts(api: ApiConnection): Promise<ClusterFacts
   const version = wherryVersionFromKubeletVersion(gitVersion);
   if (version === undefined) throw refusal(`the current cluster, ${api.server}, does not run Wherry`);
   const path = resourcePath(configMapKind, "kube-system", "kube-root-ca.crt");
-  return { version, caHash: caHash(RootCa.parse(await api.json({ method: "GET", path })).data["ca.crt"]) };
+  const rootCa = RootCa.parse(await api.json({ method: "GET", path })).data["ca.crt"];
+  return { version, caHash: caHash(rootCa), serverCount: (await joinServerOf(api)).serverCount };
 }
 
 /** Longer than `wherry join` waits. It matters only if this process ends before it revokes the token. */
 const tokenTtlSeconds = 600;
 
-/** Runs `wherry join` on the host, with the flags that follow "--". */
-export async function joinCluster(cli: Cli, shell: RootShell, target: string, role: JoinRole): Promise<void> {
+/** Runs `wherry join` on the host, with the flags that follow "--". Returns its output. */
+export async function joinCluster(cli: Cli, shell: RootShell, target: string, role: JoinRole): Promise<string> {
   const { api } = await cli.session();
   const { server } = await joinServerOf(api);
   const token = await createJoinToken(api, {
@@ -46,8 +47,9 @@ export async function joinCluster(cli: Cli, shell: RootShell, target: string, ro
   const flags = [...(role === "server" ? [] : [`--${role}`]), "--server", server, ...(cli.afterDash ?? [])];
   try {
     const script = `WHERRY_TOKEN=${shellQuote(token)} wherry join ${flags.map(shellQuote).join(" ")}`;
-    const output = await change(shell, script, `finish the join of ${target}`);
-    for (const line of output.split("\n")) await cli.print(`  ${printable(line)}`.trimEnd());
+    return await change(shell, script, `finish the join of ${target}`);
+  } catch (error) {
+    throw new Error(`${describeError(error)}\nRun "wherry setup" again to continue. Flags for the join go after "--"`);
   } finally {
     // The token expires soon anyway, and the join's own error matters more.
     await revokeJoinToken(api, parseJoinToken(token)?.id ?? "").catch(() => undefined);

@@ -39,6 +39,8 @@ export interface SetupRequest {
 export interface ClusterFacts {
   readonly version: string;
   readonly caHash: string;
+  /** The servers that are connected. */
+  readonly serverCount: number;
 }
 
 export const refusal = (reason: string): UsageError => new UsageError(`${reason}. Nothing was changed`);
@@ -83,6 +85,8 @@ export function planJoin(request: SetupRequest, role: JoinRole, cluster: Cluster
   const { host } = request;
   if (host.node === undefined) {
     requireNoOtherUse(request);
+    if (role === "witness" && cluster.serverCount === 1)
+      throw refusal("a witness needs two servers, but only one is connected. Add the second first, with --role server");
     return planNewNode(request, role, withoutCommit(cluster.version), { kind: "join", role });
   }
   requireSameNode(request, host.node, role, cluster);

@@ -88,7 +88,8 @@ export async function openRootShell(cli: Cli, target: string): Promise<RootShell
   };
 }
 
-function lastLines(lines: readonly string[]): string {
-  const shown = lines.filter((line) => line.trim() !== "").slice(-shownLines);
-  return shown.map((line) => `  ${printable(line)}`).join("\n");
-}
+/** Formats a host's output, which may have control characters. */
+export const indented = (lines: readonly string[]): string =>
+  lines.map((line) => `  ${printable(line)}`.trimEnd()).join("\n");
+
+const lastLines = (lines: readonly string[]) => indented(lines.filter((line) => line.trim() !== "").slice(-shownLines));

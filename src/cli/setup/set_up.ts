@@ -26,7 +26,7 @@ import {
 import { type Answers, confirmPlan } from "./question.ts";
 import { enrolRelay, readRelayFacts, requireCommonProtocol, waitForRelay } from "./relay.ts";
 import { isRecordedRelay, planRelay } from "./relay_plan.ts";
-import { openRootShell, type RootShell } from "./root_shell.ts";
+import { indented, openRootShell, type RootShell } from "./root_shell.ts";
 
 export interface SetupOptions extends Answers {
   readonly target: string;
@@ -70,7 +70,7 @@ async function setUpFirstServer(run: Run): Promise<void> {
   if (confirmed === undefined) return;
   await prepareHost(run, confirmed);
   const isNew = has(confirmed, "create");
-  if (isNew) await checkHost(shell);
+  if (isNew) await printHostOutput(cli, await checkHost(shell));
   if (isNew || has(confirmed, "start")) {
     await cli.print("Starting the server...");
     await startServer(shell);
@@ -86,9 +86,9 @@ async function addNode(run: Run, role: Exclude<Role, "relay">, cluster: ClusterF
   if (confirmed === undefined) return;
   await prepareHost(run, confirmed);
   if (has(confirmed, "join")) {
-    if (role !== "witness" && request.host.node === undefined) await checkHost(shell);
+    if (role !== "witness" && request.host.node === undefined) await printHostOutput(cli, await checkHost(shell));
     await cli.print("Joining the cluster...");
-    await joinCluster(cli, shell, request.target, role);
+    await printHostOutput(cli, await joinCluster(cli, shell, request.target, role));
   }
   await cli.print(`${request.target} is ${withArticle(role)} of the cluster. To check it, run: wherry member list`);
 }
@@ -121,6 +121,8 @@ async function findOfferedVersion({ cli, options: { from }, request: { host } }:
   if (from === undefined || architecture === undefined) return undefined;
   return (await findPackage(cli, from, { kind, architecture, version: undefined })).version;
 }
+
+const printHostOutput = (cli: Cli, output: string) => cli.print(indented(output.split("\n")));
 
 interface ConfirmedPlan extends Plan {
   readonly pkg: Package | undefined;

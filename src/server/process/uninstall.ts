@@ -10,6 +10,7 @@ import { keepListFileName, preexistingEntriesIn, removablePathsIn } from "../../
 import type { DiskReader } from "../../cluster/installation/files.ts";
 import { defaultDockerHost, findLocalNode, isSamePath } from "../../cluster/installation/local_node.ts";
 import { readInstallationRecord } from "../../cluster/installation/record.ts";
+import { privateRelayStateDir, relayStateDir, relayUnit } from "../../cluster/installation/relay_service.ts";
 import { witnessService } from "../../cluster/installation/service.ts";
 import { exportSavedData } from "../../data/files/node/real/export_data.ts";
 import { removeGuard } from "../../data/volumes/fencing/real/guard_process.ts";
@@ -53,7 +54,6 @@ import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory, runningNodeDataDir } from "./host.ts";
 import { HostSwapFile } from "./swap_file.ts";
-import { describeRelayRemoval, removeRelayFromHost } from "./uninstall_relay.ts";
 import { clearServiceSettings, servicesOf } from "./uninstall_services.ts";
 
 const containerGraceSeconds = 2;
@@ -83,7 +83,7 @@ export async function describeHostRemoval(node: LocalNode): Promise<string[]> {
         lines.push(`the settings of ${unit}, which is stopped and disabled`);
   }
   if (!node.removesBinary) return lines;
-  lines.push(...describeRelayRemoval());
+  if (hasRelay()) lines.push(`the relay's key in ${relayStateDir}, and ${relayUnit}, which is stopped and disabled`);
   const swapFiles = new HostSwapFile().files();
   if (swapFiles.length > 0) lines.push(`the swap that Wherry added: ${swapFiles.join(", ")}`);
   const files = await installedFiles();
@@ -107,7 +107,7 @@ export async function uninstallFromHost(node: LocalNode, print: (line: string) =
     }
   }
   if (!node.removesBinary) return;
-  await removeRelayFromHost(print);
+  if (hasRelay()) await removeRelay(print);
   // The apps have stopped by now, so little is left in the swap file.
   const swapFile = new HostSwapFile();
   if (swapFile.files().length > 0) await print(await swapFile.remove());
@@ -116,6 +116,16 @@ export async function uninstallFromHost(node: LocalNode, print: (line: string) =
   if (isDebianPackageInstalled())
     await print('The Debian package is still installed. To remove it, run "apt remove wherry".');
   else if (hasFiles) await print("Removed the service and the binary.");
+}
+
+const relayDirectories = [privateRelayStateDir, relayStateDir];
+
+const hasRelay = () => relayDirectories.some((path) => existsSync(path));
+
+async function removeRelay(print: (line: string) => Promise<void>): Promise<void> {
+  await stopAndDisableUnit(relayUnit);
+  for (const path of relayDirectories) await rm(path, { recursive: true, force: true });
+  await print('Removed the relay. If its cluster still uses it, set up another, or run "wherry relay remove" there.');
 }
 
 /** Describes what would be removed for one node. Returns an empty list if the directory contains no node. */
