@@ -4,6 +4,7 @@ import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SimulatedPki } from "../../sim/devices/pki.ts";
 import { loadLazyModules } from "../../sim/lazy_modules.test_support.ts";
 import { simulate } from "../../sim/simulation.ts";
+import { wherry } from "../cluster.test_support.ts";
 
 const kubeconfig = (name: string, token: string) =>
   JSON.stringify({
@@ -31,4 +32,13 @@ test("on a server, a login takes the place of the node's kubeconfig, and no othe
     };
     expect([await contextWith("wherry_key.secret"), await contextWith("other")]).toEqual(["own\n", "node\n"]);
   });
+});
+
+test("on a witness, a command names the witness's service, and does not advise starting a node", async () => {
+  const { err } = await wherry(["status"], {
+    environment: {},
+    files: { "/etc/wherry/witness": "/var/lib/wherry-witness" },
+  });
+  expect(err).toContain("this host is a witness");
+  expect(err).not.toContain("wherry up");
 });

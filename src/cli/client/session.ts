@@ -1,5 +1,5 @@
 import { findLocalNode, type LocalHost } from "../../cluster/installation/local_node.ts";
-import { nodeService } from "../../cluster/installation/service.ts";
+import { nodeService, witnessService } from "../../cluster/installation/service.ts";
 import { DiskError } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";
 import { decodeFile } from "../../lib/user_files/decode.ts";
@@ -40,12 +40,16 @@ async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<string> 
       throw new UsageError(
         'this host is an agent, which has no kubeconfig: run the command on a server, or use "wherry connect" or --kubeconfig',
       );
+  if (!env.isClient && pathsFromEnvironment.length === 0 && (await env.disk.exists(witnessService.pointerFile)))
+    throw new UsageError(
+      `this host is a witness, which has no kubeconfig: run the command on a server. To check the witness, run "systemctl status ${witnessService.unit}"`,
+    );
   // CI systems pass a secret that was never stored as an empty variable.
   if (env.environment.WHERRY_ACCESS?.trim() === "")
     throw new UsageError('WHERRY_ACCESS is empty: set it to the secret that "wherry invite --ci" prints');
   if (env.isClient)
     throw new UsageError(
-      `not logged in: there is no kubeconfig at ${candidates.join(" or ")}. Run "wherry login LINK" with the link of an invitation. An admin can also run "wherry connect USER@SERVER"`,
+      `not logged in: there is no kubeconfig at ${candidates.join(" or ")}. Run "wherry login LINK" with the link of an invitation. To install a server or log in as its owner, run "wherry setup USER@HOST"`,
     );
   throw new UsageError(
     `no kubeconfig at ${candidates.join(" or ")}: start a node with "wherry up", or specify a file with --kubeconfig or KUBECONFIG (a node started with --data-dir DIR writes DIR/kubeconfig.yaml)`,
