@@ -15,7 +15,7 @@ if (release === undefined || command.length === 0) {
   process.exit(2);
 }
 
-await downloadForTests(["e2e"]);
+await downloadForTests(["e2e", "slow"]);
 const sandbox = await createSandbox(release);
 try {
   const [program = "", ...args] = sandbox.enter(command);

@@ -1,13 +1,13 @@
 /**
  * Installs and downloads what the tests need, because they cannot reach a registry from their sandbox:
- * `bun scripts/test_runner/downloads.ts [unit] [e2e] [journeys]`. Whatever is present already costs no time.
+ * `bun scripts/test_runner/downloads.ts [unit] [e2e] [journeys] [slow]`. Whatever is present already costs no time.
  */
 import { join } from "node:path";
 import { describeError } from "../../src/env/log.ts";
 import { allKinds } from "../../src/kinds/all.ts";
 import { installDocker, installMissing } from "../docker.ts";
 import { debianDocker, dockerdCommand, isDebian, pathForBuilds } from "../docker_releases.ts";
-import { newestOlderRelease, previousRelease } from "../earlier_releases.ts";
+import { type EarlierRelease, newestOlderRelease, previousRelease } from "../earlier_releases.ts";
 import { findGaps } from "../kubernetes_api/gaps.ts";
 import { ensureGo, runGo } from "../kubernetes_api/go.ts";
 import { loadPublished } from "../kubernetes_api/published.ts";
@@ -31,7 +31,7 @@ function downloadGoModules(): void {
   runGo(["mod", "download"], join(import.meta.dirname, "../../test/client_go"));
 }
 
-async function downloadForEndToEnd(): Promise<void> {
+async function downloadForEndToEnd(releases: readonly EarlierRelease[]): Promise<void> {
   installMissing({ age: "age", ssh: "openssh-client" }, console.log);
   optional("a browser", () => installMissing({ chromium: "chromium" }, console.log));
   for (const release of ["v35", "v30", ...testedReleases()] as const) stockTool("kubectl", release);
@@ -44,7 +44,7 @@ async function downloadForEndToEnd(): Promise<void> {
   }
   (await import("../../test/e2e/support/docker_compose.ts")).installedCompose();
   const { earlierExecutable, hasHistory } = await import("../../test/e2e/support/earlier_release.ts");
-  if (hasHistory) for (const commit of [previousRelease, newestOlderRelease] as const) await earlierExecutable(commit);
+  if (hasHistory) for (const commit of releases) await earlierExecutable(commit);
   // This module installs SeaweedFS as it loads.
   await import("../../test/e2e/support/s3_server.ts");
 }
@@ -56,7 +56,8 @@ export async function downloadForTests(kinds: readonly string[]): Promise<void> 
   busyboxLayer();
   if (kinds.includes("unit")) optional("Go", downloadGoModules);
   if (kinds.includes("journeys")) stockTool("kubectl", "v35");
-  if (kinds.includes("e2e")) await downloadForEndToEnd();
+  if (kinds.includes("e2e"))
+    await downloadForEndToEnd(kinds.includes("slow") ? [previousRelease, newestOlderRelease] : [previousRelease]);
 }
 
 if (import.meta.main) await downloadForTests(process.argv.slice(2));

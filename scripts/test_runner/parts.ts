@@ -118,7 +118,7 @@ async function privilegedTests(run: TestRun, files: readonly TestFile[], checked
   const kinds = new Set(steps.flatMap(({ files = [] }) => files.map(({ kind }) => kind)));
   // A resumed run repeats these, because it cannot know that their results are still there.
   const isOnlyJourneys = selected.every(({ path }) => journeys.includes(path)) && !run.options.parts.has("e2e");
-  const downloads = isOnlyJourneys ? ["journeys"] : [...kinds];
+  const downloads = isOnlyJourneys ? ["journeys"] : [...kinds, ...(run.options.parts.has("slow") ? ["slow"] : [])];
   const preparations = [
     { name: "downloads", command: [bun, "scripts/test_runner/downloads.ts", ...downloads] },
     ...(kinds.has("e2e") ? [{ name: "build", command: ["./scripts/build.sh"] }] : []),

@@ -73,7 +73,7 @@ test("the ranges of the long runs have each seed once", () => {
       const [first = 0, last = 0] = `${command.at(-1)}`.split("..").map(Number);
       return Array.from({ length: last - first + 1 }, (_, index) => first + index);
     });
-  expect(seeds).toEqual(Array.from({ length: 1985 }, (_, index) => 16 + index));
+  expect(seeds).toEqual(Array.from({ length: 1992 }, (_, index) => 9 + index));
 });
 
 test("a skip is allowed only if it is listed, and not in the part that must run the test", () => {

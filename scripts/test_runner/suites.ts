@@ -24,11 +24,13 @@ export const releaseSuite = endToEnd(
   "volume_sequences",
 );
 
-/** CI leaves out these end-to-end files. Each is listed with a file that tests the same feature in CI. */
+/** CI leaves out these files. Each is listed with a file that tests the same feature in CI. */
 export const slowFiles: Readonly<Record<string, string>> = {
+  "test/client_go/client_go.test.ts": "test/e2e/every_kind.test.ts",
   "test/e2e/compose_differential.test.ts": "test/e2e/compose_commands.test.ts",
   "test/e2e/compose_semantics.test.ts": "test/e2e/compose.test.ts",
   "test/e2e/console_deploy.test.ts": "src/sim/scenarios/releases/console_releases.test.ts",
+  "test/e2e/console_edits.test.ts": "test/e2e/console.test.ts",
   "test/e2e/console_saved_data.test.ts": "test/e2e/saved_files.test.ts",
   "test/e2e/console_settings.test.ts": "src/sim/scenarios/releases/saved_settings.test.ts",
   "test/e2e/console_sources.test.ts": "test/e2e/sources.test.ts",
@@ -37,6 +39,7 @@ export const slowFiles: Readonly<Record<string, string>> = {
   "test/e2e/docker_stores.test.ts": "src/node/docker/real/runtime.test.ts",
   "test/e2e/etcdctl.test.ts": "test/e2e/etcd_differential.test.ts",
   "test/e2e/extensions.test.ts": "src/api/admission/webhooks.test.ts",
+  "test/e2e/older_upgrade.test.ts": "test/e2e/upgrade.test.ts",
   "test/e2e/rolling_update.test.ts": "test/e2e/ingress.test.ts",
   "test/e2e/store_faults.test.ts": "src/sim/workloads/store/store_workload.test.ts",
   "test/e2e/workers.test.ts": "src/sim/scenarios/agents.test.ts",

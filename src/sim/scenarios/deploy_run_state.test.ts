@@ -104,7 +104,7 @@ scenario(
   },
 );
 
-scenario("start and restart do not interrupt a deploy that waits for a migration", async (shop, cluster) => {
+scenario("start and restart do not interrupt a deploy that waits for a migration (slow)", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, projectWithMigration(1));
   await shop.mustRun("compose up -d");
   const files = Object.entries(projectWithMigration(400_000)).map(([path, text]) => ({ path, text }));

@@ -143,7 +143,7 @@ async function addCompetingApps({ holder, standby, third, patchNode, until, reco
       .sort();
 }
 
-test("a drain spreads workloads over different servers if they do not all fit on their standby", () =>
+test("a drain spreads workloads over different servers if they do not all fit on their standby (slow)", () =>
   runDatabaseScenario({}, async (fixture) => {
     const { holder, standby, third, wherry, until } = fixture;
     const nodesOfMovedApps = await addCompetingApps(fixture);

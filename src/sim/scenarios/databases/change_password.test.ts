@@ -195,7 +195,7 @@ scenario("a password that a deploy would show in a command is refused", async (s
   expect(accounts.accepts("app")).toBe(true);
 });
 
-scenario("a rollback restarts a service that an unfinished change has not reached", async (shop, cluster) => {
+scenario("a rollback restarts a service that an unfinished change has not reached (slow)", async (shop, cluster) => {
   const accounts = await start(shop);
   for (const afterMs of [900, 1500, 2500]) {
     await cluster.sleep(100_000);
@@ -207,7 +207,7 @@ scenario("a rollback restarts a service that an unfinished change has not reache
   }
 });
 
-scenario("a deploy after a rollback restarts nothing, and says to update .env", async (shop, cluster) => {
+scenario("a deploy after a rollback restarts nothing, and says to update .env (slow)", async (shop, cluster) => {
   await start(shop);
   await shop.mustRun(change);
   await shop.mustRun("rollback shop 1");

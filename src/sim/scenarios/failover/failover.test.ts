@@ -87,7 +87,7 @@ test("an app whose volumes are on two servers is converted with one short stop, 
     }
   }));
 
-test("an app that starts too slowly for the conversion's wait is converted, and keeps its old data until it is ready", () =>
+test("an app that starts too slowly for the conversion's wait is converted, and keeps its old data until it is ready (slow)", () =>
   onSite(async (site) => {
     const [n1] = site.nodes;
     const command = "sim sleep 80000 listen 0.0.0.0:3000 200 sleep 86400000";

@@ -71,7 +71,7 @@ scenario(
   },
 );
 
-scenario("previews are limited in number and time, and end with their source", async (shop, cluster) => {
+scenario("previews are limited in number and time, and end with their source (slow)", async (shop, cluster) => {
   await setUp(shop, " --preview-limit 1 --preview-ttl 4m");
   await cluster.sleep(60_000);
   cluster.git.push(url, filesOf("b1"), "feature/b");

@@ -107,7 +107,7 @@ scenario("a rollback keeps the setting for continuous backups, and restarts no d
 });
 
 scenario(
-  "the console and a Git source deploy the same database, and must confirm its removal",
+  "the console and a Git source deploy the same database, and must confirm its removal (slow)",
   async (shop, cluster) => {
     await prepare(cluster);
     const settings = { databases: { postgres: "" }, releaseCommand: exitsWith(0), schedules: { tidy: "@daily tidy" } };
@@ -137,7 +137,7 @@ scenario(
   },
 );
 
-scenario("the printed Compose file restarts nothing", async (shop, cluster) => {
+scenario("the printed Compose file restarts nothing (slow)", async (shop, cluster) => {
   await prepare(cluster);
   expect(await failureOf(shop, "deploy --print-compose")).toContain("Deploy it first");
   await shop.mustRun(`deploy --host shop.example.com --with postgres:15 -e A=1 -v media:/media -v ./data:/data`);

@@ -38,17 +38,20 @@ async function pushFailingCommit(shop: Shop, files: Record<string, string>): Pro
   return shop.mustRun("source show shop");
 }
 
-scenario("a commit that is replaced before it has served is not deployed, and no rollback's default", async (shop) => {
-  const web = (level: string, port: number) =>
-    composeFile(serviceWithLevel("web", level, { ports: ["8080:80"], command: `sim listen 0.0.0.0:${port} 200` }));
-  await addSource(shop, web("1", 80));
-  await pushFailingCommit(shop, web("2", 9090));
-  await shop.cluster.push("shop", web("3", 80));
-  await shop.mustRun("source sync shop");
-  expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 unfinished", "1 deployed"]);
-  expect((await shop.gitSource("shop")).status.history?.map(({ isOk }) => isOk)).toEqual([true, false, true]);
-  expect(await shop.mustRun("rollback shop")).toContain("rolled back to release 1");
-});
+scenario(
+  "a commit that is replaced before it has served is not deployed, and no rollback's default (slow)",
+  async (shop) => {
+    const web = (level: string, port: number) =>
+      composeFile(serviceWithLevel("web", level, { ports: ["8080:80"], command: `sim listen 0.0.0.0:${port} 200` }));
+    await addSource(shop, web("1", 80));
+    await pushFailingCommit(shop, web("2", 9090));
+    await shop.cluster.push("shop", web("3", 80));
+    await shop.mustRun("source sync shop");
+    expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 unfinished", "1 deployed"]);
+    expect((await shop.gitSource("shop")).status.history?.map(({ isOk }) => isOk)).toEqual([true, false, true]);
+    expect(await shop.mustRun("rollback shop")).toContain("rolled back to release 1");
+  },
+);
 
 scenario("a crashing commit is rolled back once, while the old pod keeps running", async (shop, cluster) => {
   const web = (level: string, more = {}) =>

@@ -74,7 +74,7 @@ scenario("a few seconds of errors late in a trial fail no release", async (shop,
 });
 
 scenario(
-  "an overloaded version is replaced by its stored baseline, and one that is down is no fallback",
+  "an overloaded version is replaced by its stored baseline, and one that is down is no fallback (slow)",
   async (shop, cluster) => {
     const { proxy } = cluster.node;
     const direct = proxy.statusAt;

@@ -58,33 +58,39 @@ scenario("a wrong port and a refused error are shown with their time limits", as
   expect((await deploy(shop, [web("sim listen 0.0.0.0:80 500")], flags)).stderr).toMatch(/500.*waits for up to 45s/);
 });
 
-scenario("the error advises the port that is open at the time limit, and a late port is no fault", async (shop) => {
-  const flags = " --host web=shop.example.com --timeout 60s";
-  const version = (port: number) => web(`sim listen 0.0.0.0:9229 200 sleep 45000 listen 0.0.0.0:${port} 200`);
-  expect((await deploy(shop, [version(8080)], flags)).stderr).toMatch(/error: .*8080, 9229.*--port PORT/s);
-  expect(await deploy(shop, [version(80)], flags)).toMatchObject({ code: 0 });
-  const { stderr } = await deploy(shop, [web("sim listen 0.0.0.0:9090 200")], flags);
-  expect(stderr).toMatch(/error: .*--port 9090.*Rolled back/s);
-});
+scenario(
+  "the error advises the port that is open at the time limit, and a late port is no fault (slow)",
+  async (shop) => {
+    const flags = " --host web=shop.example.com --timeout 60s";
+    const version = (port: number) => web(`sim listen 0.0.0.0:9229 200 sleep 45000 listen 0.0.0.0:${port} 200`);
+    expect((await deploy(shop, [version(8080)], flags)).stderr).toMatch(/error: .*8080, 9229.*--port PORT/s);
+    expect(await deploy(shop, [version(80)], flags)).toMatchObject({ code: 0 });
+    const { stderr } = await deploy(shop, [web("sim listen 0.0.0.0:9090 200")], flags);
+    expect(stderr).toMatch(/error: .*--port 9090.*Rolled back/s);
+  },
+);
 
-scenario("a wrong port is named if only the image exposes it, and unused ports are no fault", async (shop, cluster) => {
-  cluster.node.docker.addRegistryImage("api:1");
-  cluster.node.docker.exposedPorts.set("api:1", [8000, 9000]);
-  const version = (port: number, flags: string, limitMs?: number) => {
-    const site = service("web", { image: "api:1", command: `sim listen 0.0.0.0:${port} 200` });
-    const worker = service("worker", { image: "api:1", command: `sim print v${port} sleep 9000000` });
-    return deploy(shop, [site, worker], ` --host web=shop.example.com ${flags}`, limitMs);
-  };
-  const first = await version(5000, "--timeout 20s");
-  expect(first.stderr).toMatch(
-    /port 8000, but on port 5000.*--port 5000.*up to 20s.*error: .*on port 5000.*--port 5000/s,
-  );
-  expect(first.stderr).not.toMatch(/waiting for worker: it does not listen/);
-  expect((await shop.run("why shop")).stdout).toMatch(/port 8000, but on port 5000/);
-  expect(await version(8000, "--wait")).toMatchObject({ code: 0, stderr: expect.not.stringContaining("warning") });
-  expect((await shop.run("why shop")).stdout).not.toMatch(/worker|not listen/);
-  expect((await version(5000, "--wait", 8000)).stderr).toMatch(/port 8000, but on port 5000.*--port 5000.*up to 5m/);
-});
+scenario(
+  "a wrong port is named if only the image exposes it, and unused ports are no fault (slow)",
+  async (shop, cluster) => {
+    cluster.node.docker.addRegistryImage("api:1");
+    cluster.node.docker.exposedPorts.set("api:1", [8000, 9000]);
+    const version = (port: number, flags: string, limitMs?: number) => {
+      const site = service("web", { image: "api:1", command: `sim listen 0.0.0.0:${port} 200` });
+      const worker = service("worker", { image: "api:1", command: `sim print v${port} sleep 9000000` });
+      return deploy(shop, [site, worker], ` --host web=shop.example.com ${flags}`, limitMs);
+    };
+    const first = await version(5000, "--timeout 20s");
+    expect(first.stderr).toMatch(
+      /port 8000, but on port 5000.*--port 5000.*up to 20s.*error: .*on port 5000.*--port 5000/s,
+    );
+    expect(first.stderr).not.toMatch(/waiting for worker: it does not listen/);
+    expect((await shop.run("why shop")).stdout).toMatch(/port 8000, but on port 5000/);
+    expect(await version(8000, "--wait")).toMatchObject({ code: 0, stderr: expect.not.stringContaining("warning") });
+    expect((await shop.run("why shop")).stdout).not.toMatch(/worker|not listen/);
+    expect((await version(5000, "--wait", 8000)).stderr).toMatch(/port 8000, but on port 5000.*--port 5000.*up to 5m/);
+  },
+);
 
 scenario(
   "--port moves a domain although the old port is still exposed, and a lost port shows at once",
@@ -98,7 +104,7 @@ scenario(
   },
 );
 
-scenario("crashes do not fail a release while its database has yet to listen", async (shop, cluster) => {
+scenario("crashes do not fail a release while its database has yet to listen (slow)", async (shop, cluster) => {
   cluster.node.docker.addRegistryImage("postgres:17");
   const services: Parameters<typeof composeFile> = [
     web(`sim crash-until ${cluster.nowMs() + 70_000} ${serves}`),
@@ -108,7 +114,7 @@ scenario("crashes do not fail a release while its database has yet to listen", a
 });
 
 scenario(
-  "a service that the deploy has added excuses crashes until it listens, unless it has the same image",
+  "a service that the deploy has added excuses crashes until it listens, unless it has the same image (slow)",
   async (shop, cluster) => {
     cluster.node.docker.addRegistryImage("search:8");
     const slow = { expose: [9200], command: "--sim sleep 75000 listen 0.0.0.0:9200 200" };
@@ -161,19 +167,22 @@ scenario("a Git source shows a crash before its verdict", async (shop, cluster) 
   expect(await shop.mustRun("source show shop")).toContain("rolled back to release 1");
 });
 
-scenario("a move to another usual web port fails after a minute, and why names --port", async (shop, cluster) => {
-  const flags = " --host web=shop.example.com";
-  const late = (first: number, more = {}) => web(`sim listen 0.0.0.0:${first} 200 sleep 90000 ${serves}`, more);
-  await deploy(shop, [web(`sim ${serves}`)], flags);
-  const { stderr, seconds } = await deploy(shop, [web("sim listen 0.0.0.0:8080 200")], flags);
-  expect(stderr).toMatch(/error: .*--port 8080.*Rolled back/s);
-  expect(seconds).toBeLessThan(80);
-  expect(await deploy(shop, [late(9229)], flags), "a debugger").toMatchObject({ code: 0 });
-  const declared = late(8080, { expose: [80, 8080] });
-  expect(await deploy(shop, [declared], `${flags} --port 80`), "a declared port").toMatchObject({ code: 0 });
-  expect(await deploy(shop, [late(8080)], flags), "a port that it had").toMatchObject({ code: 0 });
+scenario(
+  "a move to another usual web port fails after a minute, and why names --port (slow)",
+  async (shop, cluster) => {
+    const flags = " --host web=shop.example.com";
+    const late = (first: number, more = {}) => web(`sim listen 0.0.0.0:${first} 200 sleep 90000 ${serves}`, more);
+    await deploy(shop, [web(`sim ${serves}`)], flags);
+    const { stderr, seconds } = await deploy(shop, [web("sim listen 0.0.0.0:8080 200")], flags);
+    expect(stderr).toMatch(/error: .*--port 8080.*Rolled back/s);
+    expect(seconds).toBeLessThan(80);
+    expect(await deploy(shop, [late(9229)], flags), "a debugger").toMatchObject({ code: 0 });
+    const declared = late(8080, { expose: [80, 8080] });
+    expect(await deploy(shop, [declared], `${flags} --port 80`), "a declared port").toMatchObject({ code: 0 });
+    expect(await deploy(shop, [late(8080)], flags), "a port that it had").toMatchObject({ code: 0 });
 
-  await deploy(shop, [web("sim listen 0.0.0.0:3000 200")], `${flags} --no-auto-rollback`);
-  await cluster.sleep(5000);
-  expect((await shop.run("why shop")).stdout).toMatch(/wherry deploy --name shop \S+ --port 3000/);
-});
+    await deploy(shop, [web("sim listen 0.0.0.0:3000 200")], `${flags} --no-auto-rollback`);
+    await cluster.sleep(5000);
+    expect((await shop.run("why shop")).stdout).toMatch(/wherry deploy --name shop \S+ --port 3000/);
+  },
+);

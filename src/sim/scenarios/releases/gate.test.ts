@@ -69,7 +69,7 @@ scenario(
   },
 );
 
-scenario("a service behind the app's own proxy is compared with its own earlier answers", async (shop) => {
+scenario("a service behind the app's own proxy is compared with its own earlier answers (slow)", async (shop) => {
   const behindProxy = (status: number) =>
     composeFile(
       service("web", { command: "sim listen 0.0.0.0:80 200", expose: [80] }),
@@ -158,60 +158,64 @@ scenario("a tryout leaves all replicas of a service in use", async (shop) => {
   expect(changes.at(-1)).toBe("201,201");
 });
 
-scenario("a service that speaks no HTTP replaces the old one only if the domain answers through it", async (shop) => {
-  const { cluster } = shop;
-  const { proxy } = cluster.node;
-  const direct = proxy.statusAt;
-  const pages = connectFront(shop);
-  expect(await deploy(shop, fpm(200))).toEndWith("exit code 0");
+scenario(
+  "a service that speaks no HTTP replaces the old one only if the domain answers through it (slow)",
+  async (shop) => {
+    const { cluster } = shop;
+    const { proxy } = cluster.node;
+    const direct = proxy.statusAt;
+    const pages = connectFront(shop);
+    expect(await deploy(shop, fpm(200))).toEndWith("exit code 0");
 
-  const seen = new Set();
-  const apply = proxy.apply.bind(proxy);
-  const observe = () => (proxy.state?.http?.heldServices?.length ? "held" : pages().sort().join() || "down");
-  proxy.apply = (state) => apply(state).then(() => void seen.add(observe()));
-  expect(await deploy(shop, fpm(500))).toMatch(/app.*kept from visitors.*through it.*status 500.*Rolled back/s);
-  expect([...seen].sort()).toEqual(["200", "held"]);
-  expect(await deploy(shop, fpm(201))).toEndWith("exit code 0");
-  await cluster.sleep(15_000);
-  expect([observe(), seen.has("down")]).toEqual(["201", false]);
+    const seen = new Set();
+    const apply = proxy.apply.bind(proxy);
+    const observe = () => (proxy.state?.http?.heldServices?.length ? "held" : pages().sort().join() || "down");
+    proxy.apply = (state) => apply(state).then(() => void seen.add(observe()));
+    expect(await deploy(shop, fpm(500))).toMatch(/app.*kept from visitors.*through it.*status 500.*Rolled back/s);
+    expect([...seen].sort()).toEqual(["200", "held"]);
+    expect(await deploy(shop, fpm(201))).toEndWith("exit code 0");
+    await cluster.sleep(15_000);
+    expect([observe(), seen.has("down")]).toEqual(["201", false]);
 
-  // A front that keeps its connection stays with one pod, until that pod's node closes it.
-  const { docker, podNetwork } = cluster.node;
-  const addresses = () =>
-    (proxy.state?.listeners ?? []).flatMap(({ endpoints }) => endpoints.filter(({ port }) => port === 9000));
-  const pidAt = (address: string) =>
-    [...docker.sandboxes.values()].find(({ config }) =>
-      podNetwork.addressByPodUid.get(config.pod.uid)?.startsWith(`${address}/`),
-    )?.pid ?? 0;
-  let kept = "";
-  proxy.statusAt = (address, port) => {
-    if (port !== 80) return direct(address, port);
-    if (!direct(kept, 9001) || !podNetwork.connectionsByPid.get(pidAt(kept))?.length) {
-      kept = addresses()[0]?.address ?? "";
-      podNetwork.connectionsByPid.set(pidAt(kept), [
-        { client: address, clientPort: 40000, isBusy: true, hasAnswered: true },
-      ]);
-    }
-    return direct(kept, 9001) ?? 502;
-  };
-  const keptPages = new Set();
-  proxy.apply = async (state) => {
-    await apply(state);
-    if (!state.http?.heldServices?.length && podNetwork.connectionsByPid.get(pidAt(kept))?.length)
-      keptPages.add(direct(kept, 9001));
-  };
-  expect(await deploy(shop, fpm(500))).toMatch(/kept from visitors.*through it.*status 500.*Rolled back/s);
-  expect([...keptPages]).toEqual([201]);
-  expect(await deploy(shop, fpm(202))).toEndWith("exit code 0");
+    // A front that keeps its connection stays with one pod, until that pod's node closes it.
+    const { docker, podNetwork } = cluster.node;
+    const addresses = () =>
+      (proxy.state?.listeners ?? []).flatMap(({ endpoints }) => endpoints.filter(({ port }) => port === 9000));
+    const pidAt = (address: string) =>
+      [...docker.sandboxes.values()].find(({ config }) =>
+        podNetwork.addressByPodUid.get(config.pod.uid)?.startsWith(`${address}/`),
+      )?.pid ?? 0;
+    let kept = "";
+    proxy.statusAt = (address, port) => {
+      if (port !== 80) return direct(address, port);
+      if (!direct(kept, 9001) || !podNetwork.connectionsByPid.get(pidAt(kept))?.length) {
+        kept = addresses()[0]?.address ?? "";
+        podNetwork.connectionsByPid.set(pidAt(kept), [
+          { client: address, clientPort: 40000, isBusy: true, hasAnswered: true },
+        ]);
+      }
+      return direct(kept, 9001) ?? 502;
+    };
+    const keptPages = new Set();
+    proxy.apply = async (state) => {
+      await apply(state);
+      if (!state.http?.heldServices?.length && podNetwork.connectionsByPid.get(pidAt(kept))?.length)
+        keptPages.add(direct(kept, 9001));
+    };
+    expect(await deploy(shop, fpm(500))).toMatch(/kept from visitors.*through it.*status 500.*Rolled back/s);
+    expect([...keptPages]).toEqual([201]);
+    expect(await deploy(shop, fpm(202))).toEndWith("exit code 0");
 
-  // If a connection to a refused pod stays open, the failing domain must not make that pod count as a repair.
-  await cluster.sleep(70_000);
-  const good = addresses()[0]?.address ?? "";
-  const close = podNetwork.closeConnections.bind(podNetwork);
-  podNetwork.closeConnections = async (pid, connections) => (pid === pidAt(good) ? close(pid, connections) : undefined);
-  expect(await deploy(shop, fpm(500))).toContain("Rolled back");
-  expect(direct(good, 9001)).toBe(202);
-});
+    // If a connection to a refused pod stays open, the failing domain must not make that pod count as a repair.
+    await cluster.sleep(70_000);
+    const good = addresses()[0]?.address ?? "";
+    const close = podNetwork.closeConnections.bind(podNetwork);
+    podNetwork.closeConnections = async (pid, connections) =>
+      pid === pidAt(good) ? close(pid, connections) : undefined;
+    expect(await deploy(shop, fpm(500))).toContain("Rolled back");
+    expect(direct(good, 9001)).toBe(202);
+  },
+);
 
 scenario("deploy --wait fails for a Git app that crashes after it has served", async (shop, cluster) => {
   const push = (command: string) => cluster.push("shop", composeFile(service("worker", { command })));
@@ -263,7 +267,7 @@ scenario("without a rollback, the old pod serves across a restart of the server,
   expect(await shop.levelEnvByService()).toEqual({ web: "2" });
 });
 
-scenario("a new version need not answer on a port or a domain that its deploy replaces", async (shop) => {
+scenario("a new version need not answer on a port or a domain that its deploy replaces (slow)", async (shop) => {
   await deploy(shop, files("1", 200));
   expect(await deploy(shop, files("2", 200, 81))).toEndWith("exit code 0");
   // The gate lets this version through, and the trial then finds that the new domain has no page either.

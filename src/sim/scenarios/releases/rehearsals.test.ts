@@ -165,7 +165,7 @@ scenario("an interrupted rehearsal leaves no fork, and an editor never deploys u
   expect(await shop.mustRun("rollback shop --with-data")).toContain("goes back to release 1");
 });
 
-scenario("one rehearsal can be skipped, and later ones reach what was allowed", async (shop, cluster) => {
+scenario("one rehearsal can be skipped, and later ones reach what was allowed (slow)", async (shop, cluster) => {
   const version = (level: string) => files(level, { volumes: [] });
   const egress = "--allow-egress s3.example.com:443";
   expect((await deploy(shop, version("1"), `deploy ${egress}`)).output).toContain("applies only to a rehearsal");
@@ -196,26 +196,29 @@ scenario("a source rehearses each commit once", async (shop, cluster) => {
   expect(await state(shop)).toBe("version 1 on old rows");
 });
 
-scenario("a source's log can be followed through a rehearsal, and ends with a power cut", async (shop, cluster) => {
-  await shop.mustRun(`source add ${await cluster.push("shop", files("1"))} --rehearse --interval 10s`);
-  await addRowsAndBackups(shop);
-  const pushUntilRehearsing = async (level: string) => {
-    await cluster.push("shop", files(level));
-    const isRehearsing = async () =>
-      /Rehearsing on a copy(?!.*The rehearsal has passed)/s.test(await shop.mustRun("source logs shop"));
-    for (let seconds = 0; !(await isRehearsing()); await cluster.sleep(1000)) expect(seconds++).toBeLessThan(120);
-  };
-  await pushUntilRehearsing("2");
-  expect(await shop.mustRun("source logs shop -f")).toMatch(/deploying \w+ at .*The rehearsal has passed/s);
+scenario(
+  "a source's log can be followed through a rehearsal, and ends with a power cut (slow)",
+  async (shop, cluster) => {
+    await shop.mustRun(`source add ${await cluster.push("shop", files("1"))} --rehearse --interval 10s`);
+    await addRowsAndBackups(shop);
+    const pushUntilRehearsing = async (level: string) => {
+      await cluster.push("shop", files(level));
+      const isRehearsing = async () =>
+        /Rehearsing on a copy(?!.*The rehearsal has passed)/s.test(await shop.mustRun("source logs shop"));
+      for (let seconds = 0; !(await isRehearsing()); await cluster.sleep(1000)) expect(seconds++).toBeLessThan(120);
+    };
+    await pushUntilRehearsing("2");
+    expect(await shop.mustRun("source logs shop -f")).toMatch(/deploying \w+ at .*The rehearsal has passed/s);
 
-  await pushUntilRehearsing("3");
-  cluster.node.cutPower();
-  await cluster.start();
-  await shop.mustRun("source pause shop");
-  expect(await shop.mustRun("source logs shop -f")).toContain("Rehearsing on a copy");
-});
+    await pushUntilRehearsing("3");
+    cluster.node.cutPower();
+    await cluster.start();
+    await shop.mustRun("source pause shop");
+    expect(await shop.mustRun("source logs shop -f")).toContain("Rehearsing on a copy");
+  },
+);
 
-scenario("sync and logs -f wait for the rehearsal that follows a build", async (shop, cluster) => {
+scenario("sync and logs -f wait for the rehearsal that follows a build (slow)", async (shop, cluster) => {
   const pushWithBuild = (level: string, migration: string) => {
     const project = JSON.parse(files(level, { migration })["compose.yaml"]);
     Object.assign(project.services.web, { image: undefined, build: "." });
@@ -267,7 +270,7 @@ scenario("named manifests are rehearsed, and start again after a rollback with d
   expect(starts).toEqual(["web 1 on old rows"]);
 });
 
-scenario("an unchanged service is excused only if it failed before the update too", async (shop, cluster) => {
+scenario("an unchanged service is excused only if it failed before the update too (slow)", async (shop, cluster) => {
   const version = (LEVEL: string) =>
     composeFile(service("db", { environment: { PROJECT: "shop", LEVEL } }), service("web"), service("worker"));
   await deploy(shop, version("1"), "deploy --rehearse");

@@ -42,19 +42,22 @@ scenario("a rollback to a release without a command deletes the failed command",
   expect(await shop.mustRun("deploy")).not.toContain("--remove-orphans");
 });
 
-scenario("with a database service, the app serves during the command, which a source logs", async (shop, cluster) => {
-  cluster.node.docker.addRegistryImage("postgres:17-trixie");
-  cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
-  const flags = `--with postgres -v data:/data ${runs("print migrating sleep 40000 exit 0")}`;
-  const repository = await cluster.push("shop", dockerfile());
-  expect(await shop.mustRun(`source add ${repository} ${flags}`)).toContain("release | migrating");
-  const before = await shop.containerIds();
-  const change = shop.mustRun("source set shop -e LEVEL=2");
-  await cluster.sleep(25_000);
-  expect(await shop.containerIds()).toEqual(expect.arrayContaining(before));
-  expect(await shop.mustRun("source logs shop")).toEndWith("release | migrating\n");
-  expect((await change).match(/release \| migrating/g)).toHaveLength(1);
-});
+scenario(
+  "with a database service, the app serves during the command, which a source logs (slow)",
+  async (shop, cluster) => {
+    cluster.node.docker.addRegistryImage("postgres:17-trixie");
+    cluster.node.docker.programs.set("pg_isready", () => ["sim", "exit", "0"]);
+    const flags = `--with postgres -v data:/data ${runs("print migrating sleep 40000 exit 0")}`;
+    const repository = await cluster.push("shop", dockerfile());
+    expect(await shop.mustRun(`source add ${repository} ${flags}`)).toContain("release | migrating");
+    const before = await shop.containerIds();
+    const change = shop.mustRun("source set shop -e LEVEL=2");
+    await cluster.sleep(25_000);
+    expect(await shop.containerIds()).toEqual(expect.arrayContaining(before));
+    expect(await shop.mustRun("source logs shop")).toEndWith("release | migrating\n");
+    expect((await change).match(/release \| migrating/g)).toHaveLength(1);
+  },
+);
 
 scenario("a release keeps the masked logs of what it has replaced and of what has failed", async (shop, cluster) => {
   const deploy = async (script: string) => {

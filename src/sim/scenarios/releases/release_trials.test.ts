@@ -137,7 +137,7 @@ scenario("a release that has not served is not deployed, and no rollback chooses
   expect(await shop.mustRun("rollback shop")).toContain("rolled back to release 2");
 });
 
-scenario("a good release whose client has gone is deployed, and is the next fallback", async (shop, cluster) => {
+scenario("a good release whose client has gone is deployed, and is the next fallback (slow)", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, level("1"));
   await shop.mustRun("deploy");
   await cluster.writeProjectFiles(projectDir, level("2"));
@@ -171,7 +171,7 @@ scenario("a waiting deploy follows its trial across a restart of the server", as
   expect(await deploying).toContain("Rolled back");
 });
 
-scenario("two late crashes in a row are rolled back to the last release that passed", async (shop, cluster) => {
+scenario("two late crashes in a row are rolled back to the last release that passed (slow)", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, level("1"));
   await shop.mustRun("deploy");
   for (const value of ["2", "3"]) {

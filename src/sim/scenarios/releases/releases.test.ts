@@ -291,7 +291,7 @@ scenario(
 );
 
 scenario(
-  "a release with failing pods counts as failed until they recover, and a rollback skips it by default",
+  "a release with failing pods counts as failed until they recover, and a rollback skips it by default (slow)",
   async (shop, cluster) => {
     const crashing = (level: string) => composeFile(serviceWithLevel("web", level, { command: "sim exit 1" }));
     await composeUp(shop, composeFile(serviceWithLevel("web", "1")));
@@ -321,7 +321,7 @@ scenario(
 );
 
 scenario(
-  "a new project gets rolling updates from every entry point, and an older one keeps its order",
+  "a new project gets rolling updates from every entry point, and an older one keeps its order (slow)",
   async (shop) => {
     const files = (level: string, more = {}) =>
       composeFile(serviceWithLevel("web", level, { ports: ["8080:80"], ...more }));

@@ -10,7 +10,7 @@ const environment = { PROJECT: "shop", SERVICE: "db", LEVEL: "$LEVEL" };
 const database = composeFile(service("db", { environment, volumes: ["data:/data"] }))["compose.yaml"];
 const filesWithVolume = { "compose.yaml": `${database}\nvolumes: {data: {}}` };
 
-scenario("a removal suggests undelete only for volumes whose data goes to the trash", async (shop, cluster) => {
+scenario("a removal suggests undelete only for volumes whose data goes to the trash (slow)", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, filesWithVolume);
   for (const command of ["compose down -v", "delete -f compose.yaml --volumes"]) {
     await shop.mustRun("compose up --wait");
@@ -27,7 +27,7 @@ scenario("a removal suggests undelete only for volumes whose data goes to the tr
 });
 
 scenario(
-  "a removal still suggests undelete for a volume that has already been undeleted once",
+  "a removal still suggests undelete for a volume that has already been undeleted once (slow)",
   async (shop, cluster) => {
     await cluster.writeProjectFiles(projectDir, filesWithVolume);
     await shop.mustRun("compose up --wait");

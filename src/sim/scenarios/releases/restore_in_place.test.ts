@@ -73,7 +73,7 @@ for (const [origin, deploy] of Object.entries(deployers))
     expect(output).not.toMatch(/WARNING|already exists, unchanged|will be loaded|persistentvolumeclaims|\bpod\b/);
   });
 
-scenario("a restore in place checks an app that was down before, but no stopped one", async (shop, cluster) => {
+scenario("a restore in place checks an app that was down before, but no stopped one (slow)", async (shop, cluster) => {
   const site = simulateSchema(cluster);
   await deployers.directory?.(shop, 1);
   await shop.mustRun("backup now --to /mnt/backups --volumes");
@@ -101,14 +101,17 @@ scenario("a restore in place checks an app that was down before, but no stopped 
   expect(await quickly(restore)).toContain("shop has no running service");
 });
 
-scenario("a restore in place says that it has caused the rollback of a release on trial", async (shop, cluster) => {
-  simulateSchema(cluster);
-  await deployers.directory?.(shop, 1);
-  await cluster.sleep(70_000);
-  await shop.mustRun("backup now --to /mnt/backups --volumes");
-  await shop.mustRun("deploy -e LEVEL=2");
-  expect(await shop.mustRun(restore)).toMatch(/shop serves again, rolled back to release 1\. Ignore/);
-});
+scenario(
+  "a restore in place says that it has caused the rollback of a release on trial (slow)",
+  async (shop, cluster) => {
+    simulateSchema(cluster);
+    await deployers.directory?.(shop, 1);
+    await cluster.sleep(70_000);
+    await shop.mustRun("backup now --to /mnt/backups --volumes");
+    await shop.mustRun("deploy -e LEVEL=2");
+    expect(await shop.mustRun(restore)).toMatch(/shop serves again, rolled back to release 1\. Ignore/);
+  },
+);
 
 scenario("backup now uses the destination and the key of the schedule", async (shop, cluster) => {
   const withoutPassphrase = (line: string) =>

@@ -38,7 +38,7 @@ scenario(
   },
 );
 
-scenario("a script deploys its current directory, unless it asks for the saved files", async (shop, cluster) => {
+scenario("a script deploys its current directory, unless it asks for the saved files (slow)", async (shop, cluster) => {
   await cluster.writeProjectFiles(projectDir, { "app/Dockerfile": dockerfile(), Dockerfile: dockerfile("RUN exit 1") });
   await shop.mustRun("deploy app --name blog -n shop");
   await shop.mustRun("deploy --name blog -n shop -e LEVEL=2 --saved-files");
@@ -66,7 +66,7 @@ scenario("a Dockerfile app's flags survive a failed build, and reach the build a
 });
 
 scenario(
-  "a source takes the app's variables, passes them to .env, and needs no --tls of a removed domain",
+  "a source takes the app's variables, passes them to .env, and needs no --tls of a removed domain (slow)",
   async (shop, cluster) => {
     const files = composeFile(
       service("web", { expose: [80], env_file: ".env", environment: { PROJECT: "shop", SERVICE: "web" } }),

@@ -31,7 +31,7 @@ scenario("`compose up` keeps the domain that a removed Git source had set", asyn
 });
 
 scenario(
-  "after a rollback removes the domain and variables, later deploys do not bring them back",
+  "after a rollback removes the domain and variables, later deploys do not bring them back (slow)",
   async (shop, cluster) => {
     await cluster.writeProjectFiles(projectDir, { ...files, ".env": "LEVEL=1" });
     await shop.mustRun("compose up -d");
@@ -45,7 +45,7 @@ scenario(
   },
 );
 
-scenario("a service that is added in the console does not take over the domain", async (shop, cluster) => {
+scenario("a service that is added in the console does not take over the domain (slow)", async (shop, cluster) => {
   await shop.deploy(composeFile(service("web")), { host: "shop.example.com", port: 80 });
   const { host, port } = await savedRequest(cluster);
   await shop.deploy(composeFile(service("web"), service("admin", { expose: [80] })), { host, port });

@@ -56,7 +56,7 @@ scenario("a Dockerfile app with a database and a volume shows no visitor a bad v
 });
 
 scenario(
-  "if the old version gets worse beside the new one, the deploy names what they share",
+  "if the old version gets worse beside the new one, the deploy names what they share (slow)",
   async (shop, cluster) => {
     await deploy(shop, dockerfile(1), `${host} --with postgres -v media:/media`);
     const { proxy } = cluster.node;
@@ -142,22 +142,25 @@ scenario("a release that adds a volume is rolled back, and the volume stays", as
   expect(await claims(shop)).toContain("/data");
 });
 
-scenario("an app of an earlier release keeps its order, is told once, and is rolled back", async (shop, cluster) => {
-  await deploy(shop, dockerfile(1), `${host} --with postgres -v media:/media`);
-  const { overlapsOnVolumes: _, ...record } = await shop.deploymentRecord("shop", "project.shop");
-  const patch = JSON.stringify({ data: { "record.json": JSON.stringify(record) } });
-  await cluster.wherry(projectDir, ["patch", "configmap/wherry-project.shop", "-n", "shop", "-p", patch], 60_000);
-  const ids = await shop.containerIds();
-  expect((await deploy(shop, dockerfile(1))).output).toContain("--update-order start-first");
-  expect(await shop.containerIds()).toEqual(ids);
-  const bad = await deploy(shop, dockerfile(2, crashes));
-  expect(bad).toMatchObject({ ending: "Rolled back", overlaps: false });
-  expect(bad.output).not.toContain("--update-order");
-  await deploy(shop, dockerfile(3), "--update-order start-first");
-  expect(await shop.mustRun("rollback shop")).toContain("also undoes --update-order web=start-first");
-});
+scenario(
+  "an app of an earlier release keeps its order, is told once, and is rolled back (slow)",
+  async (shop, cluster) => {
+    await deploy(shop, dockerfile(1), `${host} --with postgres -v media:/media`);
+    const { overlapsOnVolumes: _, ...record } = await shop.deploymentRecord("shop", "project.shop");
+    const patch = JSON.stringify({ data: { "record.json": JSON.stringify(record) } });
+    await cluster.wherry(projectDir, ["patch", "configmap/wherry-project.shop", "-n", "shop", "-p", patch], 60_000);
+    const ids = await shop.containerIds();
+    expect((await deploy(shop, dockerfile(1))).output).toContain("--update-order start-first");
+    expect(await shop.containerIds()).toEqual(ids);
+    const bad = await deploy(shop, dockerfile(2, crashes));
+    expect(bad).toMatchObject({ ending: "Rolled back", overlaps: false });
+    expect(bad.output).not.toContain("--update-order");
+    await deploy(shop, dockerfile(3), "--update-order start-first");
+    expect(await shop.mustRun("rollback shop")).toContain("also undoes --update-order web=start-first");
+  },
+);
 
-scenario("a Compose service with a volume overlaps only if the setting names it", async (shop) => {
+scenario("a Compose service with a volume overlaps only if the setting names it (slow)", async (shop) => {
   const files = (LEVEL: number) =>
     composeFile(
       service("web", {
@@ -185,21 +188,24 @@ scenario("a Compose service with a volume overlaps only if the setting names it"
     expect((await deploy(shop, files(3), `--update-order ${value}`)).output).toMatch(new RegExp(`error: .*${cause}`));
 });
 
-scenario("a built Compose service that stops first only for its volume is told so once", async (shop, cluster) => {
-  cluster.node.docker.addRegistryImage("postgres:17");
-  const files = (level: number) => {
-    const built = { build: ".", volumes: ["uploads:/uploads"], depends_on: ["db"] };
-    const worker = { ...built, command: "sim sleep 9000000", environment: { SERVICE: "worker" } };
-    const services = { web: built, worker, db: { image: "postgres:17" } };
-    return {
-      ...dockerfile(level),
-      "compose.yaml": JSON.stringify({ name: "shop", services, volumes: { uploads: {} } }),
+scenario(
+  "a built Compose service that stops first only for its volume is told so once (slow)",
+  async (shop, cluster) => {
+    cluster.node.docker.addRegistryImage("postgres:17");
+    const files = (level: number) => {
+      const built = { build: ".", volumes: ["uploads:/uploads"], depends_on: ["db"] };
+      const worker = { ...built, command: "sim sleep 9000000", environment: { SERVICE: "worker" } };
+      const services = { web: built, worker, db: { image: "postgres:17" } };
+      return {
+        ...dockerfile(level),
+        "compose.yaml": JSON.stringify({ name: "shop", services, volumes: { uploads: {} } }),
+      };
     };
-  };
-  const first = await deploy(shop, files(1), "--host web=shop.test");
-  expect(first.output.match(/--update-order \S+/g)).toEqual(["--update-order web=start-first"]);
-  const second = await deploy(shop, files(2));
-  expect(second).toMatchObject({ code: 0, overlaps: false });
-  expect(second.output).not.toMatch(/--update-order|waiting for web-/);
-  expect(await deploy(shop, files(3), "--update-order web=start-first")).toMatchObject({ code: 0, overlaps: true });
-});
+    const first = await deploy(shop, files(1), "--host web=shop.test");
+    expect(first.output.match(/--update-order \S+/g)).toEqual(["--update-order web=start-first"]);
+    const second = await deploy(shop, files(2));
+    expect(second).toMatchObject({ code: 0, overlaps: false });
+    expect(second.output).not.toMatch(/--update-order|waiting for web-/);
+    expect(await deploy(shop, files(3), "--update-order web=start-first")).toMatchObject({ code: 0, overlaps: true });
+  },
+);

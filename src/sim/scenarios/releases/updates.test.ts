@@ -129,19 +129,24 @@ scenario(
   },
 );
 
-scenario("the flags of a failed rehearsal wait for the corrected deploy, and no update uses them", async (shop) => {
-  await install(shop);
-  const broken = { ...services, ...service("web", { image: webImage, command: "sim exit 1" }) };
-  const text = JSON.stringify({ name: "shop", services: broken, volumes: { data: {} } });
-  await shop.cluster.writeProjectFiles(projectDir, { "compose.yaml": text });
-  expect((await shop.run("deploy --rehearse -e BUCKET=invoices")).stderr).toContain("the rehearsal of shop has failed");
-  publish(shop, { web: 2 });
-  await nextCheck(shop);
-  expect([await running(shop), (await savedRequest(shop.cluster)).variables]).toEqual(["db 1, web 2", {}]);
-  await shop.cluster.writeProjectFiles(projectDir, files);
-  expect(await shop.mustRun("deploy")).toContain("whose rehearsal failed: the variable BUCKET");
-  expect((await savedRequest(shop.cluster)).variables).toEqual({ BUCKET: "invoices" });
-});
+scenario(
+  "the flags of a failed rehearsal wait for the corrected deploy, and no update uses them (slow)",
+  async (shop) => {
+    await install(shop);
+    const broken = { ...services, ...service("web", { image: webImage, command: "sim exit 1" }) };
+    const text = JSON.stringify({ name: "shop", services: broken, volumes: { data: {} } });
+    await shop.cluster.writeProjectFiles(projectDir, { "compose.yaml": text });
+    expect((await shop.run("deploy --rehearse -e BUCKET=invoices")).stderr).toContain(
+      "the rehearsal of shop has failed",
+    );
+    publish(shop, { web: 2 });
+    await nextCheck(shop);
+    expect([await running(shop), (await savedRequest(shop.cluster)).variables]).toEqual(["db 1, web 2", {}]);
+    await shop.cluster.writeProjectFiles(projectDir, files);
+    expect(await shop.mustRun("deploy")).toContain("whose rehearsal failed: the variable BUCKET");
+    expect((await savedRequest(shop.cluster)).variables).toEqual({ BUCKET: "invoices" });
+  },
+);
 
 scenario("an app is updated although its first deploy ended before its images were recorded", async (shop) => {
   publish(shop, { web: 1 });
@@ -161,22 +166,25 @@ scenario("an app is updated although its first deploy ended before its images we
   expect(await running(shop)).toBe("web 2");
 });
 
-scenario("a rejected image is rehearsed again by a deploy, and after a change of the egress", async (shop, cluster) => {
-  await install(shop);
-  publish(shop, { db: 2 });
-  crash(shop, "db", 2);
-  expect(await nextCheck(shop)).toContain("--allow-egress HOST");
-  await shop.mustRun("deploy --name shop --allow-egress example.com");
-  expect(await entryOf(shop)).not.toContainAnyKeys(["tried", "failure"]);
-  expect((await shop.run("deploy --name shop --pull")).stderr).toContain("the rehearsal of shop has failed");
-  await cluster.writeProjectFiles(projectDir, files);
-  cluster.node.docker.addImage(image, { id: `sha256:${"3d".repeat(32)}` });
-  crash(shop, "db", 3);
-  expect((await shop.run("deploy")).stderr).toContain("the rehearsal of shop has failed");
-  expect(await running(shop)).toBe("db 1, web 1");
-});
+scenario(
+  "a rejected image is rehearsed again by a deploy, and after a change of the egress (slow)",
+  async (shop, cluster) => {
+    await install(shop);
+    publish(shop, { db: 2 });
+    crash(shop, "db", 2);
+    expect(await nextCheck(shop)).toContain("--allow-egress HOST");
+    await shop.mustRun("deploy --name shop --allow-egress example.com");
+    expect(await entryOf(shop)).not.toContainAnyKeys(["tried", "failure"]);
+    expect((await shop.run("deploy --name shop --pull")).stderr).toContain("the rehearsal of shop has failed");
+    await cluster.writeProjectFiles(projectDir, files);
+    cluster.node.docker.addImage(image, { id: `sha256:${"3d".repeat(32)}` });
+    crash(shop, "db", 3);
+    expect((await shop.run("deploy")).stderr).toContain("the rehearsal of shop has failed");
+    expect(await running(shop)).toBe("db 1, web 1");
+  },
+);
 
-scenario("a check names a pushed image, and leaves a plain pod its tag", async (shop, { node: { docker } }) => {
+scenario("a check names a pushed image, and leaves a plain pod its tag (slow)", async (shop, { node: { docker } }) => {
   await install(shop);
   await shop.mustRun(`run plain -n default --image ${webImage}`);
   docker.addImage(image, { id: `sha256:${"3d".repeat(32)}` });
@@ -212,39 +220,42 @@ scenario("a service is not updated if the backup lacks its data", async (shop) =
   expect(await running(shop)).toBe("db 3, web 2");
 });
 
-scenario("a schedule that can never update anything is refused, and an existing one stays", async (shop, cluster) => {
-  await shop.mustRun("backup schedule @yearly --to /mnt/backups");
-  const onNode = { ...projectDir, host: "node" } as const;
-  const deploy = async (flags: string, expected: number) => {
-    const { code, stderr } = await cluster.wherry(onNode, `deploy${flags}`.split(" "), 600_000);
-    expect(code, stderr).toBe(expected);
-    return stderr;
-  };
-  const media = (mount: string) => ({ volumes: [mount], labels: { "wherry.io/backup-skip-mounts": "/media" } });
-  const write = (fields: object) =>
-    cluster.writeProjectFiles(onNode, { ...composeFile(service("web", fields)), Dockerfile: `FROM ${image}` });
-  for (const [fields, cause] of [
-    [{ image: undefined, build: "." }, "is built"],
-    [{ image: `${webImage}@sha256:${"1e".repeat(32)}` }, "is named by its digest"],
-    [{ pull_policy: "never" }, "pull_policy: never"],
-    [media("/mnt/media:/media"), "leave out the bind mount /mnt/media"],
-  ] as const) {
-    await write(fields);
-    expect(await deploy(" --auto-update @daily", 1)).toMatch(RegExp(`nothing was changed.*${cause}`));
-  }
-  expect(await shop.containerIds()).toEqual([]);
-  await deploy("", 0);
-  expect(await deploy(" --name shop --saved-files --auto-update @daily", 1)).toContain("data:no-undo");
-  const request = { ...(await savedRequest(cluster)), autoUpdate: "@daily" };
-  expect(JSON.stringify(await cluster.post(`${deployPath}/preview`, request))).toContain("data:no-undo");
-  cluster.node.docker.addRegistryImage(`${webImage}.2.3`);
-  await write({ ...media("/mnt/media:/media:ro"), image: `${webImage}.2.3` });
-  const fixed = `fixed to one version, so newer ones are not found: ${webImage}.2.3`;
-  expect(await deploy(" --auto-update @daily", 0)).toContain(fixed);
-  expect((await shop.run("status")).stdout).toContain(fixed);
-  await write({ ...media("/mnt/media:/media"), image: `${webImage}.2.3` });
-  await deploy(" --auto-update @daily", 0);
-});
+scenario(
+  "a schedule that can never update anything is refused, and an existing one stays (slow)",
+  async (shop, cluster) => {
+    await shop.mustRun("backup schedule @yearly --to /mnt/backups");
+    const onNode = { ...projectDir, host: "node" } as const;
+    const deploy = async (flags: string, expected: number) => {
+      const { code, stderr } = await cluster.wherry(onNode, `deploy${flags}`.split(" "), 600_000);
+      expect(code, stderr).toBe(expected);
+      return stderr;
+    };
+    const media = (mount: string) => ({ volumes: [mount], labels: { "wherry.io/backup-skip-mounts": "/media" } });
+    const write = (fields: object) =>
+      cluster.writeProjectFiles(onNode, { ...composeFile(service("web", fields)), Dockerfile: `FROM ${image}` });
+    for (const [fields, cause] of [
+      [{ image: undefined, build: "." }, "is built"],
+      [{ image: `${webImage}@sha256:${"1e".repeat(32)}` }, "is named by its digest"],
+      [{ pull_policy: "never" }, "pull_policy: never"],
+      [media("/mnt/media:/media"), "leave out the bind mount /mnt/media"],
+    ] as const) {
+      await write(fields);
+      expect(await deploy(" --auto-update @daily", 1)).toMatch(RegExp(`nothing was changed.*${cause}`));
+    }
+    expect(await shop.containerIds()).toEqual([]);
+    await deploy("", 0);
+    expect(await deploy(" --name shop --saved-files --auto-update @daily", 1)).toContain("data:no-undo");
+    const request = { ...(await savedRequest(cluster)), autoUpdate: "@daily" };
+    expect(JSON.stringify(await cluster.post(`${deployPath}/preview`, request))).toContain("data:no-undo");
+    cluster.node.docker.addRegistryImage(`${webImage}.2.3`);
+    await write({ ...media("/mnt/media:/media:ro"), image: `${webImage}.2.3` });
+    const fixed = `fixed to one version, so newer ones are not found: ${webImage}.2.3`;
+    expect(await deploy(" --auto-update @daily", 0)).toContain(fixed);
+    expect((await shop.run("status")).stdout).toContain(fixed);
+    await write({ ...media("/mnt/media:/media"), image: `${webImage}.2.3` });
+    await deploy(" --auto-update @daily", 0);
+  },
+);
 
 /** Writes the files with another tag of web, whose image has that number as its version. */
 async function editTag({ cluster }: Shop, version: number, fields: object = {}): Promise<void> {
@@ -256,7 +267,7 @@ async function editTag({ cluster }: Shop, version: number, fields: object = {}):
   await cluster.writeProjectFiles(projectDir, { "compose.yaml": text });
 }
 
-scenario("an edited tag is rehearsed, but neither another change nor a rollback is", async (shop) => {
+scenario("an edited tag is rehearsed, but neither another change nor a rollback is (slow)", async (shop) => {
   await install(shop);
   await editTag(shop, 2);
   crash(shop, "web", 2);
@@ -280,7 +291,7 @@ scenario("an edited tag is rehearsed, but neither another change nor a rollback 
   expect(await running(shop)).toBe("db 1, web 1");
 });
 
-scenario("an edited tag that cannot be rehearsed is deployed, with the reason", async (shop) => {
+scenario("an edited tag that cannot be rehearsed is deployed, with the reason (slow)", async (shop) => {
   await install(shop);
   const deploy = async (version: number, flags = "") => {
     await editTag(shop, version);
@@ -396,23 +407,26 @@ scenario("--pull needs no directory, and only an administrator sets a valid sche
   expect(await entryOf(shop)).toBeUndefined();
 });
 
-scenario("an app from Git is updated without a build, and --pull refreshes its base images", async (shop, cluster) => {
-  publish(shop, { db: 1, web: 1 });
-  const built = { ...service("web", { image: webImage }), worker: { build: ".", restart: "always" } };
-  const texts = { "compose.yaml": JSON.stringify({ name: "shop", services: built }), Dockerfile: `FROM ${image}` };
-  const url = await cluster.push("shop", texts);
-  const added = await shop.mustRun(`source add ${url} --auto-update @daily --allow data:no-undo`);
-  expect(added).toMatch(/even if that cannot be undone.*cannot update worker/);
-  publish(shop, { web: 2 });
-  expect(await nextCheck(shop)).toMatch(/updated \w+ ago; built, and therefore not updated: worker/);
-  expect([await running(shop), cluster.buildCount()]).toEqual(["web 2", 1]);
-  expect(await shop.gitSource("shop")).toMatchObject({ state: "Synced" });
-  publish(shop, { web: 3 });
-  await cluster.writeProjectFiles(projectDir, { "notes.txt": "" });
-  await shop.mustRun("deploy --name shop --pull");
-  await until(shop, async () => (await running(shop)) === "web 3");
-  expect(JSON.stringify(cluster.node.builder.builds.slice(1))).toContain('"pull":true');
-});
+scenario(
+  "an app from Git is updated without a build, and --pull refreshes its base images (slow)",
+  async (shop, cluster) => {
+    publish(shop, { db: 1, web: 1 });
+    const built = { ...service("web", { image: webImage }), worker: { build: ".", restart: "always" } };
+    const texts = { "compose.yaml": JSON.stringify({ name: "shop", services: built }), Dockerfile: `FROM ${image}` };
+    const url = await cluster.push("shop", texts);
+    const added = await shop.mustRun(`source add ${url} --auto-update @daily --allow data:no-undo`);
+    expect(added).toMatch(/even if that cannot be undone.*cannot update worker/);
+    publish(shop, { web: 2 });
+    expect(await nextCheck(shop)).toMatch(/updated \w+ ago; built, and therefore not updated: worker/);
+    expect([await running(shop), cluster.buildCount()]).toEqual(["web 2", 1]);
+    expect(await shop.gitSource("shop")).toMatchObject({ state: "Synced" });
+    publish(shop, { web: 3 });
+    await cluster.writeProjectFiles(projectDir, { "notes.txt": "" });
+    await shop.mustRun("deploy --name shop --pull");
+    await until(shop, async () => (await running(shop)) === "web 3");
+    expect(JSON.stringify(cluster.node.builder.builds.slice(1))).toContain('"pull":true');
+  },
+);
 
 scenario("a schedule survives a failed first build, as the other flags do", async (shop, cluster) => {
   const built = composeFile({ ...service("web"), worker: { build: ".", restart: "always" } });

@@ -292,7 +292,7 @@ scenario("a source reuses the image that an upload of the same files has built",
   expect([builtImageNames(shop), await shop.containerIds()]).toEqual([["shop-web"], before]);
 });
 
-scenario("a node keeps the images of six releases, and none of a deleted app", async (shop, cluster) => {
+scenario("a node keeps the images of six releases, and none of a deleted app (slow)", async (shop, cluster) => {
   const builtImages = () => cluster.node.docker.images().filter(({ tags }) => tags[0]?.startsWith("wherry.invalid/"));
   await shop.mustRun(`source add ${await pushApp(shop, 1)}`);
   for (let level = 2; level <= 8; level++) {

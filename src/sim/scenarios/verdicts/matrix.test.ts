@@ -226,7 +226,7 @@ for (const entry of entryPoints)
       await expectRed(reports, /shop\.example\.com.*\bweb\b|\bweb\b.*shop\.example\.com/, "www");
     });
 
-    cell(`healthy services that look odd raise no alarm, new or updated${slow}`, async ({ shop, reports }) => {
+    cell("healthy services that look odd raise no alarm, new or updated (slow)", async ({ shop, reports }) => {
       for (const version of ["first", "second"]) {
         await expectDeployed(entry, shop, oddProject(version));
         for (const odd of oddServices) expect(await reports.visit(domainOf(odd)), odd.name).toBe(odd.status);

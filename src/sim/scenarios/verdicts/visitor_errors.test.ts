@@ -41,7 +41,7 @@ async function requestCount(shop: Shop): Promise<number> {
   return requests.reduce((sum, count) => sum + count);
 }
 
-scenario("errors after a release are reported until they end, and roll nothing back", async (shop) => {
+scenario("errors after a release are reported until they end, and roll nothing back (slow)", async (shop) => {
   const reports = await Reports.subscribe(shop);
   await deploy(shop, "-e LEVEL=1");
   await visit(shop, 11, 1);

@@ -134,35 +134,45 @@ for (const obstacle of ["a migration", "no fallback"])
     ]);
   });
 
-scenario("a version is rolled back once, then stays as failed, until its path has answered again", async (shop) => {
-  const visitors = await open(shop);
-  const first = await deploy(shop, web(2, 500));
-  expect(first).toEqual(failed("Rolled back to the images and settings of release 1"));
-  expect(first.output).toMatch(failedOrders);
-  expect(await deploy(shop, web(3, 500))).toEqual(failed("Rolled back"));
-  expect(await deploy(shop, web(2, 500))).toEqual(failed("already rolled back the same images, files and variables"));
-  visitors.areOrdering = false;
-  expect(await deploy(shop, web(2, 500))).toEqual(failed("not rolled back"));
-  await shop.mustRun("restart shop/web");
-  await shop.cluster.sleep(200_000);
-  expect([await newest(shop), await shop.levelEnvByService()]).toEqual([expect.stringMatching(/failed/), { web: "2" }]);
-  visitors.orderStatus = () => 200;
-  visitors.areOrdering = true;
-  await shop.cluster.sleep(40_000);
-  expect(await newest(shop)).toMatch(/deployed/);
-});
+scenario(
+  "a version is rolled back once, then stays as failed, until its path has answered again (slow)",
+  async (shop) => {
+    const visitors = await open(shop);
+    const first = await deploy(shop, web(2, 500));
+    expect(first).toEqual(failed("Rolled back to the images and settings of release 1"));
+    expect(first.output).toMatch(failedOrders);
+    expect(await deploy(shop, web(3, 500))).toEqual(failed("Rolled back"));
+    expect(await deploy(shop, web(2, 500))).toEqual(failed("already rolled back the same images, files and variables"));
+    visitors.areOrdering = false;
+    expect(await deploy(shop, web(2, 500))).toEqual(failed("not rolled back"));
+    await shop.mustRun("restart shop/web");
+    await shop.cluster.sleep(200_000);
+    expect([await newest(shop), await shop.levelEnvByService()]).toEqual([
+      expect.stringMatching(/failed/),
+      { web: "2" },
+    ]);
+    visitors.orderStatus = () => 200;
+    visitors.areOrdering = true;
+    await shop.cluster.sleep(40_000);
+    expect(await newest(shop)).toMatch(/deployed/);
+  },
+);
 
-scenario("the warning about a failed path outlasts another deploy, until the path answers", async (shop, cluster) => {
-  const visitors = await open(shop);
-  for (const text of ["Rolled back", "not rolled back"]) expect(await deploy(shop, web(2, 500))).toEqual(failed(text));
-  visitors.areOrdering = false;
-  await cluster.writeProjectFiles(projectDir, composeFile(web(3)));
-  await shop.mustRun("deploy");
-  expect((await shop.run("status shop")).stdout).toMatch(failedOrders);
-  visitors.areOrdering = true;
-  await cluster.sleep(20_000);
-  expect((await shop.run("status shop")).stdout).not.toMatch(failedOrders);
-});
+scenario(
+  "the warning about a failed path outlasts another deploy, until the path answers (slow)",
+  async (shop, cluster) => {
+    const visitors = await open(shop);
+    for (const text of ["Rolled back", "not rolled back"])
+      expect(await deploy(shop, web(2, 500))).toEqual(failed(text));
+    visitors.areOrdering = false;
+    await cluster.writeProjectFiles(projectDir, composeFile(web(3)));
+    await shop.mustRun("deploy");
+    expect((await shop.run("status shop")).stdout).toMatch(failedOrders);
+    visitors.areOrdering = true;
+    await cluster.sleep(20_000);
+    expect((await shop.run("status shop")).stdout).not.toMatch(failedOrders);
+  },
+);
 
 scenario("a step that runs again does not let a failed version pass", async (shop) => {
   const step = service("step", { restart: "no", command: "sim exit 0" });
@@ -193,7 +203,7 @@ scenario("errors that outlast the rollback are not blamed on the release, which 
   expect(await deploy(shop, web(2))).toEqual(passed);
 });
 
-scenario("a Git source says so too, and keeps the same version in a later commit", async (shop, cluster) => {
+scenario("a Git source says so too, and keeps the same version in a later commit (slow)", async (shop, cluster) => {
   const visitors = new Visitors(shop);
   await gitSource.deploy(shop, composeFile(web(1)));
   await cluster.sleep(80_000);
@@ -218,7 +228,7 @@ scenario("other statuses, and a path that was failing already, do not fail a rel
   expect(await deploy(shop, web(4))).toEqual(passed);
 });
 
-scenario("nothing counts while another service starts or is stopped", async (shop, cluster) => {
+scenario("nothing counts while another service starts or is stopped (slow)", async (shop, cluster) => {
   const search = (delayMs: number) =>
     service("search", { command: `sim sleep ${delayMs} listen 0.0.0.0:9200 200`, expose: [9200] });
   const visitors = await open(shop, search(1));
@@ -234,19 +244,22 @@ scenario("nothing counts while another service starts or is stopped", async (sho
   expect(await newest(shop)).toBe("5 deployed");
 });
 
-scenario("a release that changes only a worker is not blamed for the web server's errors", async (shop, cluster) => {
-  const worker = (delayMs: number) => service("worker", { command: `sim sleep ${delayMs} listen 127.0.0.1:1 200` });
-  const visitors = await open(shop, worker(1));
-  const brokenAtMs = cluster.clock.now() + 10_000;
-  visitors.orderStatus = () => (cluster.clock.now() > brokenAtMs ? 500 : 200);
-  expect(await deploy(shop, web(1), worker(2))).toEqual(passed);
-  visitors.orderStatus = undefined;
-  await cluster.sleep(20_000);
-  expect(await deploy(shop, web(2, 500), worker(3))).toEqual(failed("Rolled back"));
-  expect(await deploy(shop, web(2, 500), worker(3))).toEqual(failed("not rolled back"));
-  // The failed web server is still on trial, so a pass would make it the release that rollbacks restore.
-  expect(await deploy(shop, web(2, 500), worker(4))).toEqual(failed("POST /orders"));
-});
+scenario(
+  "a release that changes only a worker is not blamed for the web server's errors (slow)",
+  async (shop, cluster) => {
+    const worker = (delayMs: number) => service("worker", { command: `sim sleep ${delayMs} listen 127.0.0.1:1 200` });
+    const visitors = await open(shop, worker(1));
+    const brokenAtMs = cluster.clock.now() + 10_000;
+    visitors.orderStatus = () => (cluster.clock.now() > brokenAtMs ? 500 : 200);
+    expect(await deploy(shop, web(1), worker(2))).toEqual(passed);
+    visitors.orderStatus = undefined;
+    await cluster.sleep(20_000);
+    expect(await deploy(shop, web(2, 500), worker(3))).toEqual(failed("Rolled back"));
+    expect(await deploy(shop, web(2, 500), worker(3))).toEqual(failed("not rolled back"));
+    // The failed web server is still on trial, so a pass would make it the release that rollbacks restore.
+    expect(await deploy(shop, web(2, 500), worker(4))).toEqual(failed("POST /orders"));
+  },
+);
 
 scenario("the counts of all nodes add up, and decide nothing while those of one are missing", async (shop, cluster) => {
   await deploy(shop, web(1));
@@ -269,7 +282,7 @@ scenario("the verdict survives a restart of the server", async (shop, cluster) =
   expect(await shop.releaseOutcomes()).toEqual(["3 deployed", "2 failed", "1 deployed"]);
 });
 
-scenario("an attempted fix of a failed path fails unless the path works again", async (shop) => {
+scenario("an attempted fix of a failed path fails unless the path works again (slow)", async (shop) => {
   await open(shop);
   for (const text of ["Rolled back", "not rolled back"]) expect(await deploy(shop, web(2, 500))).toEqual(failed(text));
   await shop.cluster.sleep(600_000);

@@ -113,39 +113,42 @@ scenario("a drill names an image that the owner has left out", async (_, cluster
   expect(await run("backup drill shop", 3)).toMatch(/not proven: the backup lacks the image .*--no-public-images/);
 });
 
-scenario("a drill proves another app's path and an image named by digest, but not a moved tag", async (_, cluster) => {
-  const { run, backUp } = await setUp(cluster);
-  const { docker } = cluster.node;
-  const tag = "local:1";
-  const digest = `registry.example.com/db@sha256:${"7".repeat(64)}`;
-  docker.addImage(tag);
-  docker.addRegistryImage("registry.example.com/db:1");
-  const blog = { host: "node", project: "blog" } as const;
-  const services = service("web", { volumes: ["/srv/db:/shared:ro", "/srv/blog:/data"] });
-  await cluster.writeProjectFiles(blog, { "compose.yaml": JSON.stringify({ name: "blog", services }) });
-  await cluster.wherry(blog, ["compose", "up", "-d"], 120_000);
-  const containers = [tag, digest].map((image, at) => ({ name: `c${at}`, image }));
-  const annotations = { "wherry.io/backup-dump-command": '["sim", "print", "rows", "exit", "0"]' };
-  const labels = { app: "plain" };
-  const spec = {
-    selector: { matchLabels: labels },
-    template: { metadata: { labels, annotations }, spec: { containers } },
-  };
-  const plain = { apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "plain" }, spec };
-  await run("create namespace plain", 0);
-  await cluster.post("/apis/apps/v1/namespaces/plain/deployments", plain);
-  await cluster.sleep(15_000);
-  await backUp();
-  expect(await run("backup drill blog", 0)).toContain("Restored bind mount /srv/db");
-  docker.moveTag(tag);
-  expect(await run("backup drill plain", 3)).toContain(`not proven: ${tag} is now another image`);
-  await run("delete namespace plain", 0);
-  await cluster.sleep(90_000);
-  expect(docker.removeImage(docker.image(digest)?.id ?? "")).toBe(true);
-  docker.pull = () => expect.unreachable("the registry is gone");
-  await run("restore /mnt/backups -n plain", 0);
-  await run("rollout status deployment/plain -n plain --timeout 60s", 0);
-});
+scenario(
+  "a drill proves another app's path and an image named by digest, but not a moved tag (slow)",
+  async (_, cluster) => {
+    const { run, backUp } = await setUp(cluster);
+    const { docker } = cluster.node;
+    const tag = "local:1";
+    const digest = `registry.example.com/db@sha256:${"7".repeat(64)}`;
+    docker.addImage(tag);
+    docker.addRegistryImage("registry.example.com/db:1");
+    const blog = { host: "node", project: "blog" } as const;
+    const services = service("web", { volumes: ["/srv/db:/shared:ro", "/srv/blog:/data"] });
+    await cluster.writeProjectFiles(blog, { "compose.yaml": JSON.stringify({ name: "blog", services }) });
+    await cluster.wherry(blog, ["compose", "up", "-d"], 120_000);
+    const containers = [tag, digest].map((image, at) => ({ name: `c${at}`, image }));
+    const annotations = { "wherry.io/backup-dump-command": '["sim", "print", "rows", "exit", "0"]' };
+    const labels = { app: "plain" };
+    const spec = {
+      selector: { matchLabels: labels },
+      template: { metadata: { labels, annotations }, spec: { containers } },
+    };
+    const plain = { apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "plain" }, spec };
+    await run("create namespace plain", 0);
+    await cluster.post("/apis/apps/v1/namespaces/plain/deployments", plain);
+    await cluster.sleep(15_000);
+    await backUp();
+    expect(await run("backup drill blog", 0)).toContain("Restored bind mount /srv/db");
+    docker.moveTag(tag);
+    expect(await run("backup drill plain", 3)).toContain(`not proven: ${tag} is now another image`);
+    await run("delete namespace plain", 0);
+    await cluster.sleep(90_000);
+    expect(docker.removeImage(docker.image(digest)?.id ?? "")).toBe(true);
+    docker.pull = () => expect.unreachable("the registry is gone");
+    await run("restore /mnt/backups -n plain", 0);
+    await run("rollout status deployment/plain -n plain --timeout 60s", 0);
+  },
+);
 
 scenario("a drill reads back dumps, and checks an archive without its key", async (_, cluster) => {
   const labels = { "wherry.io/backup-dump-command": '["sim", "print", "rows", "exit", "0"]' };

@@ -8,7 +8,7 @@ import { runWorkload } from "./workload.ts";
 setDefaultTimeout(simulationTimeoutMs);
 
 for (let seed = 1; seed <= Math.min(10, lastSeed); seed++)
-  test(`the invariants hold for one node under load and faults, seed ${seed}${seed > 4 ? " (slow)" : ""}`, async () => {
+  test(`the invariants hold for one node under load and faults, seed ${seed}${seed > 2 ? " (slow)" : ""}`, async () => {
     const { value } = await simulate(seed, (sim) => runWorkload(sim, { minutes: 2 }));
     expect(value.acknowledged).toBeGreaterThan(50);
     expect(Object.keys(value.faults).length).toBeGreaterThan(2);
@@ -47,7 +47,7 @@ test("a disk that ignores syncs is caught as a correctness violation", async () 
   expect(violationKind).toBe("correctness");
 });
 
-test("a proxy that ignores updates is caught as a liveness violation", async () => {
+test("a proxy that ignores updates is caught as a liveness violation (slow)", async () => {
   const violationKind = await findViolationKind(1, ({ proxy }) => {
     proxy.apply = async () => undefined;
   });
