@@ -16,6 +16,8 @@ async function run(): Promise<number> {
       return (await import("./server/process/witness.ts")).runWitness(args, version);
     case "join":
       return (await import("./server/process/join.ts")).runJoin(args);
+    case "relay":
+      return runRelayCommand(args);
     case "data-plane":
       return runDataPlaneCommand(args);
     case "relay-thread":
@@ -40,6 +42,22 @@ async function run(): Promise<number> {
     default:
       return runCli(await nodeHost());
   }
+}
+
+/** Starts `relay serve` without the command line's parser, whose modules would double the relay's memory. */
+async function runRelayCommand([subcommand, ...flags]: readonly string[]): Promise<number> {
+  const { defaultRelayDataDir } = await import("./wherry_api/networking/relay_protocol.ts");
+  const dataDir = flags.length === 0 ? defaultRelayDataDir : /^--data-dir[=\0]([^\0]+)$/.exec(flags.join("\0"))?.[1];
+  if (subcommand !== "serve" || dataDir === undefined) return runCli(await nodeHost());
+  await (await openRelayHost(dataDir)).serve();
+  return 0;
+}
+
+async function openRelayHost(dataDir: string) {
+  const sockets = await (await import("./proxy/dataplane/http/transport/load_socket_provider.ts")).loadSocketProvider();
+  const log = await createTextLog("info");
+  sockets.onInternalError((error) => log.error("reset a connection after an internal error", { error: String(error) }));
+  return (await import("./relay/real/host.ts")).relayHost({ dataDir, version, sockets, log });
 }
 
 /**
@@ -124,7 +142,7 @@ async function nodeHost(): Promise<NodeHost> {
       return (await import("./cluster/upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
     },
     loadSwapFile: async () => new (await import("./server/process/swap_file.ts")).HostSwapFile(),
-    openRelayHost: async (dataDir) => (await import("./relay/real/host.ts")).relayHost(dataDir, version),
+    openRelayHost,
     uninstall: {
       list: async (node) => (await import("./server/process/uninstall.ts")).describeHostRemoval(node),
       remove: async (node, print) => (await import("./server/process/uninstall.ts")).uninstallFromHost(node, print),

@@ -1,4 +1,4 @@
-import { parseCidr } from "../cidr.ts";
+import { parseCidr } from "../../lib/cidr/cidr_set.ts";
 import type { AuthService, BasicAuth, HttpAccessFilter } from "../http_access.ts";
 import type { HttpFilter } from "../http_state.ts";
 import { basicAuthOf } from "./basic_auth.ts";

@@ -4,6 +4,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { relayIpv6Address } from "../../lib/node_ipv6.ts";
 import type { PathAnswers, PathAnswersQuery } from "../../wherry_api/networking/path_answers.ts";
+import type { RelayLinkStatus } from "../../wherry_api/networking/relay.ts";
 import { endpointKey } from "../balancer.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
 import type { Probe, ProbeResult } from "../probe.ts";
@@ -11,6 +12,8 @@ import type { RequestCounts } from "../request_counts.ts";
 import type { Listener, ProxyState } from "../state.ts";
 import { type DnsServer, startDnsServer } from "./dns/server.ts";
 import { HealthChecks } from "./health_checks.ts";
+import type { RelayedVisitor } from "./http/interfaces.ts";
+import type { Wire } from "./http/transport/wire.ts";
 import { Ipv6Relays } from "./ipv6_relays.ts";
 import { type Element, elementsOf, httpElements, type Relay, relaysOf } from "./nftables/forwarding.ts";
 import { defaultPrivateAddress, type HostNetwork } from "./nftables/host_network.ts";
@@ -37,6 +40,8 @@ export interface HttpServer {
    */
   apply(state: HttpState): { readonly lastPickMs: number; readonly opened: Promise<void> };
   probe(probe: Probe): Promise<ProbeResult>;
+  /** Serves a visitor on a link to the relay. `firstBytes` have already been read from `wire`. */
+  acceptRelayed(wire: Wire, firstBytes: Uint8Array, visitor: RelayedVisitor): void;
   /** Returns the requests since the last call. */
   takeRequests(): readonly RequestCounts[];
   pathAnswers(query: PathAnswersQuery): readonly PathAnswers[];
@@ -44,6 +49,19 @@ export interface HttpServer {
   flushLog(): Promise<void>;
   /** Starts handing the ports over to the next proxy process. Requests in flight finish normally. */
   handOver(): void;
+  stop(): void;
+  abort(): void;
+}
+
+/** The servers' end of the link to the relay (public_relay/). That module is loaded when a state first has a relay. */
+export interface PublicRelay {
+  /** Undefined if the state has no relay. */
+  readonly status: RelayLinkStatus | undefined;
+  /** Takes effect immediately, and closes the connections of what is no longer published. */
+  apply(state: ProxyState): void;
+  /** Asks the relay to prefer any other proxy process. */
+  handOver(): void;
+  /** Takes no more visitors. Open connections continue. */
   stop(): void;
   abort(): void;
 }
@@ -67,6 +85,7 @@ export interface DataplaneOptions {
   /** The resolver of the cluster DNS server. */
   readonly resolver: Resolver;
   readonly loadHttp: (budget: ConnectionBudget) => Promise<HttpServer>;
+  readonly loadPublicRelay?: (http: HttpServer, budget: ConnectionBudget) => Promise<PublicRelay>;
   /**
    * Starts the worker thread for Services that are forwarded entirely in userspace. Called when the first such Service
    * appears. If this option is absent, these Services are forwarded on the main thread.
@@ -115,6 +134,7 @@ export interface DataplaneStatus {
   readonly refusedConnections: number;
   readonly flows: number;
   readonly http?: HttpStatus;
+  readonly publicRelay?: RelayLinkStatus;
 }
 
 /**
@@ -144,6 +164,7 @@ export class Dataplane {
   #dns: DnsServer | undefined;
   readonly #health: HealthChecks;
   #http: HttpServer | undefined;
+  #publicRelay: PublicRelay | undefined;
   #generation = 0;
   /**
    * The state that was last programmed into nftables. It is kept so that the rules can be rebuilt if another process
@@ -182,6 +203,7 @@ export class Dataplane {
   }
 
   get status(): DataplaneStatus {
+    const publicRelay = this.#publicRelay?.status;
     return {
       generation: this.#generation,
       listeners: this.#listeners.size,
@@ -189,6 +211,7 @@ export class Dataplane {
       refusedConnections: this.#budget.totals.refused,
       flows: this.#flowBudget.openFlows,
       ...(this.#http === undefined ? {} : { http: this.#http.status }),
+      ...(publicRelay && { publicRelay }),
     };
   }
 
@@ -228,6 +251,7 @@ export class Dataplane {
     return this.#enqueue(async () => {
       this.#ownsRules = false;
       this.#restoreTimer?.cancel();
+      this.#publicRelay?.stop();
       if (options.removeRules) await this.#options.network.remove();
       const sockets = [
         ...this.#closingSockets,
@@ -246,12 +270,19 @@ export class Dataplane {
   /** Stops maintaining the rules, so that the next proxy process can take them over. Keeps accepting connections. */
   stopMaintainingRules(): void {
     this.#http?.handOver();
+    this.#publicRelay?.handOver();
     this.#ownsRules = false;
     this.#restoreTimer?.cancel();
   }
 
+  /** Lets a retired proxy follow what its successor publishes, so that withdrawing closes its connections too. */
+  followPublished(state: ProxyState): void {
+    this.#publicRelay?.apply(state);
+  }
+
   /** Resets every connection. */
   async abort(): Promise<void> {
+    this.#publicRelay?.abort();
     this.#http?.abort();
     await this.#mainThreadRelays.abort();
     await (await this.#workerThreadRelays)?.abort();
@@ -274,6 +305,7 @@ export class Dataplane {
         problems.push(`${step}: ${describeError(error)}`);
       });
 
+    this.#publicRelay?.apply(state);
     // Update endpoints first, so that a removed endpoint gets no new connections even if a later step fails.
     const { removedKernelEndpoint, orphanedSockets, supersededSockets, ...endpointUpdate } =
       await this.#replaceEndpoints(wantedListeners);
@@ -281,7 +313,8 @@ export class Dataplane {
     await runStep("HTTP", async () => {
       // Do not load the ingress proxy until there is an HTTP listener. `state.http` is usually set even without
       // Ingresses and Gateways, so check its listeners.
-      if ((state.http?.listeners ?? []).length === 0 && this.#http === undefined) return;
+      const isNeeded = (state.http?.listeners ?? []).length > 0 || state.publicRelay !== undefined;
+      if (!isNeeded && this.#http === undefined) return;
       this.#http ??= await this.#options.loadHttp(this.#budget);
       const { lastPickMs: httpLastPickMs, opened } = this.#http.apply(state.http ?? emptyHttpState);
       lastPickMs = Math.max(lastPickMs, httpLastPickMs);
@@ -304,6 +337,12 @@ export class Dataplane {
     await runStep("kernel rules", async () => {
       await this.#programKernel(state);
       this.#isKernelStale = false;
+    });
+    // A visitor of a published port needs the kernel's rules, so a new proxy dials the relay last.
+    await runStep("relay", async () => {
+      if (this.#publicRelay !== undefined || state.publicRelay === undefined || this.#http === undefined) return;
+      this.#publicRelay = await this.#options.loadPublicRelay?.(this.#http, this.#budget);
+      this.#publicRelay?.apply(state);
     });
     await Promise.all(orphanedSockets.map(({ relay }) => relay.stop()));
     for (const socket of supersededSockets) {

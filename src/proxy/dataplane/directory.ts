@@ -48,6 +48,11 @@ export class ProxyDirectory {
     return join(this.path, "flush.sock");
   }
 
+  /** Where the API server accepts the visitors that come through the relay. */
+  get apiSocketPath(): string {
+    return join(this.path, "api.sock");
+  }
+
   get logPath(): string {
     return join(this.path, "proxy.log");
   }
@@ -69,11 +74,21 @@ export class ProxyDirectory {
       const { changesIn: changeLogNumber } = checkObject(saved, "state");
       if (typeof changeLogNumber === "number") this.#changeLogNumber = changeLogNumber;
       const state = this.#readChanges().reduce(applyStateChange, checkState(saved));
-      return state.http === undefined ? state : { ...state, http: this.#keyStore().restore(state.http) };
+      const { http, publicRelay } = state;
+      return {
+        ...state,
+        ...(http && { http: this.#keyStore().restore(http) }),
+        ...(publicRelay && { publicRelay: { ...publicRelay, clusterKey: this.#keyStore().readRelayKey() } }),
+      };
     } catch (error) {
       log.warn("cannot use the saved state; waiting for the control plane", { path, error: describeError(error) });
       return undefined;
     }
+  }
+
+  /** When the full state was last written. */
+  stateChangeMs(): number | undefined {
+    return statSync(join(this.path, "state.json"), { throwIfNoEntry: false })?.mtimeMs;
   }
 
   /**
@@ -103,7 +118,7 @@ export class ProxyDirectory {
   }
 
   /**
-   * Saves the full state and starts a new change log. TLS private keys are left out of the file and saved in
+   * Saves the full state and starts a new change log. Private keys are left out of the file and saved in
    * `TlsKeyStore`, which keeps them off the disk.
    */
   writeState(state: ProxyState): void {
@@ -112,12 +127,14 @@ export class ProxyDirectory {
     rmSync(this.#changeLogPath, { force: true });
     this.#changeLogBytes = 0;
     const changeLogNumber = this.#changeLogNumber;
-    const { http } = state;
+    const { http, publicRelay } = state;
+    this.#keyStore().saveRelayKey(publicRelay?.clusterKey);
     this.#replaceFile(
       "state.json",
       JSON.stringify({
         ...state,
         ...(http === undefined ? {} : { http: this.#keyStore().save(http) }),
+        ...(publicRelay && { publicRelay: { ...publicRelay, clusterKey: "" } }),
         changesIn: changeLogNumber,
       }),
     );

@@ -15,6 +15,7 @@ import { applyStateChange } from "./control/state_change.ts";
 import { Dataplane } from "./dataplane.ts";
 import { ProxyDirectory } from "./directory.ts";
 import { upstreamExchange } from "./dns/upstream.ts";
+import { loadSocketProvider } from "./http/transport/load_socket_provider.ts";
 import { type HostNetwork, LinuxNetwork } from "./nftables/host_network.ts";
 import { PrivatePorts } from "./private_ports.ts";
 import type { SharedBudget } from "./relay/shared_budget.ts";
@@ -51,6 +52,8 @@ export interface ProxyProcessOptions {
   readonly privateAddress?: string;
   /** How often to check for rules and routes that another process has removed. The default is 5 s. */
   readonly restoreIntervalMs?: number;
+  /** A substitute for the relay's port 443, for tests that run without root. */
+  readonly relayPort?: number;
 }
 
 /**
@@ -60,6 +63,7 @@ export interface ProxyProcessOptions {
 const handoverMs = 5000;
 /** How long this proxy waits for its successor to start, which can take seconds on a slow host. */
 const successorTimeoutMs = 20_000;
+const followIntervalMs = 500;
 
 /** Runs the proxy until the process should exit. Throws if the proxy cannot start. */
 export async function runProxyProcess(options: ProxyProcessOptions): Promise<void> {
@@ -74,6 +78,8 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   const udp = isBun ? bunUdp : nodeUdp;
   const dnsForwarder = new Forwarder({ exchange: upstreamExchange(udp, tcp), clock, random: options.random });
   const exitRequested = Promise.withResolvers<void>();
+  const exit = new AbortController();
+  const exited = exit.signal;
   const { entry } = options;
   let forwardingThread: ThreadRelays | undefined;
   let threadFailure: Error | undefined;
@@ -100,9 +106,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     // Loaded lazily, to save memory on nodes without Ingresses.
     loadHttp: async (budget) => {
       const { IngressProxy } = await import("./http/ingress_proxy.ts");
-      const socketProvider = isBun
-        ? (await import("./http/transport/wire_bun.ts")).bunSocketProvider
-        : (await import("./http/transport/wire_node.ts")).nodeSocketProvider;
+      const socketProvider = await loadSocketProvider();
       const accessLogPath = join(options.directory, "access.log");
       const lookup = (name: string) => resolver.lookup(name);
       const localAddresses = () =>
@@ -125,6 +129,17 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         localAddresses,
       });
     },
+    loadPublicRelay: async (http, budget) =>
+      new (await import("./public_relay/relay_client.ts")).RelayClient({
+        sockets: await loadSocketProvider(),
+        resolve: (await import("../../env/real/net/resolve_host.ts")).resolveHost,
+        port: options.relayPort ?? 443,
+        apiSocketPath: directory.apiSocketPath,
+        http,
+        budget,
+        clock,
+        log,
+      }),
     startThread: isBun && entry !== undefined ? (budget) => startThread(budget, entry) : undefined,
     clock,
     log,
@@ -157,6 +172,18 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     do await sleep(clock, 50, options.signal);
     while (!existsSync(directory.socketPath) && clock.monotonicMs() < deadlineMs && !options.signal?.aborted);
     await sleep(clock, handoverMs, options.signal);
+  };
+
+  /** A retired proxy gets no state, so it reads from its successor's file what is still published. */
+  const followSuccessor = async () => {
+    let lastChangeMs: number | undefined;
+    while (dataplane.status.publicRelay !== undefined && !exited.aborted) {
+      await sleep(clock, followIntervalMs, exited);
+      const changeMs = directory.stateChangeMs();
+      const state = changeMs === lastChangeMs ? undefined : directory.readState(log);
+      lastChangeMs = changeMs;
+      if (state !== undefined) dataplane.followPublished(state);
+    }
   };
 
   /** The last requested state, even if parts of it could not be applied. */
@@ -217,6 +244,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
           control.close();
           directory.unlock(process.pid);
         });
+        void followSuccessor();
         waitForSuccessor()
           .then(() => dataplane.stop({ removeRules: false }))
           .then(() => drainAndExit(Number.POSITIVE_INFINITY));
@@ -230,6 +258,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   options.signal?.addEventListener("abort", () => exitRequested.resolve(), { once: true });
   if (options.signal?.aborted) exitRequested.resolve();
   await exitRequested.promise;
+  exit.abort();
   if (!hasHandedOver) {
     control.close();
     directory.unlock(process.pid);

@@ -3,6 +3,7 @@ import {
   chmodSync,
   existsSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmdirSync,
@@ -15,6 +16,7 @@ import type { HttpState } from "../../ingress/http_state.ts";
 
 /** The statfs(2) type numbers of in-memory file systems: tmpfs and ramfs. */
 const inMemoryFsTypes: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
+const relayKeyFile = "relay.key";
 const candidateDirectories = ["/run", "/dev/shm"];
 
 /**
@@ -34,15 +36,8 @@ export class TlsKeyStore {
 
   /** Stores the private keys. Returns a copy of the state that has no keys and is therefore safe to write to disk. */
   save(state: HttpState): HttpState {
-    if (state.certificates.length === 0) this.remove();
-    else if (this.#directory !== undefined) {
-      mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
-      chmodSync(this.#directory, 0o700);
-      const path = join(this.#directory, "keys.json");
-      const keys = state.certificates.map(({ certificate, key }) => [certificateHash(certificate), key]);
-      writeFileSync(`${path}.new`, JSON.stringify(keys), { mode: 0o600 });
-      renameSync(`${path}.new`, path);
-    }
+    const keys = state.certificates.map(({ certificate, key }) => [certificateHash(certificate), key]);
+    this.#replaceFile("keys.json", keys.length === 0 ? undefined : JSON.stringify(keys));
     return { ...state, certificates: state.certificates.map((certificate) => ({ ...certificate, key: "" })) };
   }
 
@@ -56,6 +51,32 @@ export class TlsKeyStore {
         key: keys.get(certificateHash(pair.certificate)) ?? "",
       })),
     };
+  }
+
+  /** Stores the cluster's key for its relay, or removes it. */
+  saveRelayKey(key: string | undefined): void {
+    this.#replaceFile(relayKeyFile, key);
+  }
+
+  /** Returns "" if the key is missing. */
+  readRelayKey(): string {
+    const path = this.#directory && join(this.#directory, relayKeyFile);
+    return path !== undefined && existsSync(path) ? readFileSync(path, "utf8") : "";
+  }
+
+  /** Removes the file if `content` is undefined, and the directory with its last file. */
+  #replaceFile(name: string, content: string | undefined): void {
+    if (this.#directory === undefined) return;
+    const path = join(this.#directory, name);
+    if (content === undefined) {
+      rmSync(path, { force: true });
+      if (existsSync(this.#directory) && readdirSync(this.#directory).length === 0) this.remove();
+      return;
+    }
+    mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
+    chmodSync(this.#directory, 0o700);
+    writeFileSync(`${path}.new`, content, { mode: 0o600 });
+    renameSync(`${path}.new`, path);
   }
 
   remove(): void {

@@ -3,10 +3,10 @@
  * trusted.
  */
 import { z } from "zod";
-import { parseCidr } from "../../ingress/cidr.ts";
 import { defaultHttpSettings as defaults, type HttpSettings } from "../../ingress/http_settings.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import { parseGoDurationMs } from "../../kinds/meta/timestamp.ts";
+import { parseCidr } from "../../lib/cidr/cidr_set.ts";
 import { type Setting, stringList } from "./settings.ts";
 
 export const ingressFlags: readonly Setting[] = [

@@ -1,7 +1,7 @@
-import { isAddress } from "../../../ingress/cidr.ts";
 import { accessFilterTypes } from "../../../ingress/http_access.ts";
 import type { HttpState } from "../../../ingress/http_state.ts";
 import { middlewareFilterTypes } from "../../../ingress/http_traefik.ts";
+import { isAddress } from "../../../lib/cidr/cidr_set.ts";
 import {
   checkArray,
   checkInteger,

@@ -14,6 +14,7 @@ import { checkDnsService, checkDnsState } from "./dns_validation.ts";
 import { validateHttpState } from "./http_validation.ts";
 import { checkIpv6Port, checkListener, checkProtocol } from "./listener_validation.ts";
 import { checkProbe, checkProbeResult } from "./probe_validation.ts";
+import { checkRelayState, checkRelayStatus } from "./relay_validation.ts";
 import type { ListChange, StateChange } from "./state_change.ts";
 import {
   checkArray,
@@ -41,8 +42,9 @@ import {
  * - Version 11 added the request log, and the counts for the apps' series.
  * - Version 12 added the output gate.
  * - Version 13 added the answers by path.
+ * - Version 14 added the link to the relay.
  */
-export const protocolVersion = 13;
+export const protocolVersion = 14;
 export const maxLineBytes = 48 * 1024 * 1024;
 
 /** The first message from the proxy. */
@@ -147,7 +149,7 @@ export function checkState(value: unknown): ProxyState {
   if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, expected 1`);
   const range = checkObject(state.nodePortRange, "state.nodePortRange");
   // `names` holds the DNS records, and `otherClusterIps` are the ClusterIPs outside `serviceCidr`.
-  const { keptPorts, names, http, ownEndpoints, healthChecks, otherClusterIps, ipv6Ports } = state;
+  const { keptPorts, names, http, ownEndpoints, healthChecks, otherClusterIps, ipv6Ports, publicRelay } = state;
   return {
     version: 1,
     generation: checkInteger(state.generation, "state.generation", 0),
@@ -165,6 +167,7 @@ export function checkState(value: unknown): ProxyState {
     ...(ipv6Ports === undefined ? {} : { ipv6Ports: checkListOf(ipv6Ports, "state.ipv6Ports", checkIpv6Port) }),
     ...(names === undefined ? {} : { names: checkDnsState(names, "state.names") }),
     ...(http === undefined ? {} : { http: validateHttpState(http, "state.http") }),
+    ...(publicRelay === undefined ? {} : { publicRelay: checkRelayState(publicRelay, "state.publicRelay") }),
   };
 }
 
@@ -232,6 +235,9 @@ function checkStatus(value: unknown): DataplaneStatus {
     refusedConnections: count("refusedConnections"),
     flows: count("flows"),
     ...(status.http === undefined ? {} : { http: checkHttpStatus(status.http) }),
+    ...(status.publicRelay !== undefined && {
+      publicRelay: checkRelayStatus(status.publicRelay, "status.publicRelay"),
+    }),
   };
 }
 

@@ -43,8 +43,17 @@ const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON
 export function changeBetween(from: ProxyState, to: ProxyState): StateChange | undefined {
   const undiffedFieldsOf = (state: ProxyState) => {
     // `names` holds the DNS records.
-    const { serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names, ipv6Ports } = state;
-    return [serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, ipv6Ports, names && withoutServices(names)];
+    const { serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names, ipv6Ports, publicRelay } = state;
+    return [
+      serviceCidr,
+      otherClusterIps,
+      clusterCidr,
+      nodePortRange,
+      http,
+      ipv6Ports,
+      publicRelay,
+      names && withoutServices(names),
+    ];
   };
   const dnsServiceLists = [from.names?.services ?? [], to.names?.services ?? []] as const;
   const areSorted =

@@ -53,8 +53,8 @@ export interface ExchangeDependencies extends DecisionDependencies {
 
 export interface RouteSource {
   tableFor(client: Client, request: ClientRequest): RouteTable<LiveRoute>;
-  /** Whether the request needs a connection of its own, with its host as the server name. */
-  isMisdirected(client: Client, request: ClientRequest): boolean;
+  /** The response to a request that must not be routed on this connection. */
+  responseBeforeRouting(client: Client, request: ClientRequest): LocalResponse | undefined;
 }
 
 /** Idempotent methods, which are safe to retry (RFC 9110, 9.2.2). */
@@ -160,8 +160,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, ConnectCallbacks,
   }
 
   begin(): void {
-    if (this.#routes.isMisdirected(this.#client, this.#request)) {
-      this.#respondLocally(errorPage(421));
+    const response = this.#routes.responseBeforeRouting(this.#client, this.#request);
+    if (response !== undefined) {
+      this.#respondLocally(response);
       return;
     }
     const table = this.#routes.tableFor(this.#client, this.#request);

@@ -18,19 +18,20 @@ import { SharedListenerState } from "./edge/edge.ts";
 import { Exchange, type ExchangeDependencies } from "./exchange.ts";
 import { createRequestIdGenerator } from "./filters/forwarded.ts";
 import { HoldQueues } from "./hold_queues.ts";
+import type { RelayedVisitor } from "./interfaces.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 import { maskedPath } from "./masked_path.ts";
 import { RouteMetrics } from "./metrics.ts";
 import { OutputGates } from "./output_gate.ts";
-import { probePod, probePort } from "./probe.ts";
+import { probePod, probePort, tokenHost } from "./probe.ts";
 import { RequestCounter } from "./request_counter.ts";
 import { RequestLog } from "./request_log.ts";
 import { probeRoute } from "./route_probe.ts";
-import { BackendRegistry, backendsCalledByFilters, type LiveRoute } from "./routing/live_route.ts";
+import { BackendRegistry, backendsCalledByFilters } from "./routing/live_route.ts";
 import { RouteTable } from "./routing/route_table.ts";
 import { Certificates, KeyPairCache } from "./tls/certificates.ts";
 import { ClientTrustTable } from "./tls/client_trust.ts";
-import type { KeyPair, SocketProvider } from "./transport/wire.ts";
+import type { KeyPair, SocketProvider, Wire } from "./transport/wire.ts";
 import { BackendResolver, type Lookup } from "./upstream/backend_resolver.ts";
 import { EndpointRegistry } from "./upstream/endpoints.ts";
 import { RestrictedTargets } from "./upstream/restricted_targets.ts";
@@ -71,6 +72,8 @@ export class IngressProxy implements HttpServer {
   readonly #listeners = new Map<string, Listener>();
   /** Listeners that accept no new clients but still have connections. */
   readonly #draining = new Set<Listener>();
+  /** Listeners without a port or a route. They answer the probes through the relay while there is no Ingress. */
+  readonly #emptyListeners = new Map<boolean, Listener>();
   readonly #keyPairs: KeyPairCache;
   readonly #sharedState: SharedListenerState;
   #certificates: Certificates;
@@ -99,7 +102,7 @@ export class IngressProxy implements HttpServer {
         clock,
         log,
         routeLocally: (client, request, isSecure) => {
-          const table = this.#ingressTable(isSecure);
+          const table = this.#ingressListener(isSecure)?.table;
           return table && routeRequest(client, request, table, dependencies);
         },
       }),
@@ -130,8 +133,9 @@ export class IngressProxy implements HttpServer {
       socketProvider,
       sharedState,
       dependencies,
-      keyPairFor: (name) => this.#certificates.forServerName(name),
-      ingressTable: (isSecure) => this.#ingressTable(isSecure),
+      // Anyone can ask for the probes' name, so the default certificate would reveal its domains through the relay.
+      keyPairFor: (name) => (name === tokenHost ? this.#selfSigned() : this.#certificates.forServerName(name)),
+      ingressTable: (isSecure) => this.#ingressListener(isSecure)?.table,
     };
   }
 
@@ -184,6 +188,19 @@ export class IngressProxy implements HttpServer {
     return isSpecial || !listener.isOpen ? { outcome: "unknown" } : probePort(probe, listener, dependencies);
   }
 
+  acceptRelayed(wire: Wire, firstBytes: Uint8Array, visitor: RelayedVisitor): void {
+    const listener = this.#ingressListener(visitor.isSecure) ?? this.#emptyListener(visitor.isSecure);
+    listener.acceptRelayed(wire, firstBytes, visitor);
+  }
+
+  #emptyListener(tls: boolean): Listener {
+    const config = { port: tls ? 443 : 80, tls, hosts: [] };
+    const table = new RouteTable([], (route) => this.#backends.createLiveRoute(route, this.#metricsOf(route.key)));
+    const listener = this.#emptyListeners.get(tls) ?? new Listener(config, table, this.#listenerOptions);
+    this.#emptyListeners.set(tls, listener);
+    return listener;
+  }
+
   /** The ports that are actually bound. Used by tests, which listen on port 0. */
   get boundPorts(): readonly number[] {
     return [...this.#listeners.values()].map(({ boundPort }) => boundPort);
@@ -222,6 +239,11 @@ export class IngressProxy implements HttpServer {
       desiredListeners.set(key, liveListener);
     }
     const lastPickMs = this.#backends.commit(backends);
+    // A connection must not keep the empty routes once there are others.
+    if (state.listeners.length > 0) {
+      for (const listener of this.#emptyListeners.values()) this.#stopAndDrain(listener);
+      this.#emptyListeners.clear();
+    }
     const obsoleteListeners = [...this.#listeners].filter(([key]) => !desiredListeners.has(key));
     for (const [key] of obsoleteListeners) this.#listeners.delete(key);
     for (const [key, listener] of desiredListeners) this.#listeners.set(key, listener);
@@ -249,7 +271,8 @@ export class IngressProxy implements HttpServer {
   /** Stops accepting clients. */
   stop(): void {
     this.#retryTimer?.cancel();
-    for (const listener of this.#listeners.values()) this.#stopAndDrain(listener);
+    for (const listener of [...this.#listeners.values(), ...this.#emptyListeners.values()])
+      this.#stopAndDrain(listener);
     this.#listeners.clear();
     this.#listenerOptions.dependencies.holds.configure([]);
     this.#endpoints.close();
@@ -260,10 +283,11 @@ export class IngressProxy implements HttpServer {
     for (const listener of [...this.#listeners.values(), ...this.#draining]) listener.abort();
   }
 
-  /** Returns the routes of port 443 or port 80. A listener on port 0 also matches, because tests use that port. */
-  #ingressTable(isSecure: boolean): RouteTable<LiveRoute> | undefined {
-    for (const { publicListener, port, table } of this.#listeners.values())
-      if (publicListener.isSecure === isSecure && (port === (isSecure ? 443 : 80) || port === 0)) return table;
+  /** Returns the listener of port 443 or port 80. A listener on port 0 also matches, because tests use that port. */
+  #ingressListener(isSecure: boolean): Listener | undefined {
+    for (const listener of this.#listeners.values())
+      if (listener.publicListener.isSecure === isSecure && [isSecure ? 443 : 80, 0].includes(listener.port))
+        return listener;
     return undefined;
   }
 
@@ -294,10 +318,12 @@ export class IngressProxy implements HttpServer {
   }
 
   #certificatesOf(certificates: HttpState["certificates"]): Certificates {
-    return new Certificates(certificates, this.#keyPairs, () => {
-      this.#selfSignedPair ??= createSelfSigned(selfSignedCertificateName, this.#options.clock.now());
-      return this.#selfSignedPair;
-    });
+    return new Certificates(certificates, this.#keyPairs, () => this.#selfSigned());
+  }
+
+  #selfSigned(): KeyPair {
+    this.#selfSignedPair ??= createSelfSigned(selfSignedCertificateName, this.#options.clock.now());
+    return this.#selfSignedPair;
   }
 
   #metricsOf(key: string): RouteMetrics {

@@ -158,3 +158,15 @@ export interface UpstreamEvents {
    */
   upstreamFailed(reason: string, mayHaveBeenProcessed: boolean): void;
 }
+
+/** A visitor who comes through the cluster's relay. The relay is not trusted, so only published domains are served. */
+export interface RelayedVisitor {
+  /** A public address. */
+  readonly address: string;
+  /** True for port 443, and false for port 80. */
+  readonly isSecure: boolean;
+  /** Returns false if the domain is not published. Otherwise, withdrawing it will close the connection. */
+  tryUseDomain(domain: string): boolean;
+  /** Called once. */
+  closed(): void;
+}

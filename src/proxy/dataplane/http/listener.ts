@@ -4,8 +4,16 @@ import { Http1ClientConnection } from "./edge/client_http1.ts";
 import { Http2ClientConnection } from "./edge/client_http2.ts";
 import { ClientLink, type HttpConnectionOwner, type LinkOwner } from "./edge/client_link.ts";
 import type { SharedListenerState } from "./edge/edge.ts";
-import { Exchange, type ExchangeDependencies } from "./exchange.ts";
-import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "./interfaces.ts";
+import { errorPage, type LocalResponse } from "./error_pages.ts";
+import { Exchange, type ExchangeDependencies, type RouteSource } from "./exchange.ts";
+import type {
+  Client,
+  ClientConnection,
+  ClientEvents,
+  ClientRequest,
+  PublicListener,
+  RelayedVisitor,
+} from "./interfaces.ts";
 import {
   conflictingProcesses,
   countSockets,
@@ -14,11 +22,12 @@ import {
   wildcardAddress,
 } from "./listening_processes.ts";
 import { tokenExchange, tokenHost } from "./probe.ts";
+import { relayedResponse } from "./relayed_requests.ts";
 import type { LiveRoute } from "./routing/live_route.ts";
 import type { RouteTable } from "./routing/route_table.ts";
 import { ClientTrustTable } from "./tls/client_trust.ts";
 import { backendFor, findByServerName, TlsRouteConnection, type TlsRouteTable } from "./tls_routes.ts";
-import type { AcceptedWire, KeyPair, ListeningSocket, SocketProvider } from "./transport/wire.ts";
+import type { AcceptedWire, KeyPair, ListeningSocket, SocketProvider, TlsHost, Wire } from "./transport/wire.ts";
 
 export interface ListenerOptions {
   readonly socketProvider: SocketProvider;
@@ -155,17 +164,20 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     }
   }
 
+  readonly #tlsHost = (name: string): TlsHost => ({
+    pair: this.#options.keyPairFor(name),
+    clientTrust: this.clientTrusts.forServerName(name),
+  });
+
   #listen(address: string, port: number): Promise<ListeningSocket> {
-    const { socketProvider, keyPairFor } = this.#options;
-    const tlsHost = (name: string) => ({ pair: keyPairFor(name), clientTrust: this.clientTrusts.forServerName(name) });
     const options = {
       address,
       port,
       // A PROXY header, or the ClientHello with the server name for routing, must be read before TLS starts.
       readsBeforeTls: this.#supportsProxyProtocol || this.usesSniRouting,
-      ...(this.#config.tls ? { tlsHost } : {}),
+      ...(this.#config.tls ? { tlsHost: this.#tlsHost } : {}),
     };
-    return socketProvider.listen(options, (wire) => this.#accept(wire));
+    return this.#options.socketProvider.listen(options, (wire) => this.#accept(wire));
   }
 
   #accept(wire: AcceptedWire): void {
@@ -174,8 +186,23 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     link.start(this.#supportsProxyProtocol);
   }
 
+  /** Serves a visitor on a link to the relay, even if the port is not open. No PROXY header is read. */
+  acceptRelayed(wire: Wire, firstBytes: Uint8Array, visitor: RelayedVisitor): void {
+    const { socketProvider, sharedState } = this.#options;
+    const adopted = socketProvider.adopt(wire, this.#config.tls ? this.#tlsHost : undefined);
+    const link = new ClientLink(adopted, sharedState, this, visitor);
+    this.#links.add(link);
+    link.start(false, firstBytes);
+  }
+
   route(link: ClientLink, serverName: string, hello: Uint8Array): void {
-    const { wire } = link;
+    const { wire, relayed } = link;
+    if (relayed !== undefined && !relayed.tryUseDomain(serverName)) {
+      // The name of the probes skips the TLSRoutes, because one of them may match every name.
+      if (serverName === tokenHost) wire.startTls(hello, () => this.serve(link));
+      else wire.reset();
+      return;
+    }
     const route = findByServerName(this.tlsRoutes, serverName);
     if (route === undefined || route.mode === "https") {
       if (this.servesHttp) wire.startTls(hello, () => this.serve(link));
@@ -215,15 +242,23 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
     return this.#options.socketProvider.afterEvents;
   }
 
-  createExchange(client: Client, request: ClientRequest): ClientEvents {
+  createExchange(client: Client, request: ClientRequest, relayed?: RelayedVisitor): ClientEvents {
     if (request.host === tokenHost) return tokenExchange(client, request);
-    return new Exchange(client, request, this, this.#options.dependencies);
+    return new Exchange(client, request, relayed ? this.#routesFor(relayed) : this, this.#options.dependencies);
+  }
+
+  #routesFor(visitor: RelayedVisitor): RouteSource {
+    return {
+      tableFor: () => this.table,
+      responseBeforeRouting: (client, request) =>
+        relayedResponse(visitor, request, this.table) ?? this.responseBeforeRouting(client, request),
+    };
   }
 
   /** A browser reuses an HTTP/2 connection for every host of its certificate, even one that a TLSRoute serves. */
-  isMisdirected(client: Client, { host }: ClientRequest): boolean {
-    if (this.tlsRoutes.size === 0 || client.version !== "2") return false;
-    return (findByServerName(this.tlsRoutes, host)?.mode ?? "https") !== "https";
+  responseBeforeRouting(client: Client, { host }: ClientRequest): LocalResponse | undefined {
+    if (this.tlsRoutes.size === 0 || client.version !== "2") return undefined;
+    return (findByServerName(this.tlsRoutes, host)?.mode ?? "https") === "https" ? undefined : errorPage(421);
   }
 
   tableFor(client: Client, request: ClientRequest): RouteTable<LiveRoute> {
@@ -251,6 +286,7 @@ export class Listener implements HttpConnectionOwner, LinkOwner {
 
   linkClosed(link: ClientLink): void {
     this.#links.delete(link);
+    link.relayed?.closed();
   }
 
   /** Stops accepting clients. Each open connection closes when its in-flight requests have finished. */

@@ -1,7 +1,7 @@
 /** TLSRoutes: chooses a backend by the client's SNI, and relays the connection to it. */
 import { Buffer } from "node:buffer";
-import { CidrSet } from "../../../ingress/cidr.ts";
 import type { TlsRoute } from "../../../ingress/http_state.ts";
+import { CidrSet } from "../../../lib/cidr/cidr_set.ts";
 import { startTunnel, type TunnelOwner } from "../../../protocols/proxy/tunnel.ts";
 import type { StreamEvents } from "../relay/stream.ts";
 import type { ClientLink } from "./edge/client_link.ts";

@@ -1,9 +1,9 @@
 import { Buffer } from "node:buffer";
 import { createHmac, randomBytes } from "node:crypto";
 import type { Clock } from "../../../../env/clock.ts";
-import { clientKey } from "../../../../ingress/cidr.ts";
 import { hashesByUser } from "../../../../ingress/htpasswd_file.ts";
 import type { BasicAuth } from "../../../../ingress/http_access.ts";
+import { clientKey } from "../../../../lib/cidr/cidr_set.ts";
 import type { ClientRequest } from "../interfaces.ts";
 import { canonicalHeaderName } from "../messages/fields.ts";
 import { FairQueue } from "./fair_queue.ts";

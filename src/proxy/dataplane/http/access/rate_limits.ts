@@ -1,6 +1,6 @@
 import type { Clock } from "../../../../env/clock.ts";
-import { clientKey } from "../../../../ingress/cidr.ts";
 import type { RateLimit } from "../../../../ingress/http_access.ts";
+import { clientKey } from "../../../../lib/cidr/cidr_set.ts";
 import { InFlightCounter } from "./in_flight.ts";
 import { isInCidrs } from "./sources.ts";
 import { type AccessVerdict, allowed, denied } from "./verdict.ts";

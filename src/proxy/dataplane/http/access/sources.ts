@@ -1,4 +1,4 @@
-import { CidrSet } from "../../../../ingress/cidr.ts";
+import { CidrSet } from "../../../../lib/cidr/cidr_set.ts";
 
 const cidrSetCache = new WeakMap<readonly string[], CidrSet>();
 

@@ -256,7 +256,7 @@ export class Http1ClientConnection implements StreamEvents, Client, ClientConnec
     this.#deadlineMs = noDeadline;
     this.#origin = this.#link.originOf(request);
     this.#bodyReader.begin(request.length);
-    const exchange = this.#owner.createExchange(this, request);
+    const exchange = this.#owner.createExchange(this, request, this.#link.relayed);
     this.#exchange = exchange;
     if (this.#isRequestComplete) exchange.requestEnded();
     exchange.begin();

@@ -170,7 +170,7 @@ class Http2Request implements StreamOwner, Client {
     this.#request = request;
     this.#origin = connection.link.originOf(request);
     this.#mustSendContinue = request.expectsContinue;
-    this.#exchange = connection.owner.createExchange(this, request);
+    this.#exchange = connection.owner.createExchange(this, request, connection.link.relayed);
   }
 
   begin(endsStream: boolean): void {

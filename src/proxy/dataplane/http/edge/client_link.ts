@@ -1,10 +1,17 @@
 import { Buffer } from "node:buffer";
-import { clientKey } from "../../../../ingress/cidr.ts";
+import { clientKey } from "../../../../lib/cidr/cidr_set.ts";
 import type { BufferingConnection, Usage } from "../../../../protocols/proxy/client_limits.ts";
 import { parseProxyHeader } from "../../../../protocols/proxy/proxy_header.ts";
 import { parseClientHello } from "../../../../protocols/tls/client_hello.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
-import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "../interfaces.ts";
+import type {
+  Client,
+  ClientConnection,
+  ClientEvents,
+  ClientRequest,
+  PublicListener,
+  RelayedVisitor,
+} from "../interfaces.ts";
 import type { AcceptedWire } from "../transport/wire.ts";
 import type { ConnectionWithTimeouts, SharedListenerState } from "./edge.ts";
 import { type ClientOrigin, canonicalAddress, originOf } from "./trusted_proxy.ts";
@@ -16,7 +23,7 @@ export interface HttpConnectionOwner {
   /** Whether the listener is draining. Each connection then closes after its current request. */
   readonly isDraining: boolean;
   /** Creates an exchange, which proxies one request and its response. */
-  createExchange(client: Client, request: ClientRequest): ClientEvents;
+  createExchange(client: Client, request: ClientRequest, relayed?: RelayedVisitor): ClientEvents;
   /**
    * Hands the connection over to HTTP/2 when the client sends the HTTP/2 preface without ALPN (prior knowledge).
    * `initialBytes` is the data that the HTTP/1 parser has already read, which HTTP/2 must process first.
@@ -46,6 +53,8 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
   /** The socket. */
   readonly wire: AcceptedWire;
   readonly sharedState: SharedListenerState;
+  /** Set if the client comes through the relay. */
+  readonly relayed: RelayedVisitor | undefined;
   /** Undefined until the connection starts serving HTTP or a TLSRoute. */
   protocolHandler: ClientConnection | undefined;
   bufferedBytes = 0;
@@ -63,17 +72,18 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
   #lastWrittenBytes = 0;
   #lastProgressMs: number;
 
-  constructor(wire: AcceptedWire, sharedState: SharedListenerState, owner: LinkOwner) {
+  constructor(wire: AcceptedWire, sharedState: SharedListenerState, owner: LinkOwner, relayed?: RelayedVisitor) {
+    this.relayed = relayed;
     this.wire = wire;
     this.sharedState = sharedState;
     this.#owner = owner;
     this.#acceptedMs = sharedState.clock.monotonicMs();
     this.#lastProgressMs = this.#acceptedMs;
-    this.#peer = { address: wire.address(), publicListener: owner.publicListener };
+    this.#peer = { address: relayed?.address ?? wire.address(), publicListener: owner.publicListener };
   }
 
   /** Starts handling the connection, or resets it if a limit is reached. */
-  start(supportsProxyProtocol: boolean): void {
+  start(supportsProxyProtocol: boolean, initialBytes: Uint8Array = empty): void {
     const { sharedState, wire } = this;
     const { address } = this.#peer;
     const sendsProxyHeader = supportsProxyProtocol && sharedState.proxyProtocolFrom.has(address);
@@ -90,19 +100,21 @@ export class ClientLink implements StreamEvents, ConnectionWithTimeouts, Bufferi
     wire.events = this;
     wire.whenClosed = () => this.#release();
     if (sendsProxyHeader) this.#partialProxyHeader = empty;
-    else this.#startProtocol(empty);
+    else this.#startProtocol(initialBytes);
   }
 
   /** Counts the connection against the limits. `address` is undefined until the PROXY header identifies the client. */
   #admit(address: string | undefined): void {
-    this.#isTrustedProxy = address !== undefined && this.sharedState.trustedProxies.has(address);
+    // The relay can claim any public address, so its visitors are never trusted proxies.
+    this.#isTrustedProxy =
+      this.relayed === undefined && address !== undefined && this.sharedState.trustedProxies.has(address);
     this.#usage = this.sharedState.clientLimits.admit(
       address === undefined || this.#isTrustedProxy ? undefined : clientKey(address),
     );
   }
 
   #startProtocol(initialBytes: Uint8Array): void {
-    if (this.#owner.usesSniRouting) {
+    if (this.#owner.usesSniRouting || this.relayed?.isSecure) {
       this.#readHello(Buffer.from(initialBytes));
       return;
     }

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from "../../../../env/clock.ts";
 import type { Log } from "../../../../env/log.ts";
-import { CidrSet } from "../../../../ingress/cidr.ts";
 import { defaultHttpSettings, type HttpSettings } from "../../../../ingress/http_settings.ts";
+import { CidrSet } from "../../../../lib/cidr/cidr_set.ts";
 import { ClientLimits, type LimitName } from "../../../../protocols/proxy/client_limits.ts";
 import type { ConnectionBudget } from "../../relay/tcp.ts";
 

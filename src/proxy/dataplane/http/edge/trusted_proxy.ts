@@ -1,5 +1,5 @@
 /** Reads the client information that a trusted proxy reports in `X-Forwarded-*` headers. */
-import { type CidrSet, parseCidr } from "../../../../ingress/cidr.ts";
+import { type CidrSet, parseCidr } from "../../../../lib/cidr/cidr_set.ts";
 import { formatIp } from "../../../../lib/ip.ts";
 import type { PublicListener } from "../interfaces.ts";
 import { type Headers, hostOf } from "../messages/fields.ts";

@@ -110,6 +110,10 @@ export class MemoryNetwork implements SocketProvider {
     };
   };
 
+  adopt(): AcceptedWire {
+    throw new Error("the network in memory has no relay");
+  }
+
   afterEvents = (callback: () => void) => void this.#pending.push(callback);
   onInternalError(): void {}
 

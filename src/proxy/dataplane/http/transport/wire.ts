@@ -40,6 +40,14 @@ export interface Wire {
 
 export const closeTimeoutMs = 60_000;
 
+/** How long an adopted wire waits for FIN after `close`. A relay may still hold megabytes for the visitor. */
+export const adoptedCloseTimeoutMs = 240_000;
+/** The idle time before an adopted wire's TCP keepalive probes. Some NATs forget a connection after 30 s. */
+export const adoptedKeepAliveMs = 20_000;
+
+/** The message of the error with which `connect` fails if the peer's key is not `pinnedKey`. */
+export const unpinnedKeyProblem = "the peer does not have the pinned key";
+
 /**
  * A connection that a listener accepted. On a TLS listener, it cannot be used for HTTP until `startTls` has completed
  * the handshake.
@@ -133,6 +141,8 @@ export interface WireListenOptions {
    * read first. This makes the listener slower.
    */
   readonly readsBeforeTls?: boolean;
+  /** If true, no other process can share the port. By default, the next proxy process can. */
+  readonly isExclusive?: boolean;
 }
 
 export interface ListeningSocket {
@@ -142,6 +152,8 @@ export interface ListeningSocket {
 }
 
 export interface WireConnectOptions extends EndpointAddress {
+  /** Connects to this Unix socket instead of the address. Not with `tls`. */
+  readonly unixPath?: string;
   readonly tls?: {
     readonly serverName: string;
     readonly protocols: readonly string[];
@@ -152,6 +164,8 @@ export interface WireConnectOptions extends EndpointAddress {
     readonly verify?: BackendVerification | undefined;
     /** The client certificate to present if the backend requests one. */
     readonly pair?: KeyPair | undefined;
+    /** The base64 of the SubjectPublicKeyInfo that the peer's certificate must have. */
+    readonly pinnedKey?: string;
   };
 }
 
@@ -169,6 +183,12 @@ export interface SocketProvider {
   listen(options: WireListenOptions, accept: (wire: AcceptedWire) => void): Promise<ListeningSocket>;
   /** Calls exactly one of `opened` and `failed`, never synchronously, and neither after `cancel`. */
   connect(options: WireConnectOptions, callbacks: WireConnectCallbacks): { cancel(): void };
+  /**
+   * Turns a plain wire from `connect` into a client's connection, as a listener with `readsBeforeTls` would accept it.
+   * Reuse the same `tlsHost`, because it is the key of a cache. The wire keeps its way through a NAT open. Its `close`
+   * waits for the peer's FIN, because a RST would make a relay discard the bytes that it has not yet passed on.
+   */
+  adopt(wire: Wire, tlsHost: WireListenOptions["tlsHost"]): AcceptedWire;
   /** Sets the handler for errors thrown by event handlers. Such an error is a bug, and resets only its connection. */
   onInternalError(handler: (error: unknown) => void): void;
   /** Runs `callback` after the pending socket events have been handled. Callers use this to combine several writes. */
@@ -177,3 +197,6 @@ export interface SocketProvider {
 
 export const noopHandlers: StreamEvents = { data() {}, drained() {}, ended() {}, closed() {} };
 export const certificateNotRequested: PeerCertificate = { status: "notRequested" };
+
+export const hasPublicKey = (certificate: X509Certificate | undefined, base64: string): boolean =>
+  certificate?.publicKey.export({ type: "spki", format: "der" }).toString("base64") === base64;

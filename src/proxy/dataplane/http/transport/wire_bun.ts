@@ -4,20 +4,23 @@ import type { DetailedPeerCertificate } from "node:tls";
 import type { Socket, TLSOptions, TLSUpgradeOptions } from "bun";
 import { abi } from "../../../../env/real/linux_abi.ts";
 import { type Libc, loadLibc } from "../../../../env/real/net/libc.ts";
-import type { BackendVerification } from "../../../../ingress/http_state.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
 import { identityProblem } from "../tls/backend_identity.ts";
 import { SecureContexts } from "../tls/secure_contexts.ts";
 import {
   type AcceptedWire,
+  adoptedCloseTimeoutMs,
+  adoptedKeepAliveMs,
   type ClientCa,
   type ClientTrust,
   certificateNotRequested,
   closeTimeoutMs,
+  hasPublicKey,
   noopHandlers,
   type PeerCertificate,
   type SocketProvider,
   type TlsHost,
+  unpinnedKeyProblem,
   type WireConnectOptions,
 } from "./wire.ts";
 
@@ -68,6 +71,8 @@ class BunWire implements AcceptedWire {
   /** Set only for an accepted TLS connection. */
   tls: ServerTlsState | undefined;
   isHandshakeOutdated = false;
+  isAdopted = false;
+  hasPeerEnded = false;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #isHalfClosing = false;
@@ -184,14 +189,26 @@ class BunWire implements AcceptedWire {
     if (this.#queuedBytes === 0) this.#end();
   }
 
-  /** Closes without waiting for the peer. The kernel still delivers its buffered data. */
+  /** Closes without waiting for the peer, unless the wire is adopted. The kernel still delivers its buffered data. */
   #end(): void {
+    if (this.isAdopted && !this.hasPeerEnded) {
+      this.#linger();
+      return;
+    }
     this.socket.end();
     if (!this.#isClosed) this.socket.close();
   }
 
+  #linger(): void {
+    const { events } = this;
+    this.events = { ...noopHandlers, ended: () => this.#end(), closed: (error) => events.closed(error) };
+    this.socket.timeout(adoptedCloseTimeoutMs / 1000);
+    this.socket.resume();
+    this.socket.shutdown();
+  }
+
   keepAlive(): void {
-    if (!this.#isClosed) this.socket.setKeepAlive(true, keepAliveMs);
+    if (!this.#isClosed) this.socket.setKeepAlive(true, this.isAdopted ? adoptedKeepAliveMs : keepAliveMs);
   }
 
   reset(): void {
@@ -276,7 +293,11 @@ function dispatch(wire: BunWire | undefined, handler: (wire: BunWire) => void): 
   }
 }
 
-const notifyEnded = (wire: BunWire) => wire.events.ended();
+function notifyEnded(wire: BunWire): void {
+  wire.hasPeerEnded = true;
+  wire.events.ended();
+}
+
 const drainWire = (wire: BunWire) => wire.drain();
 
 /** All sockets share these handlers. The per-socket state is in socket.data. */
@@ -369,7 +390,26 @@ function createServerTlsConfig(tlsHost: (serverName: string) => TlsHost) {
   const secureContext = contexts.forHost({ pair: tlsHost("").pair, clientTrust: undefined }).context;
   // Safe cast: Bun accepts the native context of node:tls, although its types omit it.
   const tls = { secureContext, ALPNProtocols: encodeAlpnProtocols(["h2", "http/1.1"]) } as TLSOptions;
-  return { tls, withoutAlpn: { secureContext } as TLSOptions, socket };
+  const withoutAlpn = { secureContext } as TLSOptions;
+  const upgrade = (wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => {
+    // What was written so far must not be encrypted.
+    if (batchOwner === wire) flushBatch();
+    const plainSocket: Socket<BunWire | undefined> = wire.socket;
+    plainSocket.data = undefined;
+    const options = {
+      tls: offersHttp ? tls : withoutAlpn,
+      socket,
+      data: wire,
+      isServer: true,
+      ...(initialData.length > 0 ? { initialData } : {}),
+    };
+    // Safe cast: Bun accepts `isServer` and `initialData`, which its own node:tls passes too.
+    const [raw, encrypted] = plainSocket.upgradeTLS(options as TLSUpgradeOptions<BunWire>);
+    (raw as Socket<BunWire | undefined>).data = undefined;
+    wire.socket = encrypted;
+    encrypted.timeout(0);
+  };
+  return { tls, socket, upgrade };
 }
 
 const maxUnsentBytes = 512 << 10;
@@ -378,9 +418,10 @@ const maxUnsentBytes = 512 << 10;
  * Limits the unsent bytes in the kernel's socket buffer. Without the limit, the kernel buffers 4 MB for each client
  * that stops reading. Accepted sockets inherit the option from the listener.
  */
-function limitUnsentBytes(libc: Libc, listenerFd: number): void {
+function limitUnsentBytes(libc: Libc, socketOrListener: object): void {
   libc.setsockopt(
-    listenerFd,
+    // Safe cast: both have `fd`, although Bun's types omit it.
+    (socketOrListener as { readonly fd: number }).fd,
     abi.IPPROTO_TCP,
     abi.TCP_NOTSENT_LOWAT,
     new Uint8Array(Int32Array.of(maxUnsentBytes).buffer),
@@ -388,44 +429,52 @@ function limitUnsentBytes(libc: Libc, listenerFd: number): void {
   );
 }
 
+let libc: Libc | undefined;
+const adoptedTlsConfigs = new WeakMap<object, ReturnType<typeof createServerTlsConfig>>();
+
+async function ensureLibc(): Promise<void> {
+  libc ??= await loadLibc().catch(() => undefined);
+}
+
 export const bunSocketProvider: SocketProvider = {
-  async listen({ address, port, tlsHost, readsBeforeTls = false }, accept) {
-    const libc = await loadLibc().catch(() => undefined);
+  async listen({ address, port, tlsHost, readsBeforeTls = false, isExclusive = false }, accept) {
+    await ensureLibc();
     const tlsConfig = tlsHost && createServerTlsConfig(tlsHost);
-    const upgrade = (wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => {
-      const plainSocket: Socket<BunWire | undefined> = wire.socket;
-      plainSocket.data = undefined;
-      const tls = offersHttp ? tlsConfig?.tls : tlsConfig?.withoutAlpn;
-      const options = {
-        tls,
-        socket: tlsConfig?.socket,
-        data: wire,
-        isServer: true,
-        ...(initialData.length > 0 ? { initialData } : {}),
-      };
-      // Safe cast: Bun accepts `isServer` and `initialData`, which its own node:tls passes too.
-      const [raw, encrypted] = plainSocket.upgradeTLS(options as TLSUpgradeOptions<BunWire>);
-      (raw as Socket<BunWire | undefined>).data = undefined;
-      wire.socket = encrypted;
-      encrypted.timeout(0);
-    };
     const open = (socket: Socket<BunWire>) => {
       const wire = new BunWire(socket);
-      if (tlsHost !== undefined) wire.tls = { upgrade: readsBeforeTls ? upgrade : undefined, tlsHost };
+      if (tlsHost !== undefined) wire.tls = { upgrade: readsBeforeTls ? tlsConfig?.upgrade : undefined, tlsHost };
       if (!readsBeforeTls) tlsConfig?.socket.open(socket);
       dispatch(wire, accept);
     };
-    const common = { hostname: address, port, allowHalfOpen: true, reusePort: true, ipv6Only: address === "::" };
+    const common = {
+      hostname: address,
+      port,
+      allowHalfOpen: true,
+      reusePort: !isExclusive,
+      ipv6Only: address === "::",
+    };
     const server =
       tlsConfig === undefined || readsBeforeTls
         ? Bun.listen<BunWire>({ ...common, socket: { ...handlers, open } })
         : Bun.listen<BunWire>({ ...common, tls: tlsConfig.tls, socket: { ...tlsConfig.socket, open } });
-    // Safe cast: a listener has `fd`, although Bun's types omit it.
-    if (libc !== undefined) limitUnsentBytes(libc, (server as unknown as { readonly fd: number }).fd);
+    if (libc !== undefined) limitUnsentBytes(libc, server);
     return { port: server.port, stop: () => server.stop(false) };
   },
 
-  connect({ address, port, tls }: WireConnectOptions, callbacks) {
+  adopt(wire, tlsHost) {
+    if (!(wire instanceof BunWire)) throw new Error("Cannot adopt a wire of another socket provider");
+    wire.isAdopted = true;
+    wire.keepAlive();
+    if (libc === undefined) void ensureLibc();
+    else limitUnsentBytes(libc, wire.socket);
+    if (tlsHost === undefined) return wire;
+    const tlsConfig = adoptedTlsConfigs.get(tlsHost) ?? createServerTlsConfig(tlsHost);
+    adoptedTlsConfigs.set(tlsHost, tlsConfig);
+    wire.tls = { upgrade: tlsConfig.upgrade, tlsHost };
+    return wire;
+  },
+
+  connect({ address, port, unixPath, tls }: WireConnectOptions, callbacks) {
     let isSettled = false;
     let handshakingSocket: Socket<BunWire> | undefined;
     const onFailure = (error: Error) => {
@@ -449,9 +498,13 @@ export const bunSocketProvider: SocketProvider = {
     };
     const common = { hostname: address, port, allowHalfOpen: true };
     const socket = { ...handlers, connectError() {} };
+    const connectPlain = (plain = { ...socket, open: onOpen }) =>
+      unixPath === undefined
+        ? Bun.connect<BunWire>({ ...common, socket: plain })
+        : Bun.connect<BunWire>({ unix: unixPath, allowHalfOpen: true, socket: plain });
     const attempt =
       tls === undefined
-        ? Bun.connect<BunWire>({ ...common, socket: { ...socket, open: onOpen } })
+        ? connectPlain()
         : Bun.connect<BunWire>({
             ...common,
             tls: {
@@ -468,7 +521,7 @@ export const bunSocketProvider: SocketProvider = {
                 else handshakingSocket = socket;
               },
               handshake(socket, _isDone, error) {
-                const problem = handshakeProblem(socket, error, tls.verify);
+                const problem = handshakeProblem(socket, error, tls);
                 if (problem === undefined) return onOpen(socket);
                 onFailure(problem);
                 socket.terminate();
@@ -499,11 +552,12 @@ export const bunSocketProvider: SocketProvider = {
 function handshakeProblem(
   socket: Socket<BunWire>,
   error: Error | null,
-  verify: BackendVerification | undefined,
+  { verify, pinnedKey }: NonNullable<WireConnectOptions["tls"]>,
 ): Error | undefined {
   // Bun reports an error both for a failed handshake and for an untrusted certificate. To tell them apart, check
   // whether a cipher was negotiated.
   if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
+  if (pinnedKey !== undefined && !hasPublicKey(peerChainOf(socket)[0], pinnedKey)) return new Error(unpinnedKeyProblem);
   if (verify === undefined) return undefined;
   // Bun checks the certificate against the SNI name, but `verify` may expect a different name. So ignore Bun's name
   // mismatch error, and check the name here. This is safe, because Bun reports a name mismatch only for a valid chain.

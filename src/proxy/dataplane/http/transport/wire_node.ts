@@ -1,3 +1,4 @@
+import { X509Certificate } from "node:crypto";
 import net from "node:net";
 import tls from "node:tls";
 import { startListening, watchConnect } from "../../relay/node_sockets.ts";
@@ -6,12 +7,16 @@ import { identityProblem } from "../tls/backend_identity.ts";
 import { SecureContexts } from "../tls/secure_contexts.ts";
 import {
   type AcceptedWire,
+  adoptedCloseTimeoutMs,
+  adoptedKeepAliveMs,
   certificateNotRequested,
   closeTimeoutMs,
+  hasPublicKey,
   noopHandlers,
   type PeerCertificate,
   type SocketProvider,
   type TlsHost,
+  unpinnedKeyProblem,
 } from "./wire.ts";
 
 /**
@@ -24,6 +29,7 @@ const keepAliveMs = 60_000;
 let reportError: (error: unknown) => void = () => {};
 
 type Handshake = (plain: net.Socket, onSecured: (socket: tls.TLSSocket) => void) => void;
+type SelectHandshake = (offersHttp: boolean) => Handshake;
 
 /** Adapts a node:net socket to `Wire`, the ingress proxy's socket interface. */
 class NodeWire implements AcceptedWire {
@@ -32,15 +38,22 @@ class NodeWire implements AcceptedWire {
   writtenBytes = 0;
   whenClosed: (() => void) | undefined;
   #socket: net.Socket;
-  readonly #selectHandshake: ((offersHttp: boolean) => Handshake) | undefined;
+  #selectHandshake: SelectHandshake | undefined;
+  #isAdopted = false;
   #isCorked = false;
   #isClosed = false;
   #failure: Error | undefined;
 
-  constructor(socket: net.Socket, selectHandshake?: (offersHttp: boolean) => Handshake) {
+  constructor(socket: net.Socket, selectHandshake?: SelectHandshake) {
     this.#socket = socket;
     this.#selectHandshake = selectHandshake;
     this.#attach(socket);
+  }
+
+  adopt(selectHandshake: SelectHandshake | undefined): void {
+    this.#selectHandshake = selectHandshake;
+    this.#isAdopted = true;
+    this.keepAlive();
   }
 
   #attach(socket: net.Socket): void {
@@ -65,6 +78,8 @@ class NodeWire implements AcceptedWire {
 
   startTls(firstChunk: Uint8Array, onSecured: () => void, { offersHttp } = { offersHttp: true }): void {
     const plainSocket = this.#socket;
+    // What was written so far must go out before the handshake takes the socket over.
+    plainSocket.uncork();
     plainSocket.pause().off("data", this.#onData).off("drain", this.#onDrain).off("end", this.#onEnd);
     if (firstChunk.length > 0) plainSocket.unshift(firstChunk);
     this.#selectHandshake?.(offersHttp)(plainSocket, (socket) => {
@@ -140,18 +155,20 @@ class NodeWire implements AcceptedWire {
 
   close(): void {
     const socket = this.#socket;
-    socket.setTimeout(closeTimeoutMs, () => socket.destroy());
+    socket.setTimeout(this.#isAdopted ? adoptedCloseTimeoutMs : closeTimeoutMs, () => socket.destroy());
     socket.resume();
-    if (socket.writableFinished) socket.destroy();
+    if (this.#isAdopted) socket.off("data", this.#onData).end();
+    else if (socket.writableFinished) socket.destroy();
     else socket.once("finish", () => socket.destroy()).end();
   }
 
   keepAlive(): void {
-    this.#socket.setKeepAlive(true, keepAliveMs);
+    this.#socket.setKeepAlive(true, this.#isAdopted ? adoptedKeepAliveMs : keepAliveMs);
   }
 
   reset(): void {
-    if (this.#socket instanceof tls.TLSSocket) this.#socket.destroy();
+    // Neither a TLS socket nor a Unix socket can send RST.
+    if (this.#socket instanceof tls.TLSSocket || this.#socket.remotePort === undefined) this.#socket.destroy();
     else this.#socket.resetAndDestroy();
   }
 }
@@ -161,7 +178,8 @@ function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: b
   const contexts = new SecureContexts();
   const { certificate, key } = tlsHost("").pair;
   const onSecuredByConnection = new Map<string, (socket: tls.TLSSocket) => void>();
-  const keyOf = (socket: net.Socket) => `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
+  const keyOf = (socket: net.Socket) =>
+    `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress} ${socket.localPort}`;
   const server = tls.createServer(
     {
       allowHalfOpen: true,
@@ -189,24 +207,41 @@ function createHandshake(tlsHost: (serverName: string) => TlsHost, offersHttp: b
   };
 }
 
+function createHandshakes(tlsHost: (serverName: string) => TlsHost): SelectHandshake {
+  const httpHandshake = createHandshake(tlsHost, true);
+  const nonHttpHandshake = createHandshake(tlsHost, false);
+  return (offersHttp) => (offersHttp ? httpHandshake : nonHttpHandshake);
+}
+
+const adoptedHandshakes = new WeakMap<object, SelectHandshake>();
+
+function lacksPinnedKey(socket: net.Socket, pinnedKey: string): boolean {
+  const raw = socket instanceof tls.TLSSocket ? socket.getPeerCertificate()?.raw : undefined;
+  return !hasPublicKey(raw && new X509Certificate(raw), pinnedKey);
+}
+
 export const nodeSocketProvider: SocketProvider = {
-  listen({ address, port, tlsHost }, accept) {
-    const [httpHandshake, nonHttpHandshake] = [true, false].map(
-      (offersHttp) => tlsHost && createHandshake(tlsHost, offersHttp),
-    );
-    const selectHandshake =
-      httpHandshake && nonHttpHandshake && ((offersHttp: boolean) => (offersHttp ? httpHandshake : nonHttpHandshake));
+  listen({ address, port, tlsHost, isExclusive = false }, accept) {
+    const selectHandshake = tlsHost && createHandshakes(tlsHost);
     const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
       accept(new NodeWire(socket, selectHandshake)),
     );
-    return startListening(server, { host: address, port, reusePort: true, ipv6Only: address === "::" });
+    return startListening(server, { host: address, port, reusePort: !isExclusive, ipv6Only: address === "::" });
   },
 
-  connect({ address, port, tls: tlsOptions }, callbacks) {
+  adopt(wire, tlsHost) {
+    if (!(wire instanceof NodeWire)) throw new Error("Cannot adopt a wire of another socket provider");
+    if (tlsHost !== undefined && !adoptedHandshakes.has(tlsHost))
+      adoptedHandshakes.set(tlsHost, createHandshakes(tlsHost));
+    wire.adopt(tlsHost && adoptedHandshakes.get(tlsHost));
+    return wire;
+  },
+
+  connect({ address, port, unixPath, tls: tlsOptions }, callbacks) {
     const options = { host: address, port, allowHalfOpen: true, noDelay: true };
     const socket =
       tlsOptions === undefined
-        ? net.connect(options)
+        ? net.connect(unixPath === undefined ? options : { path: unixPath, allowHalfOpen: true })
         : tls.connect({
             ...options,
             rejectUnauthorized: tlsOptions.verify !== undefined,
@@ -218,7 +253,12 @@ export const nodeSocketProvider: SocketProvider = {
             ...(tlsOptions.serverName === "" ? {} : { servername: tlsOptions.serverName }),
           });
     return watchConnect(socket, tlsOptions === undefined ? "connect" : "secureConnect", {
-      opened: () => callbacks.opened(new NodeWire(socket)),
+      opened() {
+        if (tlsOptions?.pinnedKey === undefined || !lacksPinnedKey(socket, tlsOptions.pinnedKey))
+          return callbacks.opened(new NodeWire(socket));
+        socket.on("error", () => {}).destroy();
+        callbacks.failed(new Error(unpinnedKeyProblem));
+      },
       failed: (error) => callbacks.failed(error),
     });
   },

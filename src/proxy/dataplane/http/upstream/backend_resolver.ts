@@ -1,5 +1,5 @@
 import { forbiddenAddressKind } from "../../../../ingress/backend_hosts.ts";
-import { CidrSet } from "../../../../ingress/cidr.ts";
+import { CidrSet } from "../../../../lib/cidr/cidr_set.ts";
 
 /**
  * Resolves a DNS name as a pod would. The function handles caching and timeouts itself, and returns no addresses on

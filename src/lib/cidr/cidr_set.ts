@@ -1,5 +1,5 @@
-import { formatIp, type IpNumber, parseIp } from "../lib/ip.ts";
-import { podIpv6Prefix } from "../lib/node_ipv6.ts";
+import { formatIp, type IpNumber, parseIp } from "../ip.ts";
+import { podIpv6Prefix } from "../node_ipv6.ts";
 
 /** A range of addresses. `value` is its first address. */
 export interface Cidr extends IpNumber {

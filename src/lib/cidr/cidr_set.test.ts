@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { BlockList } from "node:net";
 import * as fc from "fast-check";
-import { CidrSet, clientKey, parseCidr } from "./cidr.ts";
+import { CidrSet, clientKey, parseCidr } from "./cidr_set.ts";
 
 test("parses ranges and bare addresses of both families", () => {
   expect(parseCidr("10.1.2.3/8")).toEqual({ family: "IPv4", value: 10n << 24n, prefixLength: 8 });

@@ -1,0 +1,143 @@
+import type { Clock } from "../../../env/clock.ts";
+import { CidrSet, clientKey } from "../../../lib/cidr/cidr_set.ts";
+import { ClientLimits, type Usage } from "../../../protocols/proxy/client_limits.ts";
+import type { RelayedPort } from "../../relay_state.ts";
+import type { ProxyState } from "../../state.ts";
+import type { HttpServer } from "../dataplane.ts";
+import type { SocketProvider } from "../http/transport/wire.ts";
+import type { ConnectionBudget } from "../relay/tcp.ts";
+import type { OfferedVisitor } from "./link_pool.ts";
+import { PortConnection } from "./port_connection.ts";
+import { localNetworksOf, publicAddress } from "./visitor_address.ts";
+
+export interface RelayedVisitorsOptions {
+  readonly sockets: SocketProvider;
+  readonly http: Pick<HttpServer, "acceptRelayed">;
+  readonly budget: ConnectionBudget;
+  /** The Unix socket on which the API server accepts relayed visitors. */
+  readonly apiSocketPath: string;
+  readonly clock: Clock;
+}
+
+interface Connection {
+  isStillPublished(): boolean;
+  reset(): void;
+}
+
+/** The relay may use this share of a server's connections, so that visitors on the LAN are served during a flood. */
+const maxShare = 0.8;
+const maxConnections = 8000;
+
+/** Decides which of the relay's visitors are served, without trusting the relay. */
+export class RelayedVisitors {
+  readonly #options: RelayedVisitorsOptions;
+  readonly #connections = new Set<Connection>();
+  readonly #limits: ClientLimits;
+  #domains: ReadonlySet<string> = new Set();
+  #ports = new Map<number, RelayedPort & { readonly allowed: readonly CidrSet[] }>();
+  #localNetworks = new CidrSet([]);
+  #isAccepting = false;
+  #isStopped = false;
+
+  constructor(options: RelayedVisitorsOptions) {
+    this.#options = options;
+    const limits = {
+      maxConnections: Math.min(maxConnections, Math.floor(options.budget.limit * maxShare)),
+      maxConnectionsPerClient: 2000,
+      maxBufferedBytes: 128 << 20,
+      maxBufferedBytesPerClient: 32 << 20,
+    };
+    this.#limits = new ClientLimits(limits, () => {});
+  }
+
+  /** Closes the connections that the state no longer admits. */
+  apply(state: ProxyState): void {
+    const { domains = [], ports = [] } = state.publicRelay ?? {};
+    this.#isAccepting = state.publicRelay !== undefined;
+    this.#domains = new Set(domains);
+    this.#ports = new Map(
+      ports.map((port) => [port.port, { ...port, allowed: port.allowLists.map((list) => new CidrSet(list)) }]),
+    );
+    this.#localNetworks = localNetworksOf(state);
+    for (const connection of this.#connections)
+      if (!this.#isAccepting || !connection.isStillPublished()) connection.reset();
+  }
+
+  add(offered: OfferedVisitor): void {
+    const { budget } = this.#options;
+    const address = publicAddress(offered.address, this.#localNetworks);
+    const isHttp = offered.port === 80 || offered.port === 443;
+    const port = address === undefined || isHttp ? undefined : this.#portFor(offered.port, address);
+    if (address === undefined || !this.#isAccepting || this.#isStopped || (!isHttp && port === undefined)) {
+      offered.answer("decline");
+      return;
+    }
+    const usage = budget.open < budget.limit ? this.#limits.admit(clientKey(address)) : undefined;
+    if (usage === undefined) {
+      budget.refused++;
+      offered.answer("decline");
+    } else if (port === undefined) this.#serveHttp({ ...offered, address }, usage);
+    else this.#servePort({ ...offered, address }, port, usage);
+  }
+
+  #portFor(number: number, address: string): RelayedPort | undefined {
+    const port = this.#ports.get(number);
+    return port?.allowed.every((list) => list.has(address)) ? port : undefined;
+  }
+
+  #serveHttp({ wire, address, port, firstBytes, answer }: OfferedVisitor, usage: Usage): void {
+    // A browser sends the requests for several domains over one connection.
+    const usedDomains = new Set<string>();
+    const connection: Connection = {
+      isStillPublished: () => usedDomains.isSubsetOf(this.#domains),
+      reset: () => wire.reset(),
+    };
+    this.#connections.add(connection);
+    answer("accept");
+    this.#options.http.acceptRelayed(wire, firstBytes, {
+      address,
+      isSecure: port === 443,
+      tryUseDomain: (domain) => {
+        if (this.#domains.has(domain)) usedDomains.add(domain);
+        return this.#domains.has(domain);
+      },
+      closed: () => this.#release(connection, usage),
+    });
+  }
+
+  #servePort(offered: OfferedVisitor, { port, target, isApi }: RelayedPort, usage: Usage): void {
+    const { budget, apiSocketPath } = this.#options;
+    const { address } = offered;
+    const connection: Connection = {
+      isStillPublished: () => {
+        const current = this.#portFor(port, address);
+        return current !== undefined && current.isApi === isApi;
+      },
+      reset: () => portConnection.evict(),
+    };
+    this.#connections.add(connection);
+    budget.open++;
+    const portConnection: PortConnection = new PortConnection(offered, {
+      ...this.#options,
+      target: isApi ? { ...target, unixPath: apiSocketPath } : target,
+      charge: (bytes) => this.#limits.charge(usage, portConnection, bytes),
+      onClosed: () => {
+        budget.open--;
+        this.#release(connection, usage);
+      },
+    });
+  }
+
+  #release(connection: Connection, usage: Usage): void {
+    if (this.#connections.delete(connection)) this.#limits.release(usage);
+  }
+
+  /** Declines new visitors, so that the relay offers them to another process. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  closeAll(): void {
+    for (const connection of this.#connections) connection.reset();
+  }
+}
