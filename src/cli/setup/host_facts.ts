@@ -100,7 +100,7 @@ describe_node() {
   echo "dataDir=$directory"
   if [ -f "$directory/pki/ca.crt" ]; then echo "caHash=$(printf %s "$(cat "$directory/pki/ca.crt")" | sha256sum | cut -c 1-64)"
   else echo "caHash=$(cat "$directory/pki/ca.sha256")"; fi
-  if is_running "$unit" && ! grep -q '"isSetupPending": true' "$directory/${installationRecordFile}"; then echo running=1; fi
+  if is_running "$unit" && ! grep -Eq '"isSetupPending": true|"publicJoin": "pending"' "$directory/${installationRecordFile}"; then echo running=1; fi
 }
 ${[nodeService, witnessService]
   .map((kind) => `describe_node ${kind.unit} ${kind.pointerFile} ${kind.environmentFile} ${kind.defaultDataDir}`)

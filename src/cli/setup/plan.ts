@@ -64,8 +64,10 @@ export function planFirstServer(request: SetupRequest, context: { name: string; 
       throw refusal(
         `${target} is ${withArticle(node.role)}, which has no logins. To log in, name a server of its cluster`,
       );
-    requireSystem(request);
-    return { steps: node.isRunning ? [] : [{ kind: "start" }], notes: [upgradeAdvice(host)] };
+    // The owner may run the server without its service.
+    const isServing = node.isRunning || host.listeners.has(6443);
+    if (!isServing) requireSystem(request);
+    return { steps: isServing ? [] : [{ kind: "start" }], notes: [upgradeAdvice(host)] };
   }
   requireNoOtherUse(request);
   if (host.hasTriedToJoin)
