@@ -157,6 +157,7 @@ scenario("only an administrator publishes a Git source's app, and a push changes
   const url = await cluster.push("shop", composeFile(web()));
   await shop.mustRun(`source add ${url} --name shop --host a.test --tls internal`);
   const job = await Job.invite(shop, "ci --app shop --role deploy --force");
+  await job.checkOut({ README: "" });
   const publish = "deploy --name shop --saved-files --relay";
   expect((await job.run(publish)).stderr).toContain("only an administrator");
   await shop.mustRun(publish);
