@@ -60,6 +60,13 @@ export interface SigningOptions {
   readonly validSeconds: number;
 }
 
+/** Limits a CA to TLS servers under some domains. */
+export interface CaConstraints {
+  readonly domains: readonly string[];
+  /** A CA whose key is reused, so that its certificates and the new CA's stay valid under both. */
+  readonly reissues?: KeyPair | undefined;
+}
+
 /** Certificate operations. Keys are ECDSA P-256. The simulator has its own implementation. */
 export interface Pki {
   /** When this executable was built. A clock that shows an earlier time is behind. */
@@ -68,7 +75,7 @@ export interface Pki {
    * Creates a CA. Its notBefore is far in the past, so that the certificate stays valid if the host's clock is later
    * set back.
    */
-  createCa(commonName: string, validDays: number): Promise<KeyPair>;
+  createCa(commonName: string, validDays: number, constraints?: CaConstraints): Promise<KeyPair>;
   issue(ca: KeyPair, request: CertificateTemplate): Promise<KeyPair>;
   /** A new private key, PEM. */
   createKey(): Promise<string>;

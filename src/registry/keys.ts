@@ -147,6 +147,7 @@ export const registeredKeys: readonly Key[] = [
     ["wherry.io/last-lines", "object", "Holds a crashed container's last log lines, for users who may read its log", "text"],
     ["wherry.io/change", "object", "Names who changed which fields of a workload", "{}"],
     ["wherry.io/certificate-hosts", "object", "Lists the hosts that a certificate's event is about", "example.com"],
+    ["wherry.io/certificate-relayed", "object", "Marks a certificate's event whose host was published at the relay", "true"],
     ["wherry.io/missing-mount", "object", "Names the bind mount whose missing disk keeps the pod from starting", "{}"],
     ["wherry.io/path-hold", "object", "Describes the hold of a host path that keeps the pod from starting", "{}"],
     ["wherry.io/run-output", "object", "Tells whether those lines are the output of `run`, which a viewer does not get", "true"],

@@ -6,6 +6,7 @@ import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
 import { continuationText, failureDetails } from "../../apps/judge/trial/conclusion.ts";
 import type { DeployContext } from "../../apps/model/api/context.ts";
 import { type Bundle, deploymentIdOf } from "../../apps/model/bundle.ts";
+import { domainsOf } from "../../apps/model/objects/exposure.ts";
 import { keyOf, refOf } from "../../apps/model/objects/manifest.ts";
 import { isComposeWorkloadKind } from "../../apps/model/objects/workloads.ts";
 import { readReleases } from "../../apps/model/releases/ledger.ts";
@@ -16,9 +17,9 @@ import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 import { checkPreview } from "../compose/hazards.ts";
 import { ExitError, withFailure } from "../errors.ts";
-import { trustInternalCaHint } from "../objects/expose_host.ts";
 import { showNotices, warningOf } from "../output/events.ts";
 import { printableLines } from "../output/printable_lines.ts";
+import { adviseTrustingCa } from "../output/trust_internal_ca.ts";
 import { printAddresses } from "./addresses.ts";
 
 export interface DeployedApp {
@@ -65,11 +66,13 @@ export async function printDryRun(
   await printChanges(cli, await withEdits(context.api, bundle, preview));
 }
 
-function changesInternalDomain({ bundle, preview }: DeployResult): boolean {
+function changedInternalDomains({ bundle, preview }: DeployResult): string[] {
   const changed = preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? [] : keyOf(object)));
-  return bundle.manifests.some(
-    (one) => one.object.metadata?.annotations?.[tlsAnnotation] === "internal" && changed.includes(keyOf(refOf(one))),
-  );
+  return bundle.manifests
+    .filter(
+      (one) => one.object.metadata?.annotations?.[tlsAnnotation] === "internal" && changed.includes(keyOf(refOf(one))),
+    )
+    .flatMap(({ object }) => domainsOf(object));
 }
 
 /** Throws if the release has failed, whether or not it was rolled back, or if a conversion for failover has. */
@@ -93,7 +96,8 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
     else cli.events?.setResult({ trialContinues: conclusion?.continues !== undefined });
     const continuation = continuationText(conclusion?.continues);
     if (continuation !== undefined && release !== undefined) await cli.warn(continuation);
-    if (changesInternalDomain(result)) await cli.warn(trustInternalCaHint);
+    const internalDomains = changedInternalDomains(result);
+    if (internalDomains.length > 0) await adviseTrustingCa(cli, internalDomains);
     return printAddresses(cli, bundle, preview.kept);
   }
   if (conclusion.isReplaced) throw withFailure(new Error(printableLines(conclusion.message)), { code: "Replaced" });

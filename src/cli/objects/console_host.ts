@@ -20,7 +20,7 @@ import { type HostTls, hostIngress, hostnameProblem } from "../../wherry_api/net
 import { tlsAnnotation, tlsModes } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { trustInternalCaHint } from "./expose_host.ts";
+import { adviseTrustingCa } from "../output/trust_internal_ca.ts";
 
 const { namespace, name } = consoleIngressRef;
 const managedSecretName = `${name}-tls`;
@@ -68,7 +68,7 @@ export async function publishConsole(
   }
   const addresses = await waitUntilServed(cli, host, tls, timeoutMs);
   await cli.warn(`The console is served at https://${host}. The name must resolve to ${addresses.join(" or ")}.`);
-  if (tls === "internal") await cli.warn(trustInternalCaHint);
+  if (tls === "internal") await adviseTrustingCa(cli, [host]);
 }
 
 export async function unpublishConsole(cli: Cli): Promise<void> {

@@ -38,6 +38,7 @@ import { localNodeName } from "../client/local_node_name.ts";
 import { releasePortReservations } from "../compose/port_reservations.ts";
 import { UsageError } from "../errors.ts";
 import { printChange } from "../output/formats.ts";
+import { adviseTrustingCa } from "../output/trust_internal_ca.ts";
 import { type CreateFlags, createObject } from "./create.ts";
 import { selectorOf } from "./pod_owner.ts";
 
@@ -171,7 +172,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   if (flags.tls === undefined || isNewEvent === undefined) return;
   const eventText = await firstCertificateEvent(cli, ingress, isNewEvent);
   await cli.warn(eventText ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
-  if (flags.tls === "internal") await cli.warn(trustInternalCaHint);
+  if (flags.tls === "internal") await adviseTrustingCa(cli, [host]);
 }
 
 /** A Service's further hosts get their own Ingresses, unless they would bypass a restriction of the first one. */
@@ -202,9 +203,6 @@ async function waitUntilServed(cli: Cli, name: string): Promise<void> {
   const deleteCommand = wherryCommand(["delete", "ingress", name], namespace);
   throw new Error(`${outcome.problem}. To remove the Ingress, run: ${deleteCommand}`);
 }
-
-export const trustInternalCaHint =
-  "To trust the certificate, install Wherry's CA in your browser or system. Print the CA with: wherry certificate authority";
 
 type EventFilter = (event: Observed<Event>) => boolean;
 const acceptAllEvents: EventFilter = () => true;

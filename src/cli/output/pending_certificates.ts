@@ -16,10 +16,10 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { isRelayName } from "../../wherry_api/networking/apps_domain.ts";
-import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
+import { eventRelayedAnnotation, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
-import { trustInternalCaHint } from "../objects/expose_host.ts";
 import { showNotices } from "./events.ts";
+import { adviseTrustingCa } from "./trust_internal_ca.ts";
 
 /** Long enough for the cluster to look up the DNS records. An order may take longer, and is not waited for. */
 const maxWaitMs = 8000;
@@ -40,7 +40,9 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
   const { clock } = cli.env;
   const deadlineMs = clock.monotonicMs() + maxWaitMs;
   // The deploy has succeeded, so a failure to read must not fail the command.
-  const read = () => findPending(api, namespace, hosts, clock.now()).catch(() => []);
+  const relayed = await readRelayedNames(api, namespace).catch(() => undefined);
+  const read = () =>
+    findPending(api, namespace, { hosts, relayedHosts: relayed?.domains ?? [] }, clock.now()).catch(() => []);
   let pending = await read();
   while (
     pending.some(({ host, reason }) => reason === undefined && !isRelayName(host)) &&
@@ -49,14 +51,13 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
     await sleep(clock, 1000);
     pending = await read();
   }
-  if (pending.length === 0) return;
-  const relayed = await readRelayedNames(api, namespace).catch(() => undefined);
   for (const { host, reason, addresses, ingress, project } of pending) {
     if (isRelayName(host)) {
       await showNotices(
         cli,
-        noteOf`InterimCertificate: ${host} has a certificate from Wherry's own CA until a public one arrives, so a browser may ask before it opens the site. ${trustInternalCaHint}`,
+        noteOf`InterimCertificate: ${host} has a certificate from Wherry's own CA until a public one arrives, so a browser may ask before it opens the site`,
       );
+      await adviseTrustingCa(cli, [host]);
       continue;
     }
     const command = project
@@ -79,12 +80,17 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
   }
 }
 
-async function findPending(api: RestClient, namespace: string, hosts: readonly string[], nowMs: number) {
+async function findPending(
+  api: RestClient,
+  namespace: string,
+  { hosts, relayedHosts }: Record<"hosts" | "relayedHosts", readonly string[]>,
+  nowMs: number,
+) {
   const ingresses = (await readList(api, ingressKind, namespace)).filter(
     ({ metadata }) => metadata.annotations?.[tlsAnnotation] === "auto",
   );
   if (ingresses.length === 0) return [];
-  const [events, secrets] = await Promise.all([
+  const [allEvents, secrets] = await Promise.all([
     readList(api, eventKind, namespace, { fieldSelector: "involvedObject.kind=Ingress" }),
     readList(api, secretKind, namespace, { fieldSelector: tlsSecretSelector }).catch(ignoreForbiddenOrNotFound),
   ]);
@@ -93,6 +99,11 @@ async function findPending(api: RestClient, namespace: string, hosts: readonly s
     if (ingress === undefined) return [];
     const secret = secrets?.find(({ metadata }) => metadata.name === tlsSecretName(ingress, host));
     if (secret?.metadata.labels?.[tlsAnnotation] !== "internal" && covers(secret?.data?.["tls.crt"], host)) return [];
+    // A warning from before the host was published would name the wrong address.
+    const events = allEvents.filter(
+      ({ type, metadata }) =>
+        !relayedHosts.includes(host) || type !== "Warning" || metadata.annotations?.[eventRelayedAnnotation],
+    );
     const status = certificateStatus({ ingress, host, events, nowMs, secret: secrets && null, siblingHosts: hosts });
     if (status.state === "ready") return [];
     const addresses = (ingress.status.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []);

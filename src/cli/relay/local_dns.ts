@@ -1,19 +1,21 @@
 /** Tells the owner how visitors on the LAN can reach a relayed domain without the relay. */
 import { readList } from "../../client/rest/object.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { isPrivateIpv4 } from "../../lib/ipv4.ts";
+import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import type { Cli } from "../cli.ts";
 import { showNotices } from "../output/events.ts";
 
-/** Prints nothing if no server has an address on a LAN. The domains are already published, so it never fails. */
+const isLanIpv4 = (address: string) => !address.includes(":") && address !== hostLocalNodeIp;
+
+/** Prints nothing if no server has an IPv4 address. The domains are already published, so it never fails. */
 export async function noteLocalDns(cli: Cli, namespace: string, domains: readonly string[]): Promise<void> {
   if (domains.length === 0) return;
   const ingresses = await readList((await cli.session()).api, ingressKind, namespace).catch(() => []);
   const records = domains.flatMap((domain) => {
     const own = ingresses.filter(({ spec }) => spec.rules?.some(({ host }) => host === domain));
     const addresses = own.flatMap(({ status }) => status.loadBalancer?.ingress?.flatMap(({ ip }) => ip ?? []) ?? []);
-    return [...new Set(addresses.filter(isPrivateIpv4))].map((address) => `  ${domain} A ${address}`);
+    return [...new Set(addresses.filter(isLanIpv4))].map((address) => `  ${domain} A ${address}`);
   });
   if (records.length === 0) return;
   await showNotices(

@@ -1,5 +1,9 @@
 import type { EventRecorder, EventSubject } from "../../client/events.ts";
-import { eventHostsAnnotation, interimReason } from "../../wherry_api/networking/tls_annotation.ts";
+import {
+  eventHostsAnnotation,
+  eventRelayedAnnotation,
+  interimReason,
+} from "../../wherry_api/networking/tls_annotation.ts";
 import type { ControlContext } from "../context.ts";
 import { type CertificateSpec, hasInterimCertificate } from "./certificate_plan.ts";
 
@@ -12,9 +16,15 @@ export const eventRepeatMs = 1_800_000;
 export class CertificateEvents {
   readonly #recorder: EventRecorder;
   readonly #context: Pick<ControlContext, "clock" | "log">;
+  readonly #isRelayed: (host: string) => boolean;
   readonly #reportedAtMs = new Map<string, number>();
 
-  constructor(recorder: EventRecorder, context: Pick<ControlContext, "clock" | "log">) {
+  constructor(
+    recorder: EventRecorder,
+    context: Pick<ControlContext, "clock" | "log">,
+    isRelayed: (host: string) => boolean,
+  ) {
+    this.#isRelayed = isRelayed;
     this.#recorder = recorder;
     this.#context = context;
   }
@@ -52,7 +62,11 @@ export class CertificateEvents {
       );
       return;
     }
-    const annotations = { [eventHostsAnnotation]: hosts.join() };
+    const isRelayed = (hosts.length > 0 ? hosts : spec.hosts).some(this.#isRelayed);
+    const annotations = {
+      [eventHostsAnnotation]: hosts.join(),
+      ...(isRelayed && { [eventRelayedAnnotation]: "true" }),
+    };
     for (const ingress of spec.ingresses) this.#recorder.report(ingress, type, reason, message, undefined, annotations);
     const fields = { secret: `${spec.namespace}/${spec.secretName}`, reason, message };
     if (type === "Warning") this.#context.log.warn("certificate not issued", fields);

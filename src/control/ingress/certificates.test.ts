@@ -89,7 +89,7 @@ test.concurrent.each([400, -0.25, -30])("reissues an internal certificate if the
 
 test.concurrent("keeps an internal certificate while the clock is unset", async () => {
   using cluster = new CertificateCluster();
-  const { notBefore } = await pki.inspect((await issueFromInternalCa(cluster.client, pki, [host])).certificatePem);
+  const { notBefore } = await pki.inspect((await issueFromInternalCa(cluster.client, pki, [host], 0)).certificatePem);
   const isReplacedAt = (nowMs: number) => wasIssuedAhead(cluster.client, pki, { notBeforeMs: notBefore }, nowMs);
   expect(await Promise.all([0, notBefore - 1, notBefore].map(isReplacedAt))).toEqual([false, true, false]);
   const builtLater = { ...pki, builtAtMs: notBefore };
@@ -347,29 +347,29 @@ test.concurrent("does not reissue an internal certificate at once if its Secret 
 test.concurrent("publishes the new internal CA after its Secret is re-created", async () => {
   using cluster = new CertificateCluster();
   const { client } = cluster;
-  await issueFromInternalCa(client, pki, [host]);
+  await issueFromInternalCa(client, pki, [host], 0);
   await client.delete(secretKind, { namespace: "kube-system", name: "wherry-internal-authority" });
-  const { certificatePem } = await issueFromInternalCa(client, pki, [host]);
+  const { certificatePem } = await issueFromInternalCa(client, pki, [host], 0);
   expect(certificatePem).toEndWith((await client.get(configMapKind, internalCaConfigMap)).data?.["ca.crt"] ?? "no CA");
 });
 
 test.concurrent("does not overwrite the published CA bundle if it already contains the internal CA", async () => {
   using cluster = new CertificateCluster();
   const { client } = cluster;
-  await issueFromInternalCa(client, pki, [host]);
+  await issueFromInternalCa(client, pki, [host], 0);
   const published = await client.get(configMapKind, internalCaConfigMap);
   const data = { "ca.crt": (await pki.createCa("Earlier", 1)).certificatePem + published.data?.["ca.crt"] };
   await client.patch(configMapKind, internalCaConfigMap, "application/merge-patch+json", { data });
-  await issueFromInternalCa(client, pki, [host]);
-  expect((await client.get(configMapKind, internalCaConfigMap)).data).toEqual(data);
+  await issueFromInternalCa(client, pki, [host], 0);
+  expect((await client.get(configMapKind, internalCaConfigMap)).data).toEqual({ ...published.data, ...data });
 });
 
 test.concurrent("does not publish an internal CA that cannot issue certificates", async () => {
   using cluster = new CertificateCluster();
   const { client } = cluster;
-  await issueFromInternalCa(client, pki, [host]);
+  await issueFromInternalCa(client, pki, [host], 0);
   const { data } = await client.get(configMapKind, internalCaConfigMap);
   await mergeIntoSecret(client, { namespace: "kube-system", name: "wherry-internal-authority" }, { "tls.crt": "typo" });
-  await expect(issueFromInternalCa(client, pki, [host])).rejects.toThrow();
+  await expect(issueFromInternalCa(client, pki, [host], 0)).rejects.toThrow();
   expect((await client.get(configMapKind, internalCaConfigMap)).data).toEqual(data);
 });

@@ -20,6 +20,7 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 import { jsonEqual } from "../json_equal.ts";
 import { AcmeIssuer, type AcmeOptions } from "./acme/acme_issuer.ts";
 import { challengeNodes } from "./acme/http_challenges.ts";
+import { CaConstraintError } from "./ca_constraints.ts";
 import { CertificateEvents, eventRepeatMs } from "./certificate_events.ts";
 import {
   type CertificateSpec,
@@ -30,7 +31,7 @@ import {
   uncoveredHosts,
 } from "./certificate_plan.ts";
 import { storeCertificate } from "./certificate_secrets.ts";
-import { issueFromInternalCa, wasIssuedAhead } from "./internal_ca.ts";
+import { isOutsideConstraints, issueFromInternalCa, wasIssuedAhead } from "./internal_ca.ts";
 import { readSecret } from "./secret_data.ts";
 
 export type CertificateOptions = AcmeOptions;
@@ -49,12 +50,13 @@ export async function runCertificates(
   const { client, informers, clock, certificates: acmeOptions } = context;
   const classes = informers.of(ingressClassKind);
   const nodes = informers.of(nodeKind);
-  const events = new CertificateEvents(eventRecorder(context, "certificates"), context);
   const configMaps = informers.of(configMapKind);
   const network = {
     nodes: () => challengeNodes(nodes.list()),
     relay: () => readRelay(configMaps.get(relayConfigMap.namespace, relayConfigMap.name)),
   };
+  const isRelayed = (host: string) => network.relay().published.domains.some(({ domain }) => domain === host);
+  const events = new CertificateEvents(eventRecorder(context, "certificates"), context, isRelayed);
   const acme = new AcmeIssuer(context, acmeOptions, events, network, signal);
   // Each TLS mode has its own queue, so that an unresponsive ACME CA ("auto") does not delay certificates from the
   // internal CA.
@@ -109,13 +111,15 @@ export async function runCertificates(
       return minReissueMs;
     }
     const nowMs = clock.now();
-    const notYetValid = current && current.notBeforeMs > nowMs ? { notAfterMs: current.notAfterMs, nowMs } : undefined;
-    await storeCertificate(
-      client,
-      { ...spec, mode: "internal" },
-      await issueFromInternalCa(client, acmeOptions.pki, spec.hosts, notYetValid),
-      acmeOptions.directoryUrl,
-    );
+    const notYetValid = current && current.notBeforeMs > nowMs ? current : undefined;
+    try {
+      const pair = await issueFromInternalCa(client, acmeOptions.pki, spec.hosts, nowMs, notYetValid);
+      await storeCertificate(client, { ...spec, mode: "internal" }, pair, acmeOptions.directoryUrl);
+    } catch (error) {
+      if (!(error instanceof CaConstraintError)) throw error;
+      events.reportState({ ...spec, mode: "internal" }, "Warning", "CertificateFailed", error.message);
+      return eventRepeatMs;
+    }
     issuedAtMs.set(issueKey, clock.monotonicMs());
     const { namespace, name } = internalCaConfigMap;
     events.reportIssued(
@@ -150,8 +154,10 @@ export async function runCertificates(
       return Math.min(untilInterimMs, await acme.sync(spec, secret, state));
     }
     if (spec.mode === "auto") return acme.sync(spec, secret, state);
-    if (isUpToDate && !(await wasIssuedAhead(client, acmeOptions.pki, state.current, clock.now())))
-      return untilRenewalMs;
+    const isRejected = async () =>
+      (await wasIssuedAhead(client, acmeOptions.pki, state.current, clock.now())) ||
+      isOutsideConstraints(client, acmeOptions.pki, spec.hosts);
+    if (isUpToDate && !(await isRejected())) return untilRenewalMs;
     return issueInternally(spec, secret !== undefined, state.current);
   };
 

@@ -8,6 +8,8 @@ export type TlsMode = (typeof tlsModes)[number];
 export const internalCaConfigMap = { namespace: "kube-public", name: "wherry-internal-authority" };
 /** On a certificate's Event: the hosts that it is about, separated by commas. Empty if it is about all of them. */
 export const eventHostsAnnotation = "wherry.io/certificate-hosts";
+/** On a certificate's Event: "true" if one of its hosts was published at the relay, so that its advice fits that. */
+export const eventRelayedAnnotation = "wherry.io/certificate-relayed";
 /** An Ingress annotation. Changing its value retries a failed certificate order without waiting for the back-off. */
 export const tlsRetryAnnotation = "wherry.io/tls-retry";
 /** The reason of an Event about a certificate that waits for the relay. The app has no fault then. */

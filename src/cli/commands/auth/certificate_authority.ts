@@ -2,6 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { readObject } from "../../../client/rest/object.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { ignoreNotFound } from "../../../kinds/meta/status_error.ts";
+import { caDomainsKey, parseCaDomains } from "../../../wherry_api/networking/ca_domains.ts";
 import { internalCaConfigMap } from "../../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../../cli.ts";
 
@@ -16,5 +17,8 @@ export function define(cli: Cli) {
       if (pem === undefined)
         throw new Error("there is no internal CA yet. Wherry creates it for the first domain with --tls internal");
       await cli.print(pem.trimEnd());
+      const domains = parseCaDomains(found?.data?.[caDomainsKey])?.domains.map(({ domain }) => domain);
+      // The list is a remark, so that standard output stays a PEM file.
+      if (domains !== undefined) await cli.warn(`This CA is valid only for names under: ${domains.join(", ")}`);
     });
 }

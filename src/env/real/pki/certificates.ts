@@ -3,6 +3,7 @@ import * as x509 from "@peculiar/x509";
 import type { Clock } from "../../clock.ts";
 import type { CertificateTemplate, KeyPair, Pki } from "../../pki.ts";
 import type { Random } from "../../random.ts";
+import { nameConstraints, nameConstraintsOid } from "./name_constraints.ts";
 
 const dayMs = 86_400_000;
 /** Certificates are backdated by this much, to allow for clock skew between nodes and clients. */
@@ -60,8 +61,13 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
   };
 
   return {
-    async createCa(commonName, validDays): Promise<KeyPair> {
-      const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+    async createCa(commonName, validDays, constraints): Promise<KeyPair> {
+      const former = constraints?.reissues;
+      const keys = former ? await keysOf(former) : await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+      const limits = constraints && [
+        new x509.Extension(nameConstraintsOid, true, nameConstraints(constraints.domains)),
+        new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
+      ];
       const certificate = await x509.X509CertificateGenerator.createSelfSigned({
         serialNumber: randomSerialNumber(),
         name: distinguishedName(commonName, []),
@@ -73,9 +79,11 @@ export function certificateIssuer(clock: Clock, random: Random): CertificateIssu
           new x509.BasicConstraintsExtension(true, undefined, true),
           new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
           await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+          ...(limits ?? []),
         ],
       });
-      return { certificatePem: toPem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
+      const privateKeyPem = former?.privateKeyPem ?? (await exportKey(keys.privateKey));
+      return { certificatePem: toPem(certificate), privateKeyPem };
     },
 
     async createPeerIdentity(commonName): Promise<KeyPair> {
@@ -196,4 +204,9 @@ async function exportKey(key: CryptoKey): Promise<string> {
 function importKey(privateKeyPem: string): Promise<CryptoKey> {
   const der = x509.PemConverter.decodeFirst(privateKeyPem);
   return crypto.subtle.importKey("pkcs8", der, algorithm, true, ["sign"]);
+}
+
+async function keysOf({ certificatePem, privateKeyPem }: KeyPair): Promise<CryptoKeyPair> {
+  const publicKey = await new x509.X509Certificate(certificatePem).publicKey.export(algorithm, ["verify"]);
+  return { publicKey, privateKey: await importKey(privateKeyPem) };
 }

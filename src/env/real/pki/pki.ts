@@ -16,7 +16,7 @@ export function realPki(clock: Clock, random: Random): Pki {
   };
   return {
     builtAtMs,
-    createCa: async (commonName, validDays) => (await loadIssuer()).createCa(commonName, validDays),
+    createCa: async (...request) => (await loadIssuer()).createCa(...request),
     issue: async (ca, request) => (await loadIssuer()).issue(ca, request),
     createKey: async () =>
       String(generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "pkcs8", format: "pem" })),

@@ -137,7 +137,7 @@ function certificateProblems(
     (event) =>
       event.involvedObject.uid === uid &&
       event.reason === relayWaitReason &&
-      (latestEvent === undefined || lastSeenMs(event) > lastSeenMs(latestEvent)),
+      (latestEvent === undefined || lastSeenMs(event) >= lastSeenMs(latestEvent)),
   );
   if (waitsForRelay) return [];
   const isBeingIssued = latestEvent === undefined && isWithinGracePeriod(creationTimestamp, nowMs);
