@@ -48,12 +48,6 @@ test.each<[string, HttpListener[], boolean]>([
     false,
   ],
   ["only a route without an app has it", [listener([host("a.test", route("ingress/shop/web/0"))])], false],
-  ["another namespace adds a path", [listener([host("a.test", route("ingress/other/admin/0"), own)])], false],
-  [
-    "another app answers it on one port",
-    [listener([host("a.test", own)]), listener([host("*.test", route("ingress/other/web/0"))])],
-    false,
-  ],
   [
     "a TLSRoute takes it",
     [listener([host("a.test", own)], { tlsRoutes: [{ name: "*.test", mode: "passthrough", backends: [] }] })],
@@ -63,6 +57,20 @@ test.each<[string, HttpListener[], boolean]>([
 ])("a published domain is judged by its routes if %s", (_, listeners, passes) => {
   const { domains } = plan({ domains: [{ domain: "a.test", owner }] }, { http: { listeners, certificates: [] } });
   expect(domains).toEqual(passes ? ["a.test"] : []);
+});
+
+test("the routes that others add to a published domain stay private", () => {
+  const others = [route("ingress/other/admin/0"), route("ingress/shop/blog/0", "blog")];
+  const listeners = [
+    listener([host("a.test", ...others, own)]),
+    listener([host("*.test", route("ingress/other/all/0"))]),
+  ];
+  const privateKeys = (...owners: (typeof owner)[]) => {
+    const domains = owners.map((one) => ({ domain: "a.test", owner: one }));
+    return plan({ domains }, { http: { listeners, certificates: [] } }).privateRoutes?.map(({ key }) => key);
+  };
+  expect(privateKeys(owner)).toEqual(["ingress/other/admin/0", "ingress/shop/blog/0", "ingress/other/all/0"]);
+  expect(privateKeys(owner, { ...owner, app: "blog" })).toEqual(["ingress/other/admin/0", "ingress/other/all/0"]);
 });
 
 test("an entry without an owner passes only for the console", () => {

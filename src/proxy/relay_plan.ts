@@ -7,13 +7,13 @@ import { isClosed } from "../wherry_api/networking/closed_service.ts";
 import { consoleIngressRef } from "../wherry_api/networking/console_ingress.ts";
 import type { Owner, Published } from "../wherry_api/networking/relay.ts";
 import { findPortPublisher, relayApiPort } from "../wherry_api/networking/relay_ports.ts";
-import type { RelayedPort, RelayState } from "./relay_state.ts";
+import type { PrivateRoute, RelayedPort, RelayState } from "./relay_state.ts";
 import type { AdmittedClients } from "./route_policies.ts";
 import { sourceRangesOf } from "./source_ranges.ts";
 import type { EndpointAddress, Listener } from "./state.ts";
 
 /** What the store says about an active relay. */
-export interface RelaySettings extends Omit<RelayState, "domains" | "ports"> {
+export interface RelaySettings extends Omit<RelayState, "domains" | "privateRoutes" | "ports"> {
   readonly published: Published;
 }
 
@@ -34,32 +34,31 @@ export interface RelayInputs {
 }
 
 export function planRelay({ published, ...link }: RelaySettings, inputs: RelayInputs): RelayState {
-  const domains = [...Map.groupBy(published.domains, ({ domain }) => domain)].flatMap(([domain, entries]) => {
+  const listeners = inputs.http?.listeners ?? [];
+  const domains: string[] = [];
+  const privateRoutes: PrivateRoute[] = [];
+  for (const [domain, entries] of Map.groupBy(published.domains, (entry) => entry.domain)) {
     const owners = entries.map(({ owner }) => owner);
-    return isHeldBy(owners, domain, inputs.http?.listeners ?? []) ? domain : [];
-  });
+    if (!isHeldBy(owners, domain, listeners)) continue;
+    domains.push(domain);
+    const routes = listeners.flatMap(({ hosts }) => mostSpecific(hosts, domain)?.routes ?? []);
+    const foreignKeys = new Set(routes.filter((route) => !isAllowedBeside(owners, route)).map(({ key }) => key));
+    for (const key of foreignKeys) privateRoutes.push({ domain, key });
+  }
   const ports = published.ports.flatMap(({ port, owner }) => relayedPort(port, owner, inputs) ?? []);
   if (published.isApiPublished && inputs.apiServer !== undefined)
     ports.push({ port: relayApiPort, target: inputs.apiServer, allowLists: [], isApi: true });
-  return { ...link, domains, ports };
+  return { ...link, domains, ...(privateRoutes.length > 0 && { privateRoutes }), ports };
 }
 
 /** An undefined owner stands for the console. */
 type Owners = readonly (Owner | undefined)[];
 
-/** Whether an owner has a route for the name, and nobody else's route would answer it. */
+/** Whether an owner has a route for exactly this name, and no TLSRoute takes its connections. */
 function isHeldBy(owners: Owners, domain: string, listeners: readonly HttpListener[]): boolean {
-  const routes = listeners.flatMap(({ hosts }) => mostSpecific(hosts, domain)?.routes ?? []);
-  const isStreamed = listeners.some(
-    ({ tlsRoutes = [] }) => (mostSpecific(tlsRoutes, domain)?.mode ?? "https") !== "https",
-  );
-  const hasOwnTable = listeners.some(({ hosts }) => hosts.some(({ name }) => name === domain));
-  return (
-    hasOwnTable &&
-    !isStreamed &&
-    routes.some((route) => owners.some((owner) => isRouteOf(owner, route))) &&
-    routes.every((route) => isAllowedBeside(owners, route))
-  );
+  const routes = listeners.flatMap(({ hosts }) => hosts.find(({ name }) => name === domain)?.routes ?? []);
+  const modes = listeners.map(({ tlsRoutes = [] }) => mostSpecific(tlsRoutes, domain)?.mode ?? "https");
+  return modes.every((mode) => mode === "https") && routes.some((route) => owners.some((one) => isRouteOf(one, route)));
 }
 
 function mostSpecific<Entry extends Pick<HttpHost, "name" | "wildcardLabels">>(

@@ -15,7 +15,15 @@ export interface RelayState {
   readonly roster: Roster;
   /** Exact names in lower case. */
   readonly domains: readonly string[];
+  /** The routes under those names that belong to an app for which the name is not published. They answer 404. */
+  readonly privateRoutes?: readonly PrivateRoute[];
   readonly ports: readonly RelayedPort[];
+}
+
+export interface PrivateRoute {
+  readonly domain: string;
+  /** The `key` of the `HttpRoute`. */
+  readonly key: string;
 }
 
 export interface RelayedPort {

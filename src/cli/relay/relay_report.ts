@@ -29,7 +29,7 @@ const table = (rows: readonly (readonly string[])[]) =>
 /** A port gets no visit, because that would reach the app. */
 function resultOf({ domain, port }: Row, check: RelayCheck | undefined): string {
   if (domain !== undefined && check?.unheldDomains?.includes(domain))
-    return "not passed, because the app does not have this domain now, or shares it with another app";
+    return "not passed, because the app does not have this domain now";
   const closed = check?.servers.flatMap(({ link }) => link.closedPorts).find((one) => one.port === port);
   const visit = check?.domains.find((one) => one.domain === domain);
   return closed?.problem ?? visit?.problem ?? (visit === undefined ? "not checked" : "ok");

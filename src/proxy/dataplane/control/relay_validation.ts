@@ -1,6 +1,6 @@
 import { parseCidr } from "../../../lib/cidr/cidr_set.ts";
 import type { RelayLinkStatus } from "../../../wherry_api/networking/relay.ts";
-import type { RelayedPort, RelayState } from "../../relay_state.ts";
+import type { PrivateRoute, RelayedPort, RelayState } from "../../relay_state.ts";
 import { checkInteger, checkListOf, checkObject, checkPortNumber, checkString, ProtocolError } from "./validation.ts";
 
 export function checkRelayState(value: unknown, at: string): RelayState {
@@ -17,8 +17,16 @@ export function checkRelayState(value: unknown, at: string): RelayState {
       servers: checkListOf(roster.servers, `${at}.roster.servers`, checkString),
     },
     domains: checkListOf(state.domains, `${at}.domains`, checkString),
+    ...(state.privateRoutes !== undefined && {
+      privateRoutes: checkListOf(state.privateRoutes, `${at}.privateRoutes`, checkPrivateRoute),
+    }),
     ports: checkListOf(state.ports, `${at}.ports`, checkRelayedPort),
   };
+}
+
+function checkPrivateRoute(value: unknown, at: string): PrivateRoute {
+  const { domain, key } = checkObject(value, at);
+  return { domain: checkString(domain, `${at}.domain`), key: checkString(key, `${at}.key`) };
 }
 
 function checkRelayedPort(value: unknown, at: string): RelayedPort {

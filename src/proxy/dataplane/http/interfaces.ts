@@ -167,6 +167,8 @@ export interface RelayedVisitor {
   readonly isSecure: boolean;
   /** Returns false if the domain is not published. Otherwise, withdrawing it will close the connection. */
   tryUseDomain(domain: string): boolean;
+  /** The same for a route of that domain, which may belong to another app. */
+  tryUseRoute(domain: string, routeKey: string): boolean;
   /** Called once. */
   closed(): void;
 }

@@ -13,8 +13,10 @@ export function relayedResponse(
 ): LocalResponse | undefined {
   const { host, target } = request;
   if (!visitor.tryUseDomain(host)) return errorPage(421);
-  if (visitor.isSecure || isChallenge(request, table)) return undefined;
-  return { status: 308, headers: ["location", `https://${host}${target.startsWith("/") ? target : "/"}`], body: "" };
+  if (!visitor.isSecure && !isChallenge(request, table))
+    return { status: 308, headers: ["location", `https://${host}${target.startsWith("/") ? target : "/"}`], body: "" };
+  const match = table.find(request);
+  return typeof match === "string" || visitor.tryUseRoute(host, match.route.key) ? undefined : errorPage(404);
 }
 
 /** Only a route that names the challenges' path counts, because an app's route for "/" would match too. */

@@ -34,6 +34,7 @@ export class RelayedVisitors {
   readonly #connections = new Set<Connection>();
   readonly #limits: ClientLimits;
   #domains: ReadonlySet<string> = new Set();
+  #privateRoutes: ReadonlySet<string> = new Set();
   #ports = new Map<number, RelayedPort & { readonly allowed: readonly CidrSet[] }>();
   #localNetworks = new CidrSet([]);
   #isAccepting = false;
@@ -52,9 +53,10 @@ export class RelayedVisitors {
 
   /** Closes the connections that the state no longer admits. */
   apply(state: ProxyState): void {
-    const { domains = [], ports = [] } = state.publicRelay ?? {};
+    const { domains = [], privateRoutes = [], ports = [] } = state.publicRelay ?? {};
     this.#isAccepting = state.publicRelay !== undefined;
     this.#domains = new Set(domains);
+    this.#privateRoutes = new Set(privateRoutes.map(({ domain, key }) => `${domain} ${key}`));
     this.#ports = new Map(
       ports.map((port) => [port.port, { ...port, allowed: port.allowLists.map((list) => new CidrSet(list)) }]),
     );
@@ -88,8 +90,9 @@ export class RelayedVisitors {
   #serveHttp({ wire, address, port, firstBytes, answer }: OfferedVisitor, usage: Usage): void {
     // A browser sends the requests for several domains over one connection.
     const usedDomains = new Set<string>();
+    const usedRoutes = new Set<string>();
     const connection: Connection = {
-      isStillPublished: () => usedDomains.isSubsetOf(this.#domains),
+      isStillPublished: () => usedDomains.isSubsetOf(this.#domains) && usedRoutes.isDisjointFrom(this.#privateRoutes),
       reset: () => wire.reset(),
     };
     this.#connections.add(connection);
@@ -100,6 +103,12 @@ export class RelayedVisitors {
       tryUseDomain: (domain) => {
         if (this.#domains.has(domain)) usedDomains.add(domain);
         return this.#domains.has(domain);
+      },
+      tryUseRoute: (domain, key) => {
+        const route = `${domain} ${key}`;
+        if (this.#privateRoutes.has(route)) return false;
+        usedRoutes.add(route);
+        return true;
       },
       closed: () => this.#release(connection, usage),
     });

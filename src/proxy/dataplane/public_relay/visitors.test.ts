@@ -68,6 +68,19 @@ describe.each([
     expect((await requestHttp2(session, { ":authority": "private.test", ":path": "/" })).status).toBe(421);
   });
 
+  test("a private route under a published domain answers 404, and closes the connections that have used it", async () => {
+    const admin: TestRoute = { ...app, key: "admin", path: { type: "prefix", value: "/admin" } };
+    await server.http.apply({ "shop.test": [admin, app] });
+    const earlier = connectHttp2("shop.test");
+    expect((await requestHttp2(earlier, { ":authority": "shop.test", ":path": "/admin" })).status).toBe(200);
+    server.publish({ privateRoutes: [{ domain: "shop.test", key: "admin" }] });
+    await until(() => earlier.destroyed);
+    const session = connectHttp2("shop.test");
+    const statusOf = async (path: string) =>
+      (await requestHttp2(session, { ":authority": "shop.test", ":path": path })).status;
+    expect([await statusOf("/admin/users"), await statusOf("/%61dmin"), await statusOf("/")]).toEqual([404, 404, 200]);
+  });
+
   test("port 80 answers challenges and redirects, and never with an app's content", async () => {
     const challenge: TestRoute = {
       path: { type: "exact", value: `${challengePath}token` },
