@@ -33,7 +33,8 @@ function firstFault({ address, isActive, servers, ports, domains }: RelayReport)
   const unlinked = servers.filter(({ link, isSilent }) => !link.isConnected && !isSilent);
   const linkProblem = unlinked[0]?.link.problem ?? "it is still connecting";
   if (!servers.some(({ link }) => link.isConnected)) {
-    const advice = ports.some(({ port, isClosed }) => port === 443 && isClosed) ? `. ${openPort(443)}` : "";
+    const isClosed = ports.some((one) => one.port === 443 && one.isClosed);
+    const advice = isClosed ? ". Also check that the provider's firewall allows TCP port 443" : "";
     return outage(`no server has a link to ${relay}: ${linkProblem}${advice}`);
   }
   if (problemAt(443) !== undefined)
