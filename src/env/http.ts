@@ -144,6 +144,11 @@ export interface ListenOptions {
    * so far, and must stop returning "incomplete" at some length.
    */
   readonly prefixLength?: ((bytes: Buffer) => number | "incomplete") | undefined;
+  /**
+   * With TLS, also serves on this Unix socket, in a directory that only this process's user can enter. Each connection
+   * there starts with a PROXY header, which becomes `Peer.address`.
+   */
+  readonly proxySocketPath?: string | undefined;
 }
 
 export interface HttpListener {

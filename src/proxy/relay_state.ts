@@ -2,6 +2,9 @@ import type { Roster } from "../relay/roster.ts";
 
 export type { Roster };
 
+/** The Unix socket in the proxy's directory on which the API server accepts the relay's visitors. */
+export const relayedApiSocketName = "api.sock";
+
 /** What a server's proxy needs to serve visitors through the relay (`src/relay/DESIGN.md`). */
 export interface RelayState {
   /** The host name or IP address to dial at port 443. A name is resolved at each dial. */
@@ -33,6 +36,6 @@ export interface RelayedPort {
   readonly target: { readonly address: string; readonly port: number };
   /** Lists of IPv4 and IPv6 CIDRs. A visitor must be in every list. */
   readonly allowLists: readonly (readonly string[])[];
-  /** Marks the API's port. The API must learn the visitor's address, for its limits on failed logins. */
+  /** Marks the API's port, which leads to `relayedApiSocketName` instead of `target`, with the visitor's address. */
   readonly isApi?: true;
 }

@@ -1,6 +1,7 @@
 import type { Clock } from "../../env/clock.ts";
 import type { Peer } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { clientKey } from "../../lib/cidr/cidr_set.ts";
 
 const windowMs = 60_000;
 const maxPerClient = 10;
@@ -8,7 +9,7 @@ const maxPerClient = 10;
 const maxPerConnectingAddress = 100;
 const maxAddresses = 10_000;
 
-/** Limits the failed attempts to sign in from one address, on one server. */
+/** Limits the failed attempts to sign in from one address or IPv6 /64, on one server. */
 export class AttemptLimiter {
   readonly #clock: Clock;
   readonly #failures = new Map<string, { count: number; readonly untilMs: number }>();
@@ -19,7 +20,8 @@ export class AttemptLimiter {
 
   /** Runs `attempt`, which fails by throwing. Throws StatusError 429 instead if the peer has failed too often. */
   async run<T>({ address, forwardedFor = "" }: Peer, attempt: () => Promise<T>): Promise<T> {
-    const windows = [this.#window(address, maxPerConnectingAddress), this.#window(`${address} ${forwardedFor}`)];
+    const peer = clientKey(address);
+    const windows = [this.#window(peer, maxPerConnectingAddress), this.#window(`${peer} ${clientKey(forwardedFor)}`)];
     // Counted in advance, so that concurrent attempts cannot exceed the limit.
     for (const window of windows) window.count++;
     const result = await attempt();

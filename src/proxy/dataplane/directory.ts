@@ -12,6 +12,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { describeError, type Log } from "../../env/log.ts";
+import { relayedApiSocketName } from "../relay_state.ts";
 import type { ProxyState } from "../state.ts";
 import { checkChange, checkState } from "./control/protocol.ts";
 import { applyStateChange, type StateChange } from "./control/state_change.ts";
@@ -50,7 +51,7 @@ export class ProxyDirectory {
 
   /** Where the API server accepts the visitors that come through the relay. */
   get apiSocketPath(): string {
-    return join(this.path, "api.sock");
+    return join(this.path, relayedApiSocketName);
   }
 
   get logPath(): string {

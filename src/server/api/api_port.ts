@@ -29,6 +29,7 @@ import { childAbortController } from "../../lib/abort.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { urlHostOf } from "../../lib/node_ipv6.ts";
 import { formatPrometheusText } from "../../lib/prometheus_text.ts";
+import { relayedApiSocketName } from "../../proxy/relay_state.ts";
 import { withAccounts } from "../access/account_handler.ts";
 import type { AgentApiWrappers } from "../agent_hub/agent_hub.ts";
 import type { Config } from "../config/config.ts";
@@ -200,6 +201,7 @@ export async function serveApi(
     {
       address: config.bindAddress,
       dualStack: true,
+      proxySocketPath: config.disable.includes("proxy") ? undefined : `${config.dataDir}/proxy/${relayedApiSocketName}`,
       port: config.httpsListenPort,
       tls: { ...certificate, clientCaPem: ca.certificatePem },
     },

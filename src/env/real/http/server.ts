@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { createServer as createTcpServer, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { createServer as createTlsServer, TLSSocket } from "node:tls";
+import { createServer as createTlsServer, TLSSocket, type TlsOptions } from "node:tls";
 import {
   addHeader,
   type HttpHandler,
@@ -18,6 +18,7 @@ import {
 import { describeError, type Log } from "../../log.ts";
 import { Http2Session } from "./http2_server.ts";
 import { createChunkYielder, fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes } from "./messages.ts";
+import { serveProxySocket } from "./proxy_socket.ts";
 import { rawConnection } from "./raw_connection.ts";
 import { acceptWebSocket } from "./websocket_server.ts";
 
@@ -56,16 +57,15 @@ async function listen(
   timeouts: ConnectionTimeouts,
 ): Promise<HttpListener> {
   const http1 = createServer({ keepAliveTimeout: timeouts.idleMs, maxHeaderSize: maxHeaderBytes });
-  const tlsServer =
-    options.tls &&
-    createTlsServer({
-      ALPNProtocols: ["h2", "http/1.1"],
-      requestCert: true,
-      rejectUnauthorized: false,
-      cert: options.tls.certificatePem,
-      key: options.tls.privateKeyPem,
-      ca: options.tls.clientCaPem,
-    });
+  let tlsOptions: TlsOptions = {
+    ALPNProtocols: ["h2", "http/1.1"],
+    requestCert: true,
+    rejectUnauthorized: false,
+    cert: options.tls?.certificatePem,
+    key: options.tls?.privateKeyPem,
+    ca: options.tls?.clientCaPem,
+  };
+  const tlsServer = options.tls && createTlsServer(tlsOptions);
   const { prefixLength } = options;
   const tcpServer =
     prefixLength &&
@@ -97,7 +97,7 @@ async function listen(
     if (requestsInFlight === 0) onIdle?.();
   };
 
-  tlsServer?.on("secureConnection", (socket) => {
+  const serveSecured = (socket: TLSSocket) => {
     track(socket);
     if (socket.alpnProtocol !== "h2") return void http1.emit("connection", socket);
     const activity = connections.get(socket);
@@ -110,7 +110,8 @@ async function listen(
       onRequestCountChange: countStream,
     });
     if (activity) activity.session = session;
-  });
+  };
+  tlsServer?.on("secureConnection", serveSecured);
   if (server === http1) http1.on("connection", track);
   http1.on("request", (request, response) => {
     const { socket } = request;
@@ -153,6 +154,18 @@ async function listen(
   else await bind(options.address);
   const address = server.address();
   const port = typeof address === "object" && address !== null ? address.port : options.port;
+  const proxyServer =
+    options.proxySocketPath === undefined
+      ? undefined
+      : serveProxySocket({
+          path: options.proxySocketPath,
+          log,
+          tlsOptions: () => tlsOptions,
+          onSecured(socket, clientAddress) {
+            peers.set(socket, { ...peerOf(socket), address: clientAddress });
+            serveSecured(socket);
+          },
+        });
 
   // Close idle connections with a custom timer, because node:http's timeouts do not apply to sockets that the TLS
   // server accepted. Start the timer only after binding has succeeded, so that a failed bind does not leave it running.
@@ -174,10 +187,12 @@ async function listen(
     port,
     replaceCertificate(tls) {
       if (!tlsServer || !options.tls) throw new Error("Cannot renew the certificate: this listener does not use TLS");
+      tlsOptions = { ...tlsOptions, cert: tls.certificatePem, key: tls.privateKeyPem };
       tlsServer.setSecureContext({ cert: tls.certificatePem, key: tls.privateKeyPem, ca: options.tls.clientCaPem });
     },
     async close(graceMs) {
       clearInterval(sweepTimer);
+      proxyServer?.close();
       const stopped = new Promise<void>((resolve) => server.close(() => resolve()));
       for (const { session } of connections.values()) session?.sendGoAway("the server is shutting down");
       if (requestsInFlight > 0) {

@@ -196,10 +196,14 @@ export class RelayFixture {
   /** Starts a target, and returns it with a free port for the relay. */
   async publishedPort(accept: (socket: net.Socket) => void): Promise<RelayedPort> {
     const target = { address, port: portOf(await this.listen(accept)) };
+    return { port: await this.freePort(), target, allowLists: [] };
+  }
+
+  async freePort(): Promise<number> {
     const placeholder = await this.listen(() => {});
     const port = portOf(placeholder);
     await once(placeholder.close(), "close");
-    return { port, target, allowLists: [] };
+    return port;
   }
 
   connect(port: number): Peer {

@@ -2,9 +2,6 @@ import { CidrSet, parseCidr } from "../../../lib/cidr/cidr_set.ts";
 import { formatIp } from "../../../lib/ip.ts";
 import type { ProxyState } from "../../state.ts";
 
-/** IPv6 has one range for the internet, which excludes loopback, link-local, unique local and translated addresses. */
-const internet = new CidrSet(["0.0.0.0/0", "2000::/3"]);
-
 /** The IPv4 ranges that only local networks use (RFC 6890). The ranges for documentation count as public. */
 const localRanges = [
   "0.0.0.0/8",
@@ -28,6 +25,8 @@ export function localNetworksOf({ serviceCidr, clusterCidr, otherClusterIps = []
 /** Returns the canonical form of a visitor's address, or undefined if it is not a public address. */
 export function publicAddress(claimed: string, localNetworks: CidrSet): string | undefined {
   const ip = claimed.includes("/") ? undefined : parseCidr(claimed);
-  const address = ip && formatIp(ip);
-  return address !== undefined && internet.has(address) && !localNetworks.has(address) ? address : undefined;
+  // Only 2000::/3 is the IPv6 internet. That excludes loopback, link-local, unique local and translated addresses.
+  if (ip === undefined || (ip.family === "IPv6" && ip.value >> 125n !== 1n)) return undefined;
+  const address = formatIp(ip);
+  return localNetworks.has(address) ? undefined : address;
 }
