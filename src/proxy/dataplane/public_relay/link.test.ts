@@ -203,7 +203,9 @@ test("a port that is taken on the relay is reported, and opens when it is free",
 test("one address cannot use up the connections or the buffers of the others", async () => {
   await fixture.startRelay({ maxConnectionsPerClient: 2, maxBufferedBytesPerClient: 100 });
   const port = await fixture.publishedPort((socket) =>
-    socket.on("data", (chunk) => socket.write(String(chunk) === "download" ? Buffer.alloc(32 << 20) : chunk)),
+    socket
+      .on("end", () => socket.end())
+      .on("data", (chunk) => socket.write(String(chunk) === "download" ? Buffer.alloc(32 << 20) : chunk)),
   );
   const server = await fixture.connectServer({ ports: [port] });
   fixture.visitorAddress = "2001:db8:1::1";
