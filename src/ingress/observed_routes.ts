@@ -20,7 +20,7 @@ import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
 import { OnDemandSecretWatcher, OnDemandWatcher, type WatchOptions } from "./on_demand_watcher.ts";
 import type { HostOwners } from "./owners/host_owners.ts";
-import { ObservedHosts } from "./owners/observed_hosts.ts";
+import { ObservedHosts, type RouteChange } from "./owners/observed_hosts.ts";
 import { type ReportedRoutes, withShedReports } from "./owners/shed_reports.ts";
 import { applySizeLimit, type Translation } from "./owners/size_limit.ts";
 import { type SecretUse, secretDataFor } from "./secret_uses.ts";
@@ -72,12 +72,13 @@ export class ObservedRoutes {
    */
   #lastHeldPorts: ReadonlySet<string> | undefined;
 
-  constructor(options: RoutesOptions, onChange: () => void, signal: AbortSignal) {
+  constructor(options: RoutesOptions, onRouteChange: (change: RouteChange) => void, signal: AbortSignal) {
+    const onChange = () => onRouteChange("other");
     this.#options = options;
     this.#onChange = onChange;
     signal.addEventListener("abort", () => this.#closeTimer?.cancel(), { once: true });
     const { informers, services, slices } = options;
-    this.hosts = new ObservedHosts(informers, onChange);
+    this.hosts = new ObservedHosts(informers, onRouteChange);
     this.#secrets = new OnDemandSecretWatcher(options, onChange, signal);
     this.#configMaps = new OnDemandWatcher(configMapKind, options, onChange, signal);
     this.#middlewares = informers.of(middlewareKind).makeOptional();

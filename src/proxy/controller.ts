@@ -1,12 +1,14 @@
 import type { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
+import { Pace } from "../client/pace.ts";
 import { type Clock, sleep, type Timer } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
 import type { HttpSettings } from "../ingress/http_settings.ts";
 import type { HttpState, SyncedService } from "../ingress/http_state.ts";
 import { unavailablePorts } from "../ingress/node_condition.ts";
 import { ObservedRoutes, type RouteSources } from "../ingress/observed_routes.ts";
+import type { RouteChange } from "../ingress/owners/observed_hosts.ts";
 import { applySizeLimit, type Translation } from "../ingress/owners/size_limit.ts";
 import { withSharedCas } from "../ingress/shared_cas.ts";
 import { type Node, nodeKind } from "../kinds/core/node.ts";
@@ -174,6 +176,7 @@ class Controller implements ProxyController {
   #heldServices: readonly string[] = [];
   #appliedRoutes: AppliedRoutes | undefined;
   #pollTimer: Timer | undefined;
+  readonly #pace: Pace;
   /** The last state that was sent, whether or not it was acknowledged. */
   #lastSentState: ProxyState | undefined;
   /** The number of consecutive failed attempts, and the cause of the latest. */
@@ -259,7 +262,10 @@ class Controller implements ProxyController {
     options.publicRelay?.onChange(notifyChange);
     this.#dns = options.dns && new ObservedDns(options.dns, notifyChange);
     const backends = { services: this.#services, slices: this.#slices };
-    this.#routes = options.http && new ObservedRoutes({ ...options.http, ...backends }, notifyChange, signal);
+    this.#pace = new Pace(options.clock, signal);
+    const onRouteChange = (change: RouteChange) =>
+      change === "openAddition" ? this.#pace.defer(notifyChange) : notifyChange();
+    this.#routes = options.http && new ObservedRoutes({ ...options.http, ...backends }, onRouteChange, signal);
     signal.addEventListener("abort", () => {
       for (const waiter of this.#waiters) waiter.resolve();
       this.#pollTimer?.cancel();
@@ -404,7 +410,7 @@ class Controller implements ProxyController {
     const { link, log, serviceCidr, clusterCidr, nodePortRange } = this.#options;
     const changeCount = this.#changeCount;
     const node = this.#nodes.get(undefined, this.#options.nodeName ?? "");
-    const routes = this.#routes?.desiredProxyState(node && [...unavailablePorts(node).keys()]);
+    const routes = this.#pace.run(() => this.#routes?.desiredProxyState(node && [...unavailablePorts(node).keys()]));
     this.#setRoutedEndpoints(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
     const hostPorts = await this.#syncHostPorts(services.wildcardListeners);

@@ -1,6 +1,7 @@
 /** Issues and renews the certificates that Ingresses request by annotation. See acme/DESIGN.md. */
 
 import { type ControllerOptions, runController } from "../../client/controller.ts";
+import { Pace } from "../../client/pace.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { sleepUntilNextTick } from "../../env/clock.ts";
 import type { ServedCertificate } from "../../ingress/certificates.ts";
@@ -66,9 +67,7 @@ export async function runCertificates(
   /** When the internal CA issued each recent certificate, by its Secret and hosts. */
   const issuedAtMs = new Map<string, number>();
   let isSynced = false;
-  const enqueueAll = () => {
-    // Wait for the caches to sync. Until then, a hostname that belongs to another namespace could look unclaimed.
-    if (!isSynced) return;
+  const planAll = () => {
     const servingReasonOf = createServingCheck(classes.list());
     const servedIngresses = hostOwnership.ingresses().filter((ingress) => servingReasonOf(ingress) !== undefined);
     const oversized = ingressesOverRouteLimit(servedIngresses);
@@ -85,8 +84,15 @@ export async function runCertificates(
     }
     secrets.unwatchUnused();
   };
+  const pace = new Pace(clock, signal);
+  const enqueueAll = () => {
+    // Wait for the caches to sync. Until then, a hostname that belongs to another namespace could look unclaimed.
+    if (isSynced) pace.run(planAll);
+  };
   const secrets = new OnDemandSecretWatcher(context, enqueueAll, signal);
-  const hostOwnership = new ObservedHosts(informers, enqueueAll);
+  const hostOwnership = new ObservedHosts(informers, (change) =>
+    change === "openAddition" ? pace.defer(enqueueAll) : enqueueAll(),
+  );
   const hostsSynced = hostOwnership.synced.then(() => {
     isSynced = true;
     enqueueAll();

@@ -1,4 +1,5 @@
 import { type ControllerOptions, runController } from "../../client/controller.ts";
+import { Pace } from "../../client/pace.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { describeError } from "../../env/log.ts";
 import type { GatewayPort } from "../../ingress/gateway/gateway_objects.ts";
@@ -62,6 +63,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
   const pods = informers.of(podKind);
   const queue = new WorkQueue(clock);
   const enqueue = () => queue.addAfter(singletonKey, coalesceMs);
+  const pace = new Pace(clock, signal);
   // Host ownership records have a separate queue, so that a failing status write does not delay them.
   const hostRecordQueue = new WorkQueue(clock);
   const enqueueBoth = () => {
@@ -76,7 +78,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
       slices,
       portProblem: (port) => latestGatewayPorts?.reachabilityProblem(port),
     },
-    enqueueBoth,
+    (change) => (change === "openAddition" ? pace.defer(enqueueBoth) : enqueueBoth()),
     signal,
   );
   let serviceErrors = new Map<string, string>();
@@ -145,7 +147,7 @@ export async function runIngressController(context: IngressContext, signal: Abor
       serviceErrors,
     });
     latestGatewayPorts = gatewayPorts;
-    const observed = routes.routesWithShedReports();
+    const observed = pace.run(() => routes.routesWithShedReports());
     for (const { object, message } of observed.warnings)
       if (!warnedUids.has(object.metadata.uid)) events.report(object, "Warning", tooLargeReason, message);
     warnedUids = new Set(observed.warnings.map(({ object }) => object.metadata.uid));

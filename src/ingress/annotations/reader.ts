@@ -76,7 +76,9 @@ export class Annotations {
 
   /** Returns the value without consuming the annotation. An empty value is returned as undefined. */
   peek(name: string): string | undefined {
-    return this.#valueOf(this.#keyOf(name)) || undefined;
+    // The parsers ask for about a hundred names, so an absent one must be cheap.
+    const key = this.#keysByName.get(name)?.[0] ?? (name.includes(".") ? name : undefined);
+    return (key && this.#valueOf(key)) || undefined;
   }
 
   /**
@@ -140,7 +142,8 @@ export class Annotations {
   }
 
   #valueOf(key: string): string {
-    const value = this.#values[key]?.trim() ?? "";
+    const value = this.#values[key]?.trim();
+    if (value === undefined) return "";
     const translations = Object.entries(classify(key)?.values ?? {});
     return translations.find(([from]) => from === value)?.[1] ?? value;
   }

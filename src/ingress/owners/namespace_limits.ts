@@ -106,6 +106,8 @@ interface IngressRouteCount {
 
 const routeCountCache = new WeakMap<Observed<Ingress>, IngressRouteCount>();
 
+export const hasAccessControl = (ingress: Observed<Ingress>): boolean => countRoutes(ingress).hasAccessControl;
+
 function countRoutes(ingress: Observed<Ingress>): IngressRouteCount {
   const cached = routeCountCache.get(ingress);
   if (cached !== undefined) return cached;
