@@ -100,10 +100,10 @@ export async function readKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<O
   }
 }
 
-/** Saves every server's name and address with the login that is current in the kubeconfig at `path`. */
-export async function saveServerAddresses(env: CliEnv, path: string): Promise<void> {
-  const source = await readKubeconfig(env, { kubeconfig: path });
-  await resolveReachableAccess(env, { ...source, overrides: {} }, () => undefined);
+/** Saves every server's name and address with the login that the flags select. */
+export async function saveServerAddresses(env: CliEnv, flags: GlobalFlags): Promise<void> {
+  if (jobSecretOf(env, flags) !== undefined) return;
+  await resolveReachableAccess(env, { ...(await readKubeconfig(env, flags)), overrides: flags }, () => undefined);
 }
 
 /** The secret in WHERRY_ACCESS, unless a flag selects a kubeconfig's credentials instead. */

@@ -1,5 +1,6 @@
 /** Runs `wherry setup`: reads the facts, plans, asks, and makes the changes. See DESIGN.md. */
 import type { Cli } from "../cli.ts";
+import { saveServerAddresses } from "../client/session.ts";
 import { connectOverSsh } from "../commands/cluster/connect.ts";
 import { readUserKubeconfig } from "../kubeconfig/connect.ts";
 import { readHostFacts } from "./host_facts.ts";
@@ -90,6 +91,7 @@ async function addNode(run: Run, role: Exclude<Role, "relay">, cluster: ClusterF
     await cli.print("Joining the cluster...");
     await printHostOutput(cli, await joinCluster(cli, shell, request.target, role));
   }
+  await saveServerAddresses(cli.env, cli.flags);
   await cli.print(`${request.target} is ${withArticle(role)} of the cluster. To check it, run: wherry member list`);
 }
 

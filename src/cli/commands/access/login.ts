@@ -72,7 +72,7 @@ export function define(cli: Cli) {
           ],
         },
       );
-      await saveServerAddresses(env, path);
+      await saveServerAddresses(env, { kubeconfig: path });
       await cli.print(`You are signed in as ${account.name}, and may ${abilityText(account)}. Try: wherry apps`);
       await cli.warn("To sign out, run: wherry logout");
     });

@@ -6,6 +6,7 @@ import { isValidSan } from "../../../wherry_api/cluster/tls_san.ts";
 import type { Cli } from "../../cli.ts";
 import { httpConnection } from "../../client/http_connection.ts";
 import { type Kubeconfig, resolveClusterAccess } from "../../client/kubeconfig.ts";
+import { saveServerAddresses } from "../../client/session.ts";
 import { UsageError } from "../../errors.ts";
 import { addCertificateSan } from "../../kubeconfig/certificate_name.ts";
 import { ownerAccountIds, readUserKubeconfig, type UserKubeconfig, withConnection } from "../../kubeconfig/connect.ts";
@@ -62,6 +63,7 @@ export async function connectOverSsh(cli: Cli, sshTarget: string, name: string, 
     throw new Error(
       `cannot reach ${serverOf(address)} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${sshTarget}" and use --server https://127.0.0.1:6443`,
     );
+  await saveServerAddresses(cli.env, { kubeconfig: path });
 }
 
 /** Throws, with the kubeconfig and its login unchanged, if the server gives no login. */
