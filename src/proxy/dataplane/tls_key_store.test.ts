@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmdirSync, statSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmdirSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Log } from "../../env/log.ts";
@@ -31,6 +31,21 @@ describe("private keys", () => {
     directory.writeState({ ...state, http: { listeners: [], certificates: [] } });
     directory.writeState({ ...state, http: { listeners: [], certificates: [] } });
     expect(directory.readState(silentLog)?.http?.certificates).toEqual([]);
+  });
+
+  test("include the cluster's key for its relay, which is removed with the relay", () => {
+    directory.create();
+    const roster = { claim: "c", revision: 1, servers: ["n1"] };
+    const ports = [{ port: 1883, target: { address: "10.43.0.9", port: 1883 }, allowLists: [["2001:db8::/32"]] }];
+    const publicRelay = { address: "r", relayKey: "k", clusterKey: "secret", server: "n1", roster, domains: [], ports };
+    const state = proxyState({ http: { listeners: [], certificates: [] }, publicRelay });
+    directory.writeState(state);
+    expect(readFileSync(join(proxyPath, "state.json"), "utf8")).not.toContain("secret");
+    expect(directory.readState(silentLog)).toEqual(state);
+    const saved = readFileSync(join(proxyPath, "state.json"));
+    directory.writeState(proxyState());
+    writeFileSync(join(proxyPath, "state.json"), saved);
+    expect(directory.readState(silentLog)?.publicRelay?.clusterKey).toBe("");
   });
 
   test("are stored in an in-memory file system with owner-only permissions", () => {

@@ -6,6 +6,8 @@ import { type Socket, send } from "../sockets.ts";
 export const tickMs = 1000;
 /** Ticks are counted instead of time, so that a process that was stalled reads its sockets before it gives up. */
 const maxSilentTicks = 4;
+/** Bounds the work that a peer can cause. A channel is not ticked before its peer is authenticated. */
+const maxLinesPerTick = 256;
 
 export interface ChannelOwner {
   /** Returns false if the message is invalid here, which closes the channel. */
@@ -24,6 +26,7 @@ export class ControlChannel<Outgoing> implements SocketEvents {
   readonly #socket: Socket;
   readonly #owner: ChannelOwner;
   #partialLine = Buffer.alloc(0);
+  #linesInTick = 0;
   #isClosed = false;
 
   constructor(socket: Socket, owner: ChannelOwner) {
@@ -41,6 +44,7 @@ export class ControlChannel<Outgoing> implements SocketEvents {
   }
 
   tick(): void {
+    this.#linesInTick = 0;
     if (++this.silentTicks > maxSilentTicks) this.#fail("silent");
   }
 
@@ -63,7 +67,8 @@ export class ControlChannel<Outgoing> implements SocketEvents {
     this.silentTicks = 0;
     let bytes = Buffer.concat([this.#partialLine, chunk]);
     for (let end = bytes.indexOf(newline); end >= 0 && !this.#isClosed; end = bytes.indexOf(newline)) {
-      if (end === 0) this.#owner.heartbeat();
+      if (++this.#linesInTick > maxLinesPerTick) this.#fail("invalid");
+      else if (end === 0) this.#owner.heartbeat();
       else if (end > this.maxLineBytes || !this.#owner.received(parseJson(bytes.toString("utf8", 0, end))))
         this.#fail("invalid");
       bytes = bytes.subarray(end + 1);

@@ -1,5 +1,6 @@
-import { afterEach, beforeEach, expect, test } from "bun:test";
+import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import net from "node:net";
+import { controlServerName } from "../../../relay/protocol/messages.ts";
 import { address } from "../http/ingress_proxy.test_support.ts";
 import { bunSocketProvider } from "../http/transport/wire_bun.ts";
 import {
@@ -232,4 +233,36 @@ test("silent connections keep neither a server nor a visitor out, and are closed
   await serveName(await fixture.connectServer(), "n1");
   expect(await visit()).toBe("n1");
   await until(() => silent.every(({ isClosed }) => isClosed));
+});
+
+test("a visitor does not wait behind a flood from another address", async () => {
+  await fixture.startRelay();
+  const flood = Array.from({ length: 100 }, () => fixture.http("shop.test", "/"));
+  await until(() => fixture.acceptedCount === 100);
+  fixture.visitorAddress = "198.51.100.1";
+  const other = fixture.http("shop.test", "/");
+  await until(() => fixture.acceptedCount === 101);
+  const accept = spyOn(fixture.addServer().http.ingressProxy, "acceptRelayed");
+  for (const response of await Promise.all([other, ...flood])) expect(response).toStartWith("HTTP/1.1 308");
+  const addresses = accept.mock.calls.map(([, , visitor]) => visitor.address);
+  expect(addresses.slice(0, 8)).toContain("198.51.100.1");
+});
+
+test.each([
+  ["a long line", "x".repeat(5000)],
+  ["heartbeats", "\n".repeat(300)],
+  [
+    "an offer",
+    `${JSON.stringify({ type: "offer", roster: { claim: "x", revision: 1, servers: [] }, domains: [], ports: [] })}\n`,
+  ],
+])("a peer that sends %s instead of its proof is disconnected at once", async (_, text) => {
+  // The time stands still, so no timeout can close the connection.
+  await fixture.close();
+  fixture = new RelayFixture(bunSocketProvider, { ...fastClock, schedule: () => ({ cancel() {} }) });
+  await fixture.startRelay();
+  const peer = fixture.connectTls(controlServerName);
+  await until(() => peer.text.includes("challenge"));
+  peer.socket.write(text);
+  expect(await peer.rest()).not.toContain("welcome");
+  expect(fixture.storage.readMembership()).toBeUndefined();
 });

@@ -90,6 +90,7 @@ export class RelayFixture {
   readonly apiSocketPath = join(this.directory, "api.sock");
   /** The address at which the relay sees the next connections. */
   visitorAddress = "203.0.113.7";
+  acceptedCount = 0;
   ports = { http: 0, https: 0 };
   relay: Relay | undefined;
   readonly #sockets: SocketProvider;
@@ -113,7 +114,10 @@ export class RelayFixture {
 
   /** Starts the relay, at its earlier ports if it has run before. */
   async startRelay(limits: Partial<RelayLimits> = {}): Promise<void> {
-    const withAddress = (socket: AcceptedSocket) => Object.assign(socket, { address: () => this.visitorAddress });
+    const withAddress = (socket: AcceptedSocket) => {
+      this.acceptedCount++;
+      return Object.assign(socket, { address: () => this.visitorAddress });
+    };
     const sockets: RelaySockets = {
       listen: (options, accept) => this.#sockets.listen(options, (socket) => accept(withAddress(socket))),
     };

@@ -215,3 +215,13 @@ describe.each([
     expect(peer.text).toBe(`PROXY TCP4 203.0.113.7 0.0.0.0 0 ${port}\r\nhello`);
   });
 });
+
+test("a connection that was reset before it was accepted has an empty address", async () => {
+  const addresses: string[] = [];
+  const listener = await bunSocketProvider.listen({ address, port: 0 }, (wire) => void addresses.push(wire.address()));
+  // The event loop is blocked until the other process has connected and reset.
+  const script = `await Bun.connect({ hostname: "${address}", port: ${listener.port}, socket: { data() {}, open: (s) => s.terminate() } })`;
+  Bun.spawnSync([process.execPath, "-e", script]);
+  await until(() => addresses.length > 0).finally(() => listener.stop());
+  expect(addresses).toEqual([""]);
+});

@@ -90,7 +90,8 @@ class BunWire implements AcceptedWire {
   }
 
   address(): string {
-    return this.#isClosed ? "" : this.socket.remoteAddress;
+    // Bun has no address for a connection that was reset before it was accepted.
+    return this.#isClosed ? "" : (this.socket.remoteAddress ?? "");
   }
 
   startTls(initialData: Uint8Array, onSecured: () => void, { offersHttp } = { offersHttp: true }): void {
