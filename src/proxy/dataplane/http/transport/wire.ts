@@ -141,7 +141,7 @@ export interface WireListenOptions {
    * read first. This makes the listener slower.
    */
   readonly readsBeforeTls?: boolean;
-  /** If true, no other process can share the port. By default, the next proxy process can. */
+  /** If true, no other process can share the port, except on Deno. By default, the next proxy process can. */
   readonly isExclusive?: boolean;
 }
 

@@ -226,7 +226,9 @@ export const nodeSocketProvider: SocketProvider = {
     const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
       accept(new NodeWire(socket, selectHandshake)),
     );
-    return startListening(server, { host: address, port, reusePort: !isExclusive, ipv6Only: address === "::" });
+    // Deno ignores `ipv6Only`, so the IPv4 and the IPv6 socket must share the port there.
+    const reusePort = !isExclusive || "Deno" in globalThis;
+    return startListening(server, { host: address, port, reusePort, ipv6Only: address === "::" });
   },
 
   adopt(wire, tlsHost) {
