@@ -71,7 +71,9 @@ export function planRelay(request: SetupRequest, facts: RelayFacts): Plan {
     else notes.push(`The relay ${recorded.address} does not answer, and will be replaced.`);
   }
   if (facts.servesOtherCluster)
-    replacements.push(`${target} was set up as the relay of another cluster, which will lose it.`);
+    replacements.push(
+      `${target} was set up with another cluster key. If another cluster still uses it, that cluster loses its relay.`,
+    );
   if (!isUpToDate && ips.every(isPrivateIpv4))
     notes.push(
       `${address} is a private address, which the internet cannot reach. To give the public one, use --address.`,
