@@ -23,9 +23,21 @@ import { type CommandOptions, type CommandResult, capture, eventually, must } fr
 import type { TestNetwork } from "./docker_in_namespace.ts";
 import { processesInNamespace, procFile } from "./host_processes.ts";
 
-/** Change the number if you change the packages. */
-const baseRoot = join(cacheDirectory, "systemd-host-3");
-const packages = "apt,systemd,systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,procps,curl,xz-utils";
+/** A root file system that hosts start from. */
+export interface HostImage {
+  /** Names its directory in the cache, so change it if you change the rest. */
+  readonly name: string;
+  readonly packages: string;
+  /** Runs on this machine at the end of the build, with the root as $1. */
+  readonly customize?: string;
+}
+
+const dockerImage: HostImage = {
+  name: "systemd-host-3",
+  packages: "apt,systemd,systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,procps,curl,xz-utils",
+};
+const rootOf = (image: HostImage) => join(cacheDirectory, image.name);
+const isBooted = "if command -v dockerd; then docker version; else systemctl is-active multi-user.target; fi";
 const timeoutMs = 300_000;
 /** The default route of a host whose address is IPv6. */
 export const ipv6Router = "2001:db8::1";
@@ -37,12 +49,14 @@ const dockerDropIn = `[Service]
 ExecStartPre=/bin/sh -c 'for path in $(findmnt -nl -t cgroup -o TARGET); do mount -o remount,bind,rw $$path; done'
 `;
 
-async function buildBaseRoot(): Promise<void> {
+async function buildBaseRoot(image: HostImage): Promise<void> {
+  const baseRoot = rootOf(image);
   const building = `${baseRoot}.${process.pid}`;
   // Use this host's Debian mirror, if it has one.
   const uri = isDebian ? await must("apt-get", ["download", "--print-uris", "mmdebstrap"]) : "";
   const mirror = /^'(.*?)\/pool\//.exec(uri)?.slice(1) ?? [];
-  const options = ["--variant=essential", "--dpkgopt=force-unsafe-io", `--include=${packages}`];
+  const options = ["--variant=essential", "--dpkgopt=force-unsafe-io", `--include=${image.packages}`];
+  if (image.customize !== undefined) options.push(`--customize-hook=${image.customize}`);
   const args = [...options, "bookworm", building, ...mirror];
   mkdirSync(building, { recursive: true });
   try {
@@ -109,6 +123,8 @@ function thaw(directory: string): void {
 }
 
 export interface HostOptions {
+  /** Default: one with Docker. */
+  readonly image?: HostImage;
   /** This machine's directories, by the path at which the host can write to them. */
   readonly binds?: Readonly<Record<string, string>>;
   /** If true, the host keeps running when this process exits, and a new SystemdHost of the same name controls it. */
@@ -132,9 +148,9 @@ export class SystemdHost {
   }
 
   /** Installs the tools, and builds the root file system unless it is cached. */
-  static async prepare(): Promise<void> {
+  static async prepare(image = dockerImage): Promise<void> {
     installMissing({ "systemd-nspawn": "systemd-container", mmdebstrap: "mmdebstrap" }, console.log);
-    if (!existsSync(baseRoot)) await buildBaseRoot();
+    if (!existsSync(rootOf(image))) await buildBaseRoot(image);
   }
 
   /** Also boots the host after `cutPower`. */
@@ -146,7 +162,8 @@ export class SystemdHost {
     writeFileSync(join(this.#directory, "upper/etc/systemd/system/docker.service.d/cgroups.conf"), dockerDropIn);
     await capture("ip", ["netns", "del", name]);
     await must("ip", ["netns", "add", name]);
-    const [prefix, router] = this.address.includes(":") ? ["64 nodad", ipv6Router] : ["24", "192.0.2.1"];
+    const ipv4Router = this.address.replace(/\d+$/, "1");
+    const [prefix, router] = this.address.includes(":") ? ["64 nodad", ipv6Router] : ["24", ipv4Router];
     const commands = [
       "link set lo up",
       `link add uplink0 type veth peer name ${name} netns ${network.name}`,
@@ -188,6 +205,7 @@ export class SystemdHost {
 
   async #boot(): Promise<void> {
     const directory = this.#directory;
+    const baseRoot = rootOf(this.#options.image ?? dockerImage);
     for (const cgroup of this.#cgroups) {
       mkdirSync(cgroup, { recursive: true });
       // With cgroups v1, a new cpuset has no CPUs and no memory.
@@ -226,8 +244,8 @@ export class SystemdHost {
     container.unref();
     closeSync(log);
     writeFileSync(this.#pidFile, `${container.pid} ${startTimeOf(container.pid ?? 0)}`);
-    const isUp = async () => (await Bun.sleep(300).then(() => this.attempt("docker version"))).code === 0;
-    await eventually(`Docker on ${this.name}`, () => !this.#isRunning || isUp(), 120_000);
+    const isUp = async () => (await Bun.sleep(300).then(() => this.attempt(isBooted))).code === 0;
+    await eventually(`${this.name} to boot`, () => !this.#isRunning || isUp(), 120_000);
     if (!this.#isRunning)
       throw new Error(`systemd-nspawn exited: ${readFileSync(logPath, "utf8").slice(-2000).trim()}`);
   }
