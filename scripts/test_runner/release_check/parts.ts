@@ -60,6 +60,7 @@ export const releaseParts: readonly ReleasePart[] = [
   runner("sim"),
   runner("e2e", "micromamba"),
   runner("slow", "micromamba"),
+  script("relay-journey", []),
   script("failover", imageTools),
   script("gateway-conformance", ["go"]),
   script("three-servers", ["chromium", ...imageTools]),
