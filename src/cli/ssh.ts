@@ -36,11 +36,18 @@ const maxPasswordAttempts = 3;
 /** The passwords that sudo has accepted, by target. They last for one command of Wherry. */
 const sudoPasswords = new WeakMap<CliEnv, Map<string, string>>();
 
+export interface SshOptions {
+  readonly input?: AsyncIterable<Uint8Array> | undefined;
+  /** If false, the command fails instead of asking for sudo's password. Default: true. */
+  readonly asksForPassword?: boolean;
+}
+
 /**
  * Runs the shell command `line` on a server. The command can prefix a program with $S to run it as root. `target` is
  * "USER@HOST" or a host alias from the SSH configuration.
  */
-export function runOverSsh(cli: Cli, target: string, line: string, input?: AsyncIterable<Uint8Array>): RunningCommand {
+export function runOverSsh(cli: Cli, target: string, line: string, options: SshOptions = {}): RunningCommand {
+  const { input, asksForPassword = true } = options;
   const passwordLines = new PassThrough();
   let isReady = false;
   async function* standardInput(): AsyncGenerator<Uint8Array> {
@@ -52,7 +59,7 @@ export function runOverSsh(cli: Cli, target: string, line: string, input?: Async
   const { output, exited } = cli.env.commandRunner.start("ssh", args, standardInput());
 
   async function* commandOutput(): AsyncGenerator<Uint8Array> {
-    const prompt = sudoPrompt(cli, target);
+    const prompt = sudoPrompt(cli, target, asksForPassword);
     // A login shell may print something first.
     let preamble = Buffer.alloc(0);
     try {
@@ -80,7 +87,7 @@ export function runOverSsh(cli: Cli, target: string, line: string, input?: Async
 }
 
 /** Supplies the lines with sudo's password for one connection. */
-function sudoPrompt(cli: Cli, target: string) {
+function sudoPrompt(cli: Cli, target: string, asksForPassword: boolean) {
   const accepted = sudoPasswords.get(cli.env) ?? new Map<string, string>();
   sudoPasswords.set(cli.env, accepted);
   let attempts = 0;
@@ -89,7 +96,9 @@ function sudoPrompt(cli: Cli, target: string) {
     async next(): Promise<string> {
       if (attempts === maxPasswordAttempts) throw new Error(`sudo on ${target} rejected ${attempts} passwords`);
       if (attempts > 0) await cli.warn("Sorry, try again.");
-      line = (attempts === 0 ? accepted.get(target) : undefined) ?? `${await askForPassword(cli, target)}\n`;
+      line = attempts === 0 ? accepted.get(target) : undefined;
+      if (line === undefined && !asksForPassword) throw new Error(`sudo on ${target} needs a password`);
+      line ??= `${await askForPassword(cli, target)}\n`;
       attempts++;
       return line;
     },

@@ -24,14 +24,15 @@ function withTimeout<T>(cli: Cli, result: Promise<T>, action: string, timeoutMs 
 
 /**
  * Returns the nodes' Docker daemons, each named after its node. If any daemon is unreachable, returns an empty list
- * instead of throwing, because most commands need only the Kubernetes API.
+ * instead of throwing, because most commands need only the Kubernetes API. For that reason, it also never asks for
+ * sudo's password.
  */
 export async function dockerHostsIfAllReachable(cli: Cli): Promise<DockerHost[]> {
   try {
     const node = await localNodeName(cli);
     const hosts =
       node === undefined
-        ? await withTimeout(cli, nodeDockerHosts(cli), "reach the nodes")
+        ? await withTimeout(cli, nodeDockerHosts(cli, [], { asksForPassword: false }), "reach the nodes")
         : [await localDockerHost(cli, node)];
     for (const { docker } of hosts) await dockerOutput(cli, docker(["version"]), "reach Docker");
     return hosts;

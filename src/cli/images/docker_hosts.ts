@@ -33,9 +33,16 @@ const Endpoint = z.object({ dockerHost: z.string(), nodeName: z.string().optiona
  * address. If that fails, because Wherry is too old or not on the PATH, the root user's default daemon is used. In the
  * remote commands, `$S` expands to sudo unless the SSH user is root.
  */
-async function remoteDockerHost(cli: Cli, target: string, node?: string): Promise<DockerHost> {
+async function remoteDockerHost(
+  cli: Cli,
+  target: string,
+  asksForPassword: boolean,
+  node?: string,
+): Promise<DockerHost> {
   const name = node ?? target;
-  const query = runOverSsh(cli, target, "timeout 60 $S wherry images endpoint -o json 2>/dev/null || true");
+  const run = (line: string, input?: AsyncIterable<Uint8Array>) =>
+    runOverSsh(cli, target, line, { input, asksForPassword });
+  const query = run("timeout 60 $S wherry images endpoint -o json 2>/dev/null || true");
   const text = await readOutput(query, `reach ${name} over SSH`);
   const endpoint = text.trimStart().startsWith("{") ? Endpoint.parse(JSON.parse(text)) : undefined;
   const dockerCommandLine = (args: readonly string[]) =>
@@ -44,9 +51,9 @@ async function remoteDockerHost(cli: Cli, target: string, node?: string): Promis
     name,
     nodeName: node ?? endpoint?.nodeName,
     isExplicit: node === undefined,
-    docker: (args, input) => runOverSsh(cli, target, dockerCommandLine(args), input),
+    docker: (args, input) => run(dockerCommandLine(args), input),
     async listArchivePaths(image) {
-      const listing = runOverSsh(cli, target, `${dockerCommandLine(["image", "save", image])} | tar -tf -`);
+      const listing = run(`${dockerCommandLine(["image", "save", image])} | tar -tf -`);
       return (await readOutput(listing, `check ${image} on ${name}`)).split("\n");
     },
   };
@@ -61,11 +68,11 @@ async function remoteDockerHost(cli: Cli, target: string, node?: string): Promis
 export async function nodeDockerHosts(
   cli: Cli,
   sshTargets: readonly string[] = [],
-  { warnsOfOtherNodes = true } = {},
+  { warnsOfOtherNodes = true, asksForPassword = true } = {},
 ): Promise<DockerHost[]> {
   // Connect to one host at a time, because SSH may prompt for input.
   const hosts: DockerHost[] = [];
-  for (const target of sshTargets) hosts.push(await remoteDockerHost(cli, target));
+  for (const target of sshTargets) hosts.push(await remoteDockerHost(cli, target, asksForPassword));
   if (hosts.length > 0) return hosts;
   const isOnNode = (await cli.env.runningNodeDataDir()) !== undefined;
   const { api } = await cli.session();
@@ -93,7 +100,7 @@ export async function nodeDockerHosts(
     // For the server that `wherry connect` used, keep the SSH target as the user typed it, because the SSH
     // configuration may have settings for that name.
     const login = address === apiHost || nodes.length === 1 ? target : userPrefix + address;
-    hosts.push(await remoteDockerHost(cli, login, metadata.name));
+    hosts.push(await remoteDockerHost(cli, login, asksForPassword, metadata.name));
   }
   return hosts;
 }

@@ -54,7 +54,8 @@ test("sudo's password is asked until it is right, then remembered, and appears i
   async function* input() {
     yield Buffer.from("the input");
   }
-  const run = () => readOutput(runOverSsh(cli, "ada@boat", 'echo "$SSH_CONNECTION"; $S cat', input()), "run it");
+  const run = () =>
+    readOutput(runOverSsh(cli, "ada@boat", 'echo "$SSH_CONNECTION"; $S cat', { input: input() }), "run it");
   expect([await run(), await run()]).toEqual(["a 1 b 22\nthe input", "a 1 b 22\nthe input"]);
   expect(promptCount()).toBe(2);
   expect(commandLines.join() + readFileSync(join(directory, "log"), "utf8")).not.toContain("it's");

@@ -52,7 +52,7 @@ const uploadRequest = (name: string, size: number) =>
 export async function openRootShell(cli: Cli, target: string): Promise<RootShell> {
   const { clock } = cli.env;
   const input = new PassThrough();
-  const ssh = runOverSsh(cli, target, '$S env SSH_CONNECTION="$SSH_CONNECTION" sh', input);
+  const ssh = runOverSsh(cli, target, '$S env SSH_CONNECTION="$SSH_CONNECTION" sh', { input });
   const lines = readLines(ssh.output);
 
   async function readReply(action: string): Promise<string> {

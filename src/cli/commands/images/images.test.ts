@@ -254,6 +254,29 @@ test("push copies to every ready node, using the SSH user saved by wherry connec
   expect([...new Set(servers)]).toEqual(["root@boat", "root@192.0.2.12"]);
 });
 
+test("only a command that needs the node's Docker asks for sudo's password", async () => {
+  const commandRunner: CommandRunner = {
+    start: () => ({
+      output: (async function* () {
+        yield bytes("wherry-needs-password\n");
+      })(),
+      exited: Promise.resolve({ code: 1, stderr: "" }),
+    }),
+  };
+  const compose = "name: shop\nservices: {web: {image: 'shop:2'}}";
+  const options = {
+    ...fakeApiServer({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } }),
+    commandRunner,
+    environment,
+    terminal: true,
+    maxTimerMs: 60_000,
+    files: { "/home/me/.kube/config": connectedKubeconfig, "/home/me/compose.yaml": compose },
+  };
+  const up = await wherry(["compose", "up", "--detach", "--dry-run"], options);
+  expect(up).toMatchObject({ code: 0, err: expect.not.stringContaining("Password for sudo") });
+  expect((await wherry(["push", "shop:2"], options)).err).toContain("Password for sudo");
+});
+
 test("a layer matches only if all layers below it match", () => {
   expect(
     countCommonLayers(
