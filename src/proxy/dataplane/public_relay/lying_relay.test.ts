@@ -1,4 +1,4 @@
-/** Whoever holds the relay has its key, and can send the servers anything. */
+/** Anyone who holds the relay has its key, and can send the servers anything. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { Buffer } from "node:buffer";
 import type net from "node:net";
@@ -115,6 +115,7 @@ test("it cannot take the connections that the LAN needs", async () => {
 
 test("it cannot put text into the status, and closing every link causes no flood of dials", async () => {
   const startMs = fastClock.monotonicMs();
+  linkCount = 0;
   await until(() => {
     for (const { socket } of links.splice(0)) socket.destroy();
     return linkCount > 24;

@@ -1,5 +1,4 @@
-import type { Clock, Timer } from "../../../env/clock.ts";
-import type { Log } from "../../../env/log.ts";
+import type { Timer } from "../../../env/clock.ts";
 import { tickMs } from "../../../relay/protocol/control_channel.ts";
 import type { RelayLinkStatus } from "../../../wherry_api/networking/relay.ts";
 import type { RelayState } from "../../relay_state.ts";
@@ -12,10 +11,7 @@ import { Dialer, type DialerOptions } from "./dialer.ts";
 import { LinkPool } from "./link_pool.ts";
 import { RelayedVisitors, type RelayedVisitorsOptions } from "./relayed_visitors.ts";
 
-export interface RelayClientOptions extends RelayedVisitorsOptions, Pick<DialerOptions, "resolve" | "port"> {
-  readonly clock: Clock;
-  readonly log: Log;
-}
+export type RelayClientOptions = RelayedVisitorsOptions & Pick<DialerOptions, "resolve" | "port">;
 
 const ticksAfterRefusal = 3;
 const missingKeyProblem = "the proxy has restarted, and waits for the cluster's key";

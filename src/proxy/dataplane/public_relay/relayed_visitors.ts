@@ -1,4 +1,5 @@
 import type { Clock } from "../../../env/clock.ts";
+import type { Log } from "../../../env/log.ts";
 import { CidrSet, clientKey } from "../../../lib/cidr/cidr_set.ts";
 import { ClientLimits, type Usage } from "../../../protocols/proxy/client_limits.ts";
 import type { RelayedPort } from "../../relay_state.ts";
@@ -17,6 +18,7 @@ export interface RelayedVisitorsOptions {
   /** The Unix socket on which the API server accepts relayed visitors. */
   readonly apiSocketPath: string;
   readonly clock: Clock;
+  readonly log: Log;
 }
 
 interface Connection {
@@ -27,6 +29,7 @@ interface Connection {
 /** The relay may use this share of a server's connections, so that visitors on the LAN are served during a flood. */
 const maxShare = 0.8;
 const maxConnections = 8000;
+const warnIntervalMs = 60_000;
 
 /** Decides which of the relay's visitors are served, without trusting the relay. */
 export class RelayedVisitors {
@@ -37,6 +40,7 @@ export class RelayedVisitors {
   #privateRoutes: ReadonlySet<string> = new Set();
   #ports = new Map<number, RelayedPort & { readonly allowed: readonly CidrSet[] }>();
   #localNetworks = new CidrSet([]);
+  readonly #lastWarningMs = new Map<string, number>();
   #isAccepting = false;
   #isStopped = false;
 
@@ -48,7 +52,9 @@ export class RelayedVisitors {
       maxBufferedBytes: 128 << 20,
       maxBufferedBytesPerClient: 32 << 20,
     };
-    this.#limits = new ClientLimits(limits, () => {});
+    this.#limits = new ClientLimits(limits, (limit, client) =>
+      this.#warn("reset a visitor of the relay because a limit was reached", { limit, client }),
+    );
   }
 
   /** Closes the connections that the state no longer admits. */
@@ -68,6 +74,11 @@ export class RelayedVisitors {
   add(offered: OfferedVisitor): void {
     const { budget } = this.#options;
     const address = publicAddress(offered.address, this.#localNetworks);
+    // A visitor who left before the relay accepted the connection has no address.
+    if (address === undefined && offered.address !== "")
+      this.#warn("refused a visitor of the relay because its address is not public", {
+        address: offered.address.replace(/[^\w.:]/g, "?"),
+      });
     const isHttp = offered.port === 80 || offered.port === 443;
     const port = address === undefined || isHttp ? undefined : this.#portFor(offered.port, address);
     if (address === undefined || !this.#isAccepting || this.#isStopped || (!isHttp && port === undefined)) {
@@ -139,6 +150,14 @@ export class RelayedVisitors {
 
   #release(connection: Connection, usage: Usage): void {
     if (this.#connections.delete(connection)) this.#limits.release(usage);
+  }
+
+  /** Logs each message once a minute at most, so that the relay cannot fill the disk. */
+  #warn(message: string, fields: Readonly<Record<string, string>>): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs - (this.#lastWarningMs.get(message) ?? Number.NEGATIVE_INFINITY) < warnIntervalMs) return;
+    this.#lastWarningMs.set(message, nowMs);
+    this.#options.log.warn(message, fields);
   }
 
   /** Declines new visitors, so that the relay offers them to another process. */

@@ -157,6 +157,21 @@ describe.each([
     await until(() => server.http.connectionBudget.open === 0);
   });
 
+  test("a hold delays a request, and a draining HTTP/2 connection finishes its download", async () => {
+    const endpoints = [server.http.startBackend(() => new Response("x".repeat(2 << 20)))];
+    const hosts = {
+      "shop.test": [{ backends: [{ key: "shop/web:80", weight: 1, protocol: "http", endpoints }] }],
+    } as const;
+    await server.http.apply(hosts, [], { heldServices: ["shop/web"] });
+    const session = connectHttp2("shop.test");
+    const response = requestHttp2(session, { ":authority": "shop.test", ":path": "/" });
+    await until(() => server.http.ingressProxy.status.heldRequests === 1);
+    await server.http.apply(hosts);
+    server.http.ingressProxy.handOver();
+    expect((await response).text.length).toBe(2 << 20);
+    await until(() => session.destroyed && server.http.connectionBudget.open === 0);
+  });
+
   const publishPort = async (accept: Parameters<RelayFixture["publishedPort"]>[0], changes = {}) => {
     const port = { ...(await fixture.publishedPort(accept)), ...changes };
     server.publish({ ports: [port] });
