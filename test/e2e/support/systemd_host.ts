@@ -3,6 +3,7 @@
  * PID namespaces and its own cgroups, and shares only the kernel with this host.
  */
 import { spawn } from "node:child_process";
+import { createHash } from "node:crypto";
 import {
   closeSync,
   existsSync,
@@ -99,6 +100,12 @@ function enableMemoryController(): void {
   }
 }
 
+/** It stays the same after a power cut, because neighbours would use an old one for up to a minute. */
+function hardwareAddressOf(name: string): string {
+  const bytes = createHash("sha256").update(name).digest().subarray(0, 5);
+  return `02${bytes.toHex().replaceAll(/../g, ":$&")}`;
+}
+
 function removeCgroup(directory: string): void {
   if (!existsSync(directory)) return;
   for (const entry of readdirSync(directory, { withFileTypes: true }))
@@ -166,7 +173,7 @@ export class SystemdHost {
     const [prefix, router] = this.address.includes(":") ? ["64 nodad", ipv6Router] : ["24", ipv4Router];
     const commands = [
       "link set lo up",
-      `link add uplink0 type veth peer name ${name} netns ${network.name}`,
+      `link add uplink0 address ${hardwareAddressOf(name)} type veth peer name ${name} netns ${network.name}`,
       `address add dev uplink0 ${this.address}/${prefix}`,
       "link set uplink0 up",
       `route add default via ${router}`,

@@ -128,8 +128,8 @@ export const stages: Readonly<Record<string, (hosts: Hosts) => Promise<void>>> =
     });
     await loadImage(hosts.second);
     await hosts.type("cd shop && echo REPLICAS=2 >.env && wherry deploy");
-    const pods = await hosts.type("wherry get pods --output wide");
-    for (const { name } of [hosts.first, hosts.second]) assert.match(pods, new RegExp(`^shop.*Running.*${name}`, "m"));
+    const pods = await hosts.type("wherry get pods --namespace shop --output wide");
+    for (const { name } of [hosts.first, hosts.second]) assert.match(pods, new RegExp(`Running.*${name}`));
   },
 
   async "dead-server"(hosts) {
