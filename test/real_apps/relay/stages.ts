@@ -28,6 +28,12 @@ async function untilBothServersHaveLinks({ relay }: Hosts): Promise<void> {
   await eventually("the links of both servers", async () => Number(await relay.run(connected)) === 2, 120_000);
 }
 
+async function untilUpgraded(server: SystemdHost): Promise<void> {
+  // The link belongs to the proxy, which is replaced after the node has started.
+  const isUpgraded = () => server.run(`grep 'proxy started.*version=${laterRelease}' /var/lib/wherry/proxy/proxy.log`);
+  await eventually(`the new version on ${server.name}`, isUpgraded, 120_000);
+}
+
 /** No visit may fail, and the connections to the domain and to the port must stay open. */
 async function withoutDrops(hosts: Hosts, event: () => Promise<unknown>): Promise<void> {
   const origins = [site, `http://${officeDomain}:${officePort}`];
@@ -142,17 +148,28 @@ export const stages: Readonly<Record<string, (hosts: Hosts) => Promise<void>>> =
       return deathMs;
     });
     console.log("  its return:");
-    await underTraffic(hosts, async () => {
+    const { failures } = await underTraffic(hosts, async () => {
       await first.create(homeNetwork);
       await hosts.type("wherry wait --for=condition=Ready node --all --timeout=180s");
       await hosts.visitor.untilServed(`http://${officeDomain}:${officePort}`, 180_000);
       return undefined;
     });
+    assert.equal(failures, 0, "the server has taken visitors before it could serve them");
   },
 
   async upgrade(hosts) {
     hosts.sharePackages("later", await laterExecutable());
-    await withoutDrops(hosts, () => hosts.type("wherry upgrade /shared/later/*.tar.xz"));
+    await withoutDrops(hosts, async () => {
+      for (const host of [hosts.witness, hosts.second, hosts.first]) {
+        const unit = host === hosts.witness ? "wherry-witness" : "wherry";
+        await host.run(`apt-get install --yes /shared/later/*.deb; systemctl restart ${unit}`);
+        if (host !== hosts.witness) await untilUpgraded(host);
+        const hasAllVoters = async () => (await hosts.type("wherry status || true")).includes("3 of 3 voting members");
+        await eventually("all members", hasAllVoters, 120_000);
+      }
+      // An old proxy closes its link five seconds after its successor has started.
+      await Bun.sleep(10_000);
+    });
   },
 
   async "relay-upgrade"(hosts) {
