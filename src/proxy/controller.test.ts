@@ -13,11 +13,12 @@ import { serviceKind } from "../kinds/core/service.ts";
 import { type Endpoint, endpointSliceKind } from "../kinds/discovery/endpoint_slice.ts";
 import type { Kind, KubeObject } from "../kinds/kind.ts";
 import { ingressKind } from "../kinds/networking/ingress.ts";
-import { syncWritesAnnotation } from "../kinds/storage/replicated.ts";
+import { shutdownAnnotation, syncWritesAnnotation } from "../kinds/storage/replicated.ts";
 import { VirtualClock } from "../sim/clock.ts";
 import { FakeApi } from "../sim/fake_api.ts";
 import { SeededRandom } from "../sim/random.ts";
 import { composeProjectLabel } from "../wherry_api/deploy/compose_label.ts";
+import { nothingPublished } from "../wherry_api/networking/relay_config.ts";
 import { type ProxyController, type ProxyControllerOptions, startProxyController } from "./controller.ts";
 import type { HostListeningPort, ProxyLink, ProxyState } from "./state.ts";
 
@@ -541,4 +542,22 @@ describe("the proxy controller", () => {
     ]);
     cluster.stop();
   });
+});
+
+test("a server is on standby for the relay until its Node is ready, and again when it shuts down", async () => {
+  const cluster = new TestCluster();
+  const { client, clock, link } = cluster;
+  const roster = { claim: "c", revision: 1, servers: ["1"] };
+  const settings = { address: "a", relayKey: "", clusterKey: "", server: "1", roster, published: nothingPublished };
+  const publicRelay = { synced: Promise.resolve(), current: () => settings, onChange() {} };
+  await clock.complete(cluster.start({ nodeName: "boat", publicRelay }).ready, 5000);
+  const isStandby = () => link.states.at(-1)?.publicRelay?.isStandby === true;
+  expect(isStandby()).toBe(true);
+  const status = { conditions: [{ type: "Ready", status: "True" }] };
+  await client.create(nodeKind, { metadata: { name: "boat" }, status });
+  await cluster.until(() => !isStandby(), "the end of the standby");
+  const metadata = { annotations: { [shutdownAnnotation]: "true" } };
+  await client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { metadata });
+  await cluster.until(isStandby, "the standby");
+  cluster.stop();
 });

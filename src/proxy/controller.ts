@@ -27,7 +27,7 @@ import { computeHostPorts, type HostPorts, hasHostPorts, type RejectedHostPort }
 import { type HostIpv6, type Ipv6Plan, ipv6Requests, planIpv6Ports } from "./ipv6_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
-import { planRelay, type RelaySource } from "./relay_plan.ts";
+import { isStandby, planRelay, type RelaySource } from "./relay_plan.ts";
 import type { RelayState } from "./relay_state.ts";
 import { RestrictedFrontendIndex } from "./restricted_frontends.ts";
 import { type AdmittedClients, applyRoutePolicies } from "./route_policies.ts";
@@ -247,6 +247,11 @@ class Controller implements ProxyController {
         if (node.metadata.name === options.nodeName && portConflictsKey(node) !== portConflictsKey(old)) notifyChange();
       },
     });
+    const noteStandby = (node: Observed<Node>, old?: Observed<Node>) => {
+      if (node.metadata.name !== options.nodeName || options.publicRelay?.current() === undefined) return;
+      if (isStandby(node) !== isStandby(old)) notifyChange();
+    };
+    this.#nodes.on({ add: (node) => noteStandby(node), update: noteStandby });
     nodes?.on({
       update: (node, old) => {
         if (node.metadata.name !== options.nodeName || zoneOf(node) === zoneOf(old)) return;
@@ -471,13 +476,14 @@ class Controller implements ProxyController {
   #relayState(http: HttpState | undefined, listeners: readonly Listener[]): RelayState | undefined {
     const settings = this.#options.publicRelay?.current();
     if (settings === undefined) return undefined;
-    return planRelay(settings, {
+    const state = planRelay(settings, {
       http,
       listeners,
       apiServer: this.#options.apiServer,
       admittedClients: this.#admittedClients,
       servicesOf: (namespace) => this.#services.list(namespace),
     });
+    return isStandby(this.#nodes.get(undefined, this.#options.nodeName ?? "")) ? { ...state, isStandby: true } : state;
   }
 
   /** Stores the endpoints that Gateway routes assign to Service ports, and recomputes the affected Services. */

@@ -14,7 +14,7 @@ export interface ProxyHealth {
   readonly node: Observed<Node> | undefined;
 }
 
-function isEligible(node: Observed<Node> | undefined): boolean {
+export function isEligible(node: Observed<Node> | undefined): boolean {
   if (node === undefined || node.metadata.deletionTimestamp !== undefined) return false;
   if (node.metadata.annotations?.[shutdownAnnotation] !== undefined) return false;
   return !node.spec.taints?.some(({ key }) => key === "ToBeDeletedByClusterAutoscaler");

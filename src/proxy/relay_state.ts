@@ -21,6 +21,8 @@ export interface RelayState {
   /** The routes under those names that belong to an app for which the name is not published. They answer 404. */
   readonly privateRoutes?: readonly PrivateRoute[];
   readonly ports: readonly RelayedPort[];
+  /** Set while the node starts, shuts down or is being removed. It gets visitors only if no other server can. */
+  readonly isStandby?: true;
 }
 
 export interface PrivateRoute {

@@ -11,7 +11,7 @@ export interface Offer {
   readonly roster: Roster;
   readonly domains: readonly string[];
   readonly ports: readonly number[];
-  /** A retiring proxy gets visitors only while no other proxy can serve them. */
+  /** A proxy that retires, or is on standby, gets visitors only while no other proxy can serve them. */
   readonly isRetiring: boolean;
 }
 

@@ -21,6 +21,7 @@ export function checkRelayState(value: unknown, at: string): RelayState {
       privateRoutes: checkListOf(state.privateRoutes, `${at}.privateRoutes`, checkPrivateRoute),
     }),
     ports: checkListOf(state.ports, `${at}.ports`, checkRelayedPort),
+    ...(state.isStandby === true && { isStandby: true }),
   };
 }
 

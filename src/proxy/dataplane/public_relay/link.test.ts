@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import net from "node:net";
 import { controlServerName } from "../../../relay/protocol/messages.ts";
+import { proxyState } from "../../state.test_support.ts";
 import { address } from "../http/ingress_proxy.test_support.ts";
 import { bunSocketProvider } from "../http/transport/wire_bun.ts";
 import {
@@ -69,6 +70,17 @@ test("servers share the visitors, and those of a silent server are served by ano
   router.forget();
   expect(await visitSeveral()).toEqual(new Set(["n1"]));
   await problemOf(second, /stopped answering/);
+});
+
+test("a server on standby gets visitors only while it is alone", async () => {
+  await fixture.startRelay();
+  const starting = await serveName(await fixture.connectServer({ isStandby: true }), "n1");
+  expect(await visit()).toBe("n1");
+  await serveName(await fixture.connectServer({ server: "n2" }), "n2");
+  expect(await visitSeveral()).toEqual(new Set(["n2"]));
+  const { isStandby: _, ...ready } = starting.state;
+  starting.client.apply(proxyState({ publicRelay: ready }));
+  await until(async () => (await visitSeveral()).size === 2);
 });
 
 test("a visitor waits while the only server dials again, after a new address or the relay's restart", async () => {

@@ -114,8 +114,8 @@ export class RelayClient implements PublicRelay {
     let pool: LinkPool | undefined;
     const control: ControlLink = new ControlLink(wire, state, {
       offer: () => {
-        const { roster, domains, ports } = this.#state ?? state;
-        const isRetiring = this.#isRetiring;
+        const { roster, domains, ports, isStandby = false } = this.#state ?? state;
+        const isRetiring = this.#isRetiring || isStandby;
         return { roster, domains: [...domains, tokenHost], ports: ports.map(({ port }) => port), isRetiring };
       },
       welcomed: (session, key) => {
