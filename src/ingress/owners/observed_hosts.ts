@@ -15,8 +15,8 @@ import { HostOwners } from "./host_owners.ts";
 import { hasAccessControl } from "./namespace_limits.ts";
 
 /**
- * An "openAddition" is a new Ingress without access control, or the leader's record of new hosts, which repeats what each
- * node has worked out itself. It removes and restricts nothing, so it can wait.
+ * An "openAddition" is a new Ingress without access control, or the leader's record of new hosts, which repeats what
+ * each node has worked out itself. It removes and restricts nothing, so it can wait.
  */
 export type RouteChange = "openAddition" | "other";
 
