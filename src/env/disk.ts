@@ -27,6 +27,11 @@ export interface Disk {
   /** fsync of a directory, so that names created, renamed or removed in it survive a power cut. */
   syncDirectory(path: string): Promise<void>;
   exists(path: string): Promise<boolean>;
+  /**
+   * Syncs many files at once, which the caller keeps open. If it returns false, the caller must sync each itself, and
+   * so learns which one has failed.
+   */
+  trySyncTogether?(paths: readonly string[]): Promise<boolean>;
 }
 
 export interface DiskFile {

@@ -12,10 +12,11 @@ import { readRecord } from "../../apps/model/record/store.ts";
 import type { AppScope } from "../../data/files/operations.ts";
 import { describeStep } from "../../data/files/restore/plan.ts";
 import { planRestore, type RestoreContext, restoreFiles } from "../../data/files/restore/restore.ts";
+import { withinTime } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
-import { PlanRequest, RestoreRequest } from "../../wherry_api/storage/restore_files_api.ts";
+import { PlanRequest, type RestorePlan, RestoreRequest } from "../../wherry_api/storage/restore_files_api.ts";
 import { eventStream } from "../forks/event_stream.ts";
 import type { FilesRouteOptions } from "./access.ts";
 import { askNodes, freshList } from "./ask_nodes.ts";
@@ -34,8 +35,30 @@ function contextOf(options: FilesRouteOptions, scope: AppScope, signal: AbortSig
 
 export async function servePlan(options: FilesRouteOptions, scope: AppScope, request: Request): Promise<Response> {
   const body = await readJson(request, z.object(PlanRequest.shape), bodyOptions);
-  const { steps, ...plan } = await planRestore(contextOf(options, scope, request.signal), body);
-  return jsonResponse(200, { paths: steps.map(describeStep), ...plan });
+  const plan = planRestore(contextOf(options, scope, request.signal), body).then(({ steps, ...rest }) => ({
+    paths: steps.map(describeStep),
+    ...rest,
+  }));
+  return planResponse(options, request, plan);
+}
+
+/** Well below a request's time limit. */
+const quickPlanMs = 20_000;
+
+/** A slow plan follows the response's head, because that ends the time limit. JSON allows the empty lines before it. */
+export async function planResponse(
+  { env, stopSignal }: { readonly env: Pick<FilesRouteOptions["env"], "clock">; readonly stopSignal: AbortSignal },
+  request: Request,
+  plan: Promise<RestorePlan>,
+): Promise<Response> {
+  const quick = await withinTime(env.clock, quickPlanMs, plan);
+  if (quick !== undefined) return jsonResponse(200, quick);
+  const failedPlan = (error: unknown): RestorePlan => ({
+    paths: [],
+    hasData: true,
+    omissions: [{ text: `nothing was changed: ${describeError(error)}`, isFailure: true }],
+  });
+  return eventStream<RestorePlan>(request, env.clock, stopSignal, (send) => plan.catch(failedPlan).then(send));
 }
 
 export async function serveRestore(options: FilesRouteOptions, scope: AppScope, request: Request, user: string) {

@@ -87,7 +87,7 @@ export class Allowance {
         ? leftBytes < absoluteAmount(minAvailable, disk.sizeBytes)
         : signal.endsWith("inodesFree") &&
           disk.inodes > 0 &&
-          disk.freeInodes - 100 < absoluteAmount(minAvailable, disk.inodes);
+          disk.freeInodes - files.length - 100 < absoluteAmount(minAvailable, disk.inodes);
     return leftBytes < 0 || thresholds.some(isShort) ? pressureRefusal : undefined;
   }
 }

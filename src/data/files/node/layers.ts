@@ -59,9 +59,13 @@ export async function readHead(layers: Layers, layer: string, path: string): Pro
 /** Limits the requests in the thread pool, which the API server shares. */
 const batchSize = 32;
 
+/** If a call fails, this throws only after the others have ended, so that the caller can clean up. */
 export async function mapInBatches<T, R>(items: readonly T[], map: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = [];
-  for (let at = 0; at < items.length; at += batchSize)
-    results.push(...(await Promise.all(items.slice(at, at + batchSize).map(map))));
+  for (let at = 0; at < items.length; at += batchSize) {
+    const calls = items.slice(at, at + batchSize).map(map);
+    await Promise.allSettled(calls);
+    results.push(...(await Promise.all(calls)));
+  }
   return results;
 }

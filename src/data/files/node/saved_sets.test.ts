@@ -193,7 +193,7 @@ test("a crash loop neither fills the list nor pushes out data", async () => {
 test("a save that takes too long keeps what it has, and an interrupted one leaves nothing", async () => {
   using store = setUp();
   const { save, describe } = await store.open();
-  await save("shop", [file("a", 1, "picture"), file("b", 1, "database")], () => (store.state.skippedMs += 120_000));
+  await save("shop", [file("a", 1, "picture"), file("b", 1, "database")], () => (store.state.skippedMs += 240_000));
   expect(await describe()).toEqual(["b time!"]);
   const stop = new AbortController();
   await expect(save("shop", [file("c", 1)], () => stop.abort(), stop.signal)).rejects.toThrow();

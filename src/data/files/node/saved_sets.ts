@@ -37,6 +37,7 @@ export interface SavedSetsOptions {
   readonly thresholds: readonly Threshold[];
   /** Called when files that may be data were not saved, or were purged early. */
   onLost(origin: Origin, message: string): void;
+  readonly collectTransferGarbage?: ((bytes: number) => void) | undefined;
 }
 
 /** A set without its files, which stay on the disk. */
@@ -55,6 +56,11 @@ type OpenFile = (path: string) => Promise<LayerFile | undefined>;
 const saveTimeoutMs = 300_000;
 const timeRefusal: Refusal = { reason: "time", message: "saving takes at most 5 minutes" };
 const maxSetsPerApp = 500;
+/** Up to 32 small files are in memory at once. */
+const maxSmallGroupBytes = 512 * 1024;
+/** A batch's files stay open until it is synced. */
+const maxBatchGroups = 500;
+const maxBatchBytes = 32 * 2 ** 20;
 /** Less than this does not relieve even a disk that is completely full. */
 const negligibleBytes = 16 * 2 ** 20;
 
@@ -69,12 +75,37 @@ function rankOfFile({ kind, place, isFromStart }: FoundFile): number {
   return isFromStart ? 3 : 2;
 }
 
+const rankOf = (group: readonly FoundFile[]) => Math.min(...group.map(rankOfFile));
+
 /** Databases first, then the other data, then what changed after the start. Each database comes with its journals. */
 function inSavingOrder(files: readonly FoundFile[]): FoundFile[][] {
-  const rankOf = (group: readonly FoundFile[]) => Math.min(...group.map(rankOfFile));
   const groups = [...Map.groupBy(files, ({ path, journalOf }) => journalOf ?? path).values()];
   return groups.sort((a, b) => rankOf(a) - rankOf(b) || totalBytesOf(a) - totalBytesOf(b));
 }
+
+/** Joins consecutive small groups of one rank, which are then synced together. Any other group is a batch by itself. */
+function* inBatches(groups: readonly FoundFile[][]): Generator<FoundFile[][]> {
+  let batch: FoundFile[][] = [];
+  let bytes = 0;
+  for (const group of groups) {
+    const groupBytes = totalBytesOf(group);
+    const isSmall = groupBytes <= maxSmallGroupBytes;
+    const [first] = batch;
+    const isFull = batch.length === maxBatchGroups || bytes > maxBatchBytes;
+    if (first !== undefined && (!isSmall || isFull || rankOf(first) !== rankOf(group))) {
+      yield batch;
+      [batch, bytes] = [[], 0];
+    }
+    if (isSmall) {
+      batch.push(group);
+      bytes += groupBytes;
+    } else yield [group];
+  }
+  if (batch.length > 0) yield batch;
+}
+
+/** Until a file is read, its path stands for its digest, so that it counts as new content. */
+const asNew = (file: FoundFile): FoundFile => ({ ...file, digest: file.path });
 
 /** Returns the sets of one service that a crash loop has made superfluous. `sets` are sorted, the oldest first. */
 function superfluousOf(sets: readonly SetRecord[]): SetRecord[] {
@@ -180,7 +211,7 @@ export class SavedSets {
   }
 
   async #copy(found: SetRecord, sets: Map<string, SetRecord>, open: OpenFile, isLate: () => boolean) {
-    const { diskStats, directory, thresholds } = this.#options;
+    const { diskStats, directory, thresholds, collectTransferGarbage } = this.#options;
     // The files that a restore replaces have a limit of their own, or an app at its limit could not be restored.
     const isOwn = (one: Origin) => appOf(one) === appOf(found.origin) && (one.isReplaced || !found.origin.isReplaced);
     const own = () => [...sets.values()].filter(({ origin }) => isOwn(origin));
@@ -194,17 +225,29 @@ export class SavedSets {
       try {
         for await (const chunk of chunksOf(file, path)) {
           if (isLate()) throw new Error(timeRefusal.message);
+          collectTransferGarbage?.(chunk.length / 4);
           yield chunk;
         }
       } finally {
         await file.close();
       }
     }
+    const store = async (batch: readonly FoundFile[]) => {
+      const contents = batch.map((file) => ({
+        digest: file.digest === file.path ? undefined : file.digest,
+        read: () => contentOf(file),
+      }));
+      const digests = await this.#objects.put(contents, allowance);
+      const stored = batch.map((file, index) => ({ ...file, digest: digests[index] }));
+      for (const { bytes } of stored) sizes.add(bytes);
+      allowance.add(stored);
+      files.push(...stored);
+    };
     const keep = async (unhashed: readonly FoundFile[]): Promise<Refusal | undefined> => {
       const group: FoundFile[] = [];
       // Only a file with the size of a stored one can be a copy, so any other is refused without being read.
       for (const file of unhashed)
-        group.push({ ...file, digest: sizes.has(file.bytes) ? await digestOf(contentOf(file)) : file.path });
+        group.push(sizes.has(file.bytes) ? { ...file, digest: await digestOf(contentOf(file)) } : asNew(file));
       for (;;) {
         const disk = await diskStats.fileSystem(directory);
         const refusal = allowance.refusalOf(group, disk, thresholds);
@@ -223,13 +266,7 @@ export class SavedSets {
         allowance.add(files);
         await this.#objects.retainOnly(allowance);
       }
-      for (const file of group) {
-        if (file.digest === undefined || file.digest === file.path) file.digest = await digestOf(contentOf(file));
-        await this.#objects.put(file.digest, contentOf(file));
-        sizes.add(file.bytes);
-      }
-      allowance.add(group);
-      files.push(...group);
+      await store(group);
       return undefined;
     };
     const countRefusal: Refusal | undefined =
@@ -238,10 +275,27 @@ export class SavedSets {
         : { reason: "entries", message: `an app keeps the files of at most ${maxSetsPerApp} containers` };
     const refusalOf = (error: unknown): Refusal =>
       isLate() ? timeRefusal : { reason: "unreadable", message: `copying failed: ${describeError(error)}` };
-    for (const group of inSavingOrder(found.files)) {
-      const refusal = countRefusal ?? (isLate() ? timeRefusal : await keep(group).catch(refusalOf));
-      if (refusal !== undefined) gaps = withGap(gaps, refusal, group, "was not kept");
-    }
+    /** Returns false if the files do not all fit as new ones, or if one fails. */
+    const keepTogether = async (batch: readonly FoundFile[]) => {
+      if (countRefusal !== undefined || isLate()) return false;
+      if (allowance.refusalOf(batch, await diskStats.fileSystem(directory), thresholds)) return false;
+      return store(batch).then(
+        () => true,
+        () => false,
+      );
+    };
+    // Halving a batch finds the groups that need a decision of their own, so that they cost no other group its place.
+    const keepBatch = async (groups: readonly FoundFile[][]): Promise<void> => {
+      const batch = groups.flat();
+      if (groups.length === 1) {
+        const refusal = countRefusal ?? (isLate() ? timeRefusal : await keep(batch).catch(refusalOf));
+        if (refusal !== undefined) gaps = withGap(gaps, refusal, batch, "was not kept");
+      } else if (!(await keepTogether(batch.map(asNew)))) {
+        await keepBatch(groups.slice(0, groups.length / 2));
+        await keepBatch(groups.slice(groups.length / 2));
+      }
+    };
+    for (const groups of inBatches(inSavingOrder(found.files))) await keepBatch(groups);
     return { files, gaps };
   }
 

@@ -74,13 +74,14 @@ export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest
 
   const steps = new Map<string, Step>();
   const omissions: Omission[] = [];
+  const allMoves = moves.flatMap(withParts);
   for (const copy of all) {
     const { service, id } = copy.set;
     const [file] = copy.files;
     const isSettled = file.isRestored || file.isDeclined;
     const isOffered = !isSettled || from.some((prefix) => id.startsWith(prefix));
     if (!isOffered && !file.isRestored) continue;
-    const path = moved(file.path, moves.flatMap(withParts));
+    const path = moved(file.path, allMoves);
     const found = find(service, path) ?? (path === file.path ? undefined : `${service} has no volume there`);
     const isOrphan = file.journalOf !== undefined || (!file.kind && /-(wal|shm)$/.test(path));
     const destination = found && isOrphan ? "it is a journal whose database was not saved" : found;
@@ -96,13 +97,15 @@ export function planSteps(sets: readonly FileSet[], { moves, from }: PlanRequest
     const list = isOffered ? "copies" : "earlier";
     steps.set(key, { ...step, [list]: [...step[list], copy] });
   }
-  return { steps: [...steps.values()].filter(({ copies }) => copies.length > 0).map(withDefaultFirst), omissions };
+  const withLaterWork = new Set(saved.filter(({ files }) => files?.some((file) => !file.isFromStart)));
+  const offered = [...steps.values()].filter(({ copies }) => copies.length > 0);
+  return { steps: offered.map((step) => withDefaultFirst(step, withLaterWork)), omissions };
 }
 
 /** Of the files that only starts have written, the default is from a container that wrote something later. */
-function withDefaultFirst(step: Step): Step {
+function withDefaultFirst(step: Step, withLaterWork: ReadonlySet<FileSet>): Step {
   if (step.copies.length < 2 || needsChoice(step)) return step;
-  const hasLaterWork = ({ set }: Copy) => Number(set.files?.some((file) => !file.isFromStart));
+  const hasLaterWork = ({ set }: Copy) => Number(withLaterWork.has(set));
   return { ...step, copies: step.copies.toSorted((a, b) => hasLaterWork(b) - hasLaterWork(a)) };
 }
 

@@ -21,6 +21,7 @@ import { markRestoredOperation } from "../operations.ts";
 import { destinationsOf } from "./mounts.ts";
 import { inspectTargetsOperation } from "./operations.ts";
 import {
+  type Copy,
   type DecidedStep,
   decide,
   hasChangedSince,
@@ -32,7 +33,15 @@ import {
 } from "./plan.ts";
 import { withWritersStopped } from "./stop.ts";
 import { withoutMixedStores } from "./stores.ts";
-import { batchesOf, callTimeoutMs, type TransferContext, targetOf, transfer } from "./transfer.ts";
+import {
+  batchesOf,
+  callTimeoutMs,
+  jsonBytesOf,
+  stepBatchesOf,
+  type TransferContext,
+  targetOf,
+  transfer,
+} from "./transfer.ts";
 
 export interface RestoreContext extends TransferContext, Pick<DeployContext, "clock"> {
   readonly client: Client;
@@ -65,7 +74,7 @@ export async function planRestore(context: RestoreContext, request: PlanRequest)
     listing = await sleep(clock, 500, signal).then(context.listFiles);
   const { steps: planned, omissions } = planSteps(listing.sets, request, await findDestinations(context));
   const inspected: Step[] = [];
-  for (const batch of batchesOf(planned, ({ destination }) => destination)) {
+  for (const batch of stepBatchesOf(planned, ({ destination }) => destination)) {
     const { node, mount } = batch[0].destination;
     const sizesOf = ({ copies }: Step) => copies.flatMap(({ files }) => files.map(({ bytes }) => bytes));
     const targets = batch.map((step) => ({ ...targetOf(step), sizes: sizesOf(step) }));
@@ -137,11 +146,8 @@ async function mark({ nodeRpc, scope }: RestoreContext, steps: readonly DecidedS
     [...step.copies, ...step.earlier].map((copy) => ({ ...copy, isDeclined: copy !== step.copy })),
   );
   // Each call rewrites a whole set's record, so it takes as many paths as fit.
-  const longest = copies.reduce(
-    (max, { files }) => Math.max(max, Buffer.byteLength(JSON.stringify(files.map(({ path }) => path)))),
-    1,
-  );
-  for (const batch of batchesOf(copies, ({ set, isDeclined }) => `${set.id} ${isDeclined}`, 2e6 / longest)) {
+  const bytesOf = ({ files }: Copy) => jsonBytesOf(files.map(({ path }) => path));
+  for (const batch of batchesOf(copies, ({ set, isDeclined }) => `${set.id} ${isDeclined}`, bytesOf)) {
     const [{ set, isDeclined }] = batch;
     const paths = batch.flatMap(({ files }) => files.map(({ path }) => path));
     await nodeRpc.call(
@@ -168,8 +174,7 @@ export async function restoreFiles(context: RestoreContext, deploy: DeployContex
   const toCopy = decided.filter((step) => !isInVolume(step, step.copy));
   const copied: DecidedStep[] = [];
   const copyAll = async () => {
-    let batches = 0;
-    for (const batch of batchesOf(
+    for (const batch of stepBatchesOf(
       toCopy,
       ({ copy, service, destination }) => `${copy.set.id} ${service} ${destination.mount.mountPath}`,
     )) {
@@ -186,7 +191,8 @@ export async function restoreFiles(context: RestoreContext, deploy: DeployContex
         // A move that began meanwhile may have missed the files.
         await check();
         copied.push(...batch.filter(({ path }) => problems[path] === undefined));
-        if (++batches % 5 === 0) await say(`copied ${copied.length} of ${toCopy.length} files`);
+        if (copied.length > 0 && batch.at(-1) !== toCopy.at(-1))
+          await say(`copied ${copied.length} of ${toCopy.length} files`);
         failures.push(...Object.entries(problems).map(([path, reason]) => ({ path, reason })));
       } catch (error) {
         failures.push(...batch.map(({ path }) => ({ path, reason: describeError(error) })));

@@ -5,8 +5,13 @@ import { type AppScope, readFilesDownload } from "../operations.ts";
 import { type Piece, type Placed, placeFilesOperation, stageFilesOperation, type Target } from "./operations.ts";
 import type { DecidedStep, Step } from "./plan.ts";
 
-/** A request between servers may have 4 MiB. A path can have 4 KiB, and a unit has up to five. */
-const stepsPerCall = 150;
+/** Each batch reads the whole record of its set, so small batches would take quadratic time. */
+const stepsPerCall = 5000;
+/** A request between servers may have 4 MiB. */
+const maxCallBytes = 3e6;
+/** More than the JSON of a file without its path. */
+const fileOverheadBytes = 300;
+const piecesPerCall = 1000;
 const pieceBytesPerCall = 1 << 20;
 export const callTimeoutMs = 10 * 60_000;
 
@@ -21,11 +26,37 @@ export interface TransferContext {
 export function* batchesOf<T>(
   items: readonly T[],
   keyOf: (item: T) => unknown,
-  size = stepsPerCall,
+  bytesOf: (item: T) => number,
+  maxLength = Number.POSITIVE_INFINITY,
 ): Generator<[T, ...T[]]> {
-  for (const group of Map.groupBy(items, keyOf).values())
-    while (group.length > 0) yield group.splice(0, size) as [T, ...T[]];
+  for (const group of Map.groupBy(items, keyOf).values()) {
+    let batch: T[] = [];
+    let bytes = 0;
+    for (const item of group) {
+      const itemBytes = bytesOf(item);
+      if (batch.length > 0 && (batch.length === maxLength || bytes + itemBytes > maxCallBytes)) {
+        yield batch as [T, ...T[]];
+        [batch, bytes] = [[], 0];
+      }
+      batch.push(item);
+      bytes += itemBytes;
+    }
+    yield batch as [T, ...T[]];
+  }
 }
+
+export const jsonBytesOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
+
+/** An upper bound for any request about the step. A path appears as the target, as a file, and as a journal's owner. */
+function requestBytesOf(step: Step): number {
+  const files = step.copies.flatMap((copy) => copy.files);
+  const pathBytes = jsonBytesOf(step.path);
+  const fileBytes = files.reduce((sum, { path }) => sum + fileOverheadBytes + pathBytes + jsonBytesOf(path), 0);
+  return jsonBytesOf(targetOf(step)) + fileBytes;
+}
+
+export const stepBatchesOf = <T extends Step>(steps: readonly T[], keyOf: (step: T) => unknown) =>
+  batchesOf(steps, keyOf, requestBytesOf, stepsPerCall);
 
 /** If the service has no container, its files tell who it runs as. */
 export function targetOf({ path, destination, copies }: Step): Target {
@@ -43,6 +74,7 @@ export async function transfer(
   const { node, mount } = destination;
   const limits = { signal, timeoutMs: callTimeoutMs };
   const paths = steps.flatMap((step) => step.copy.files.map(({ path }) => path));
+  const indexes = new Map(paths.map((path, index) => [path, index]));
   const units = steps.map((step) => ({
     ...targetOf(step),
     replaces: step.replaces,
@@ -66,7 +98,8 @@ export async function transfer(
   try {
     const archive = await nodeRpc.stream(copy.set.node, readFilesDownload, { scope, id: copy.set.id, paths }, signal);
     for await (const { path, content } of readTar(archive)) {
-      const file = paths.indexOf(`/${path}`);
+      const file = indexes.get(`/${path}`) ?? -1;
+      if (pieces.length >= piecesPerCall) await flush();
       pieces.push({ file, base64: "" });
       for await (const chunk of content) {
         pieces.push({ file, base64: Buffer.from(chunk).toString("base64") });

@@ -2,6 +2,7 @@ import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
 import { isolate } from "./isolation/isolate.ts";
+import { trySyncTogether } from "./sync_path.ts";
 
 /**
  * Writes up to this size run on the main thread. They only copy to the page cache, which takes a few microseconds,
@@ -125,7 +126,7 @@ async function openFile(path: string, flags: number, mode: number): Promise<Real
   return new RealFile(path, fd);
 }
 
-const disk: Disk = {
+const disk: Required<Disk> = {
   open: (path, options) => {
     const { O_RDONLY, O_NONBLOCK, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
     // Without O_NONBLOCK, opening a FIFO would wait for a writer.
@@ -199,6 +200,8 @@ const disk: Disk = {
       await callFs<void>("close directory", path, (done) => fs.close(fd, done));
     }
   },
+
+  trySyncTogether,
 
   exists: async (path) => {
     try {
