@@ -12,6 +12,17 @@ export function encodeFrame(type: number, payload: Uint8Array = new Uint8Array()
   return frame;
 }
 
+/** Above this size, copying a payload costs more than sending its header separately. */
+const maxCopiedBytes = 32 * 1024;
+
+/** Encodes a frame of data as one chunk, or as its header and the payload itself. */
+export function dataFrameChunks(payload: Uint8Array): Uint8Array[] {
+  if (payload.length <= maxCopiedBytes) return [encodeFrame(frameType.data, payload)];
+  const header = encodeFrame(frameType.data);
+  new DataView(header.buffer).setUint32(1, payload.length);
+  return [header, payload];
+}
+
 export interface FramePart {
   readonly type: number;
   readonly bytes: Uint8Array;

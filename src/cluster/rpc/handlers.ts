@@ -2,7 +2,7 @@
 import type { Clock } from "../../env/clock.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
-import { encodeFrame, frameType } from "../../protocols/download_frames.ts";
+import { dataFrameChunks, encodeFrame, frameType } from "../../protocols/download_frames.ts";
 import type { NodeOperationRequest } from "../../wherry_api/storage/node_operations.ts";
 import type { Download, Operation, OperationContext, OperationHandlers } from "./operation.ts";
 import { encodeMessage, heartbeatMs, serializeError } from "./wire.ts";
@@ -173,7 +173,7 @@ export async function* downloadFrames(
       while (!(await settlesWithin(clock, heartbeatMs, pending))) yield encodeFrame(frameType.heartbeat);
       const next = await pending;
       if (next.done) break;
-      yield encodeFrame(frameType.data, next.value);
+      yield* dataFrameChunks(next.value);
     }
     yield encodeFrame(frameType.end);
   } catch (error) {

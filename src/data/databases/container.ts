@@ -69,29 +69,43 @@ const endMark = Buffer.from("\0wherry: end of output\0");
  */
 export const markEnd = String.raw`{ printf '\0wherry: end of output\0'; head -c 4194304 /dev/zero; }`;
 
-/** Docker delivers a few kilobytes at a time, and each chunk has a cost at every later step. */
-const batchBytes = 256 * 1024;
+/** Each chunk has a cost at every later step, and Docker may deliver a few kilobytes at a time. */
+const minChunkBytes = 64 * 1024;
+
+/** Joins small chunks. It does not copy a large one, because new memory costs more than all else in a transfer. */
+export async function* inLargeChunks(chunks: Chunks): Chunks {
+  let parts: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of chunks) {
+    const isLarge = chunk.length >= minChunkBytes;
+    if (!isLarge) {
+      parts.push(chunk);
+      length += chunk.length;
+    }
+    if (length >= minChunkBytes || (isLarge && length > 0)) {
+      yield Buffer.concat(parts);
+      [parts, length] = [[], 0];
+    }
+    if (isLarge) yield chunk;
+  }
+  if (length > 0) yield Buffer.concat(parts);
+}
 
 /** Yields what a script has printed before `markEnd`. Throws if the mark does not arrive. */
 export async function* untilEndMark(output: Chunks): Chunks {
-  let parts: Uint8Array[] = [];
-  let length = 0;
+  let held: Uint8Array = new Uint8Array();
   let isMarked = false;
-  const take = () => {
-    const bytes = Buffer.concat(parts);
-    const at = bytes.indexOf(endMark);
-    isMarked = at >= 0;
-    const end = isMarked ? at : Math.max(0, bytes.length - endMark.length);
-    [parts, length] = [[bytes.subarray(end)], 0];
-    return bytes.subarray(0, end);
-  };
-  for await (const chunk of output) {
+  for await (const chunk of inLargeChunks(output)) {
     if (isMarked) continue;
-    parts.push(chunk);
-    length += chunk.length;
-    if (length >= batchBytes) yield take();
+    const bytes: Buffer =
+      held.length > 0 ? Buffer.concat([held, chunk]) : Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
+    const markAt = bytes.indexOf(endMark);
+    isMarked = markAt >= 0;
+    // A zero near the end may begin a mark that the next chunk completes.
+    const end = isMarked ? markAt : bytes.indexOf(0, Math.max(0, bytes.length - endMark.length));
+    held = bytes.subarray(end < 0 ? bytes.length : end);
+    yield bytes.subarray(0, bytes.length - held.length);
   }
-  if (!isMarked) yield take();
   if (!isMarked) throw new Error("the end of its output was lost");
 }
 

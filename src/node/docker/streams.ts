@@ -3,14 +3,22 @@ import type { LogChunk } from "../container/runtime.ts";
 /**
  * Splits Docker's multiplexed stream into stdout and stderr chunks. A frame is one byte of stream type, three zero
  * bytes, a four-byte length and the payload. Input is read only on demand, and payloads are not buffered.
+ *
+ * With `joinsFrames`, consecutive payloads of one stream in a chunk become one, because each result has a cost at every
+ * later step. They are moved over their headers, so the source must not use its chunks again.
  */
-export async function* demultiplex(source: AsyncIterable<Uint8Array>): AsyncGenerator<LogChunk> {
-  let header = new Uint8Array(8);
+export async function* demultiplex(
+  source: AsyncIterable<Uint8Array>,
+  { joinsFrames = false } = {},
+): AsyncGenerator<LogChunk> {
+  const header = new Uint8Array(8);
+  const headerView = new DataView(header.buffer);
   let headerLength = 0;
   let payloadLeft = 0;
   let stream: LogChunk["stream"] = "stdout";
   for await (const chunk of source) {
     let offset = 0;
+    let part: { readonly stream: LogChunk["stream"]; readonly start: number; end: number } | undefined;
     while (offset < chunk.length) {
       if (payloadLeft === 0) {
         const byteCount = Math.min(8 - headerLength, chunk.length - offset);
@@ -20,15 +28,21 @@ export async function* demultiplex(source: AsyncIterable<Uint8Array>): AsyncGene
         if (headerLength < 8) break;
         headerLength = 0;
         stream = header[0] === 2 ? "stderr" : "stdout";
-        payloadLeft = new DataView(header.buffer).getUint32(4);
-        header = new Uint8Array(8);
+        payloadLeft = headerView.getUint32(4);
         continue;
       }
       const byteCount = Math.min(payloadLeft, chunk.length - offset);
-      yield { stream, bytes: chunk.subarray(offset, offset + byteCount) };
+      if (joinsFrames && part?.stream === stream) {
+        chunk.copyWithin(part.end, offset, offset + byteCount);
+        part.end += byteCount;
+      } else {
+        if (part !== undefined) yield { stream: part.stream, bytes: chunk.subarray(part.start, part.end) };
+        part = { stream, start: offset, end: offset + byteCount };
+      }
       payloadLeft -= byteCount;
       offset += byteCount;
     }
+    if (part !== undefined) yield { stream: part.stream, bytes: chunk.subarray(part.start, part.end) };
   }
 }
 

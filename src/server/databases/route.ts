@@ -1,7 +1,6 @@
 /** Serves `/wherry/v1/databases/ACTION`. See data/databases/DESIGN.md. */
 import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
-import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
 import { readJson } from "../../api/http/wherry/json_body.ts";
 import type { ApplyEvent } from "../../apps/deploy/protocol/protocol.ts";
@@ -14,10 +13,10 @@ import { endOf } from "../../data/databases/container.ts";
 import { busyError, loadedName, type OpenDatabase } from "../../data/databases/engine.ts";
 import { inspectExisting, loadBeside, swapIn } from "../../data/databases/import.ts";
 import { tryLogins } from "../../data/databases/login.ts";
-import { Upload } from "../../data/databases/upload.ts";
+import { readPiece, Upload } from "../../data/databases/upload.ts";
 import { flushCommand } from "../../data/volumes/wal/scripts.ts";
 import { describeError } from "../../env/log.ts";
-import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { childAbortController } from "../../lib/abort.ts";
 import { pieceBytes } from "../../wherry_api/deploy/database_api.ts";
 import { catalogLimitMs } from "../../wherry_api/deploy/database_catalog.ts";
@@ -41,7 +40,7 @@ const Target = z.object({
 });
 const OfPod = z.object({ namespace: Name, pod: Name });
 const Import = z.object({ id: z.string().regex(/^[0-9a-f]{12}$/) });
-const Piece = Import.extend({ piece: z.coerce.number().int(), bytes: z.coerce.number().int() });
+const Piece = Import.extend({ piece: z.coerce.number().int(), bytes: z.coerce.number().int().min(0).max(pieceBytes) });
 const Password = z.object({ goal: z.enum(passwordGoals) });
 const Dump = z.object({ format: z.enum(["plain", "custom"]).default("plain") });
 
@@ -66,8 +65,8 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     authorize(core.authorizer, { identity: caller.identity, ...stop });
     return database;
   };
-  // Collecting as often as for a build would halve the speed.
-  const countGarbage = (bytes: number) => env.collectTransferGarbage?.(bytes / 8);
+  // A byte leaves far less garbage than in a build, because it is neither decoded nor copied.
+  const countGarbage = (bytes: number) => env.collectTransferGarbage?.(bytes / 16);
 
   const answer =
     (
@@ -153,8 +152,7 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
         "Gone",
         "this server has no such import. It has restarted, or another one has the import",
       );
-    const body = await readBody(request, pieceBytes);
-    if (body.length !== bytes) throw badRequest(`the piece has ${body.length} of its ${bytes} bytes`);
+    const body = await readPiece(request.body, bytes);
     countGarbage(bytes);
     return jsonResponse(200, await upload.offer(piece, body));
   };

@@ -226,7 +226,7 @@ export class DockerProcesses {
     resize: (columns: number, rows: number) => Promise<void>,
   ): RuntimeStream {
     return {
-      output: tty ? asStdout(output) : demultiplex(output),
+      output: tty ? asStdout(output) : demultiplex(output, { joinsFrames: true }),
       writeStdin: (bytes) =>
         new Promise((resolve, reject) => {
           socket.write(bytes, (error) => {
