@@ -40,6 +40,8 @@ async function send(verb: "create" | "replace", path: string, body: object): Pro
   return JSON.parse(stdout);
 }
 
+const passingCheck = () => eventually("the check of the relay", () => wherry("relay", "status"), 60_000);
+
 async function connectToBoth(): Promise<LongConnection[]> {
   const opened = await Promise.all([site, port].map((origin) => visitor.connect(origin)));
   connections.push(...opened);
@@ -108,7 +110,7 @@ describe("a relay in front of a server behind a NAT", () => {
     const { stdout } = await visitor.get(`${site}/cgi-bin/address`, "--header", "X-Forwarded-For: 192.168.1.5");
     expect(stdout).toBe(`${visitorAddress}\n`);
     expect(await visitor.statusOf("http://shop.test")).toBe("308");
-    expect(await wherry("relay", "status")).toContain("shop.test");
+    expect(await passingCheck()).toContain("shop.test");
   });
 
   step("a domain that is not published answers only at home", async () => {
@@ -125,7 +127,7 @@ describe("a relay in front of a server behind a NAT", () => {
     await server.stopNode("SIGTERM");
     expect(await visitor.statusOf(site)).toBe("200");
     await server.startNode();
-    await wherry("relay", "status");
+    await passingCheck();
     for (const connection of opened) await connection.expectData();
   });
 
