@@ -544,7 +544,7 @@ describe("the proxy controller", () => {
   });
 });
 
-test("a server is on standby for the relay until its Node is ready, and again when it shuts down", async () => {
+test("a server is on standby for the relay until its Node has been ready for a while, and when it shuts down", async () => {
   const cluster = new TestCluster();
   const { client, clock, link } = cluster;
   const roster = { claim: "c", revision: 1, servers: ["1"] };
@@ -555,6 +555,8 @@ test("a server is on standby for the relay until its Node is ready, and again wh
   expect(isStandby()).toBe(true);
   const status = { conditions: [{ type: "Ready", status: "True" }] };
   await client.create(nodeKind, { metadata: { name: "boat" }, status });
+  await clock.advance(4000);
+  expect(isStandby()).toBe(true);
   await cluster.until(() => !isStandby(), "the end of the standby");
   const metadata = { annotations: { [shutdownAnnotation]: "true" } };
   await client.patch(nodeKind, { name: "boat" }, "application/merge-patch+json", { metadata });

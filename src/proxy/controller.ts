@@ -27,7 +27,8 @@ import { computeHostPorts, type HostPorts, hasHostPorts, type RejectedHostPort }
 import { type HostIpv6, type Ipv6Plan, ipv6Requests, planIpv6Ports } from "./ipv6_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
-import { isStandby, planRelay, type RelaySource } from "./relay_plan.ts";
+import { planRelay, type RelaySource } from "./relay_plan.ts";
+import { isInService, RelayStandby } from "./relay_standby.ts";
 import type { RelayState } from "./relay_state.ts";
 import { RestrictedFrontendIndex } from "./restricted_frontends.ts";
 import { type AdmittedClients, applyRoutePolicies } from "./route_policies.ts";
@@ -145,6 +146,7 @@ class Controller implements ProxyController {
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
   readonly #nodes: Informer<Node>;
+  readonly #relayStandby: RelayStandby;
   readonly #observedServices: ObservedServices;
   readonly #syncedServices: () => readonly SyncedService[];
   readonly #closedServices: () => readonly string[];
@@ -247,9 +249,10 @@ class Controller implements ProxyController {
         if (node.metadata.name === options.nodeName && portConflictsKey(node) !== portConflictsKey(old)) notifyChange();
       },
     });
+    this.#relayStandby = new RelayStandby(options.clock, notifyChange, signal);
     const noteStandby = (node: Observed<Node>, old?: Observed<Node>) => {
       if (node.metadata.name !== options.nodeName || options.publicRelay?.current() === undefined) return;
-      if (isStandby(node) !== isStandby(old)) notifyChange();
+      if (isInService(node) !== isInService(old)) notifyChange();
     };
     this.#nodes.on({ add: (node) => noteStandby(node), update: noteStandby });
     nodes?.on({
@@ -483,7 +486,8 @@ class Controller implements ProxyController {
       admittedClients: this.#admittedClients,
       servicesOf: (namespace) => this.#services.list(namespace),
     });
-    return isStandby(this.#nodes.get(undefined, this.#options.nodeName ?? "")) ? { ...state, isStandby: true } : state;
+    const node = this.#nodes.get(undefined, this.#options.nodeName ?? "");
+    return this.#relayStandby.update(node) ? { ...state, isStandby: true } : state;
   }
 
   /** Stores the endpoints that Gateway routes assign to Service ports, and recomputes the affected Services. */

@@ -1,15 +1,12 @@
 /** Decides what this server's proxy lets through the relay. Does no I/O. See `server/relay/DESIGN.md`. */
 import type { HttpHost, HttpListener, HttpRoute, HttpState } from "../ingress/http_state.ts";
 import { namespaceOfRoute } from "../ingress/owners/host_owners.ts";
-import type { Node } from "../kinds/core/node.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { isClosed } from "../wherry_api/networking/closed_service.ts";
 import { consoleIngressRef } from "../wherry_api/networking/console_ingress.ts";
 import type { Owner, Published } from "../wherry_api/networking/relay.ts";
 import { findPortPublisher, relayApiPort } from "../wherry_api/networking/relay_ports.ts";
-import { isNodeReady } from "../wherry_api/node/node_ready.ts";
-import { isEligible } from "./health.ts";
 import type { PrivateRoute, RelayedPort, RelayState } from "./relay_state.ts";
 import type { AdmittedClients } from "./route_policies.ts";
 import { sourceRangesOf } from "./source_ranges.ts";
@@ -35,9 +32,6 @@ export interface RelayInputs {
   readonly admittedClients: AdmittedClients;
   servicesOf(namespace: string): readonly Observed<Service>[];
 }
-
-/** Until a rebooted node is ready, it has no routes to the other nodes' pods, and its own pods are not running. */
-export const isStandby = (node: Observed<Node> | undefined): boolean => !isNodeReady(node) || !isEligible(node);
 
 export function planRelay({ published, ...link }: RelaySettings, inputs: RelayInputs): RelayState {
   const listeners = inputs.http?.listeners ?? [];
