@@ -101,9 +101,18 @@ export class Hosts {
 
   /** The client finds the packages beside itself. */
   async #shareFiles(): Promise<void> {
-    const build = ["scripts/build.ts", "--client", "linux-amd64", "--outfile", join(this.shared, "release", "wherry")];
     this.sharePackages("release", executable);
-    await must(process.execPath, build, { cwd: root, timeoutMs });
+    // The checkout may be newer than the executable, and the client wants a package of its own version.
+    const version = /wherry (\S+)/.exec(await must(executable, ["version", "--client"]))?.[1] ?? "";
+    const flags = [
+      "--client",
+      "linux-amd64",
+      "--version",
+      version,
+      "--outfile",
+      join(this.shared, "release", "wherry"),
+    ];
+    await must(process.execPath, ["scripts/build.ts", ...flags], { cwd: root, timeoutMs });
     await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", join(this.shared, "key")]);
     await copyFile(relayApp, join(this.shared, "compose.yaml"));
     const { bytes } = imageArchive({ tags: ["busybox:1.36"], architecture: "amd64", command: ["sh"] }, busyboxLayer());
