@@ -42,10 +42,14 @@ export function hostAddress(): string | undefined {
  * Retries `readConfig` until it stops throwing NoAddressYet, which means that the host has an IP address. Prints one
  * message if it must wait. SIGTERM and SIGINT still exit the process meanwhile.
  */
-export async function waitForAddress<T>(readConfig: () => T, clock: Clock, print: (line: string) => void): Promise<T> {
+export async function waitForAddress<T>(
+  readConfig: () => T | Promise<T>,
+  clock: Clock,
+  print: (line: string) => void,
+): Promise<T> {
   for (let hasPrinted = false; ; hasPrinted = true) {
     try {
-      return readConfig();
+      return await readConfig();
     } catch (error) {
       if (!(error instanceof NoAddressYet)) throw error;
       if (!hasPrinted) print(`waiting for the network: ${error.message} (check with "ip -4 address")`);

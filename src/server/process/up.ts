@@ -94,6 +94,7 @@ import {
   waitForNetwork,
 } from "./host.ts";
 import { checkHost, creationRefusal, logFindings, withAgentRanges } from "./host_checks.ts";
+import { requireAddressForPeers } from "./host_local.ts";
 import { recordStart } from "./installation.ts";
 import { keptNodeName, saveNodeName } from "./node_name.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
@@ -126,7 +127,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     const host = { disk: realDisk, executable: process.execPath, resolvePath };
     setup = await readNodeSetup({ ...host, kind: nodeService, command: upCommand, sources: processSources });
     sources = { ...processSources, inherited: setup.inherited };
-    config = await waitForAddress(() => readConfig(sources), realClock, print);
+    config = await waitForAddress(() => requireAddressForPeers(realDisk, readConfig(sources)), realClock, print);
     const warning = await protectExistingEntries(realDisk, config.dataDir);
     if (warning !== undefined) print(`warning: ${warning}`);
   } catch (error) {
@@ -219,7 +220,11 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       ...(await readRestoredSettings(env.disk, config.dataDir)),
       "node-name": await keptNodeName(env, config.dataDir, config.nodeName),
     };
-    config = await waitForAddress(() => readConfig({ ...sources, defaults }), realClock, print);
+    config = await waitForAddress(
+      () => requireAddressForPeers(realDisk, readConfig({ ...sources, defaults })),
+      realClock,
+      print,
+    );
   } catch (error) {
     await unlock();
     print(`error: ${describeError(error)}`);
