@@ -1,4 +1,5 @@
 /** Adds a host to the current cluster as a server, an agent or a witness. */
+import { parseArgs } from "node:util";
 import { z } from "zod";
 import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
 import { describeError } from "../../env/log.ts";
@@ -32,13 +33,43 @@ export async function readClusterFacts(api: ApiConnection): Promise<ClusterFacts
   return { version, caHash: caHash(rootCa), serverCount: (await joinServerOf(api)).serverCount };
 }
 
+function givenServer(args: readonly string[]): string | undefined {
+  const { server } = parseArgs({ args, options: { server: { type: "string" } }, strict: false }).values;
+  return typeof server === "string" ? server : undefined;
+}
+
+/**
+ * Returns the API's URL that the host reaches: a server's own address, or else the login's, as over a VPN. Throws if it
+ * reaches neither.
+ */
+export async function findJoinServer(cli: Cli, shell: RootShell, target: string): Promise<string> {
+  const given = givenServer(cli.afterDash ?? []);
+  if (given !== undefined) return given;
+  const { api } = await cli.session();
+  const candidates = [...new Set([(await joinServerOf(api)).server, api.server])];
+  for (const server of candidates) {
+    const { hostname, port } = new URL(server);
+    const connect = `timeout 5 bash -c 'exec 3<>"/dev/tcp/$0/$1"' ${shellQuote(hostname.replace(/^\[|\]$/g, ""))} ${port || 443}`;
+    const output = await shell.run(`${connect} 2>/dev/null || echo unreachable`, `reach ${server}`);
+    if (!output.includes("unreachable")) return server;
+  }
+  throw refusal(
+    `${target} cannot reach the cluster at ${candidates.join(" or ")}. Check its route and the firewalls, or name an address that it reaches: add "-- --server https://HOST:6443"`,
+  );
+}
+
 /** Longer than `wherry join` waits. It matters only if this process ends before it revokes the token. */
 const tokenTtlSeconds = 600;
 
+interface Join {
+  readonly target: string;
+  readonly role: JoinRole;
+  readonly server: string;
+}
+
 /** Runs `wherry join` on the host, with the flags that follow "--". Returns its output. */
-export async function joinCluster(cli: Cli, shell: RootShell, target: string, role: JoinRole): Promise<string> {
+export async function joinCluster(cli: Cli, shell: RootShell, { target, role, server }: Join): Promise<string> {
   const { api } = await cli.session();
-  const { server } = await joinServerOf(api);
   const token = await createJoinToken(api, {
     ttlSeconds: tokenTtlSeconds,
     description: `wherry setup ${target}`,

@@ -35,12 +35,15 @@ interface World extends CliTestOptions {
   readonly facts?: readonly string[];
   readonly relay?: typeof recorded;
   readonly serverCount?: number;
+  readonly nodeUrl?: string;
   readonly isPaused?: boolean;
   /** The addresses at which a relay does not answer. */
   readonly silent?: readonly string[];
+  /** The host cannot connect to the names that match. */
+  readonly unreachable?: RegExp;
 }
 
-function fakeSsh(facts: readonly string[], scripts: string[], commandLines: string[]): CommandRunner {
+function fakeSsh({ facts = [], unreachable }: World, scripts: string[], commandLines: string[]): CommandRunner {
   const login = { name: "me", accountId: "a", token: "t", isNew: true };
   const answer = {
     outcome: "LoggedIn",
@@ -59,6 +62,7 @@ function fakeSsh(facts: readonly string[], scripts: string[], commandLines: stri
     for await (const chunk of input ?? []) {
       const script = chunk.toString();
       scripts.push(script);
+      if (script.includes("/dev/tcp") && unreachable?.test(script)) yield Buffer.from("unreachable\n");
       yield Buffer.from(`${replies.find(([text]) => script.includes(text))?.[1] ?? ""}\n${endOfReply} 0\n`);
     }
   }
@@ -70,7 +74,13 @@ function fakeSsh(facts: readonly string[], scripts: string[], commandLines: stri
   };
 }
 
-function fakeCluster({ relay, isPaused = false, silent = [], serverCount = 2 }: World): Responder {
+function fakeCluster({
+  relay,
+  isPaused = false,
+  silent = [],
+  serverCount = 2,
+  nodeUrl = "https://boat:6443",
+}: World): Responder {
   let address = relay?.address ?? "";
   return ({ method, path, body }) => {
     if (method === "PUT") {
@@ -87,7 +97,7 @@ function fakeCluster({ relay, isPaused = false, silent = [], serverCount = 2 }: 
       "/version": { gitVersion: "v1.37.0+wherry.0.7.0.g1a2b3c4d" },
       "/api/v1/namespaces/kube-system/configmaps/kube-root-ca.crt": { data: { "ca.crt": "CA\n" } },
       "/wherry/v1/members": {
-        members: Array(serverCount).fill({ connected: true, clientUrls: ["https://boat:6443"] }),
+        members: Array(serverCount).fill({ connected: true, clientUrls: [nodeUrl] }),
       },
       "/wherry/v1/tokens": { token, expiresAt: "" },
       [relayPath]: { relay, isActive: relay !== undefined && !isPaused, published },
@@ -105,7 +115,7 @@ async function setUp(flags: string, world: World = {}) {
   const result = await wherry(["setup", "ada@box", ...flags.split(" ").filter(Boolean)], {
     files: release("0.7.0"),
     respond: fakeCluster(world),
-    commandRunner: fakeSsh(world.facts ?? [], scripts, commandLines),
+    commandRunner: fakeSsh(world, scripts, commandLines),
     maxTimerMs: 1000,
     ...world,
   });
@@ -184,6 +194,21 @@ test("an interrupted run continues without the package, and leaves a Docker with
   const unfinished = await setUp("--role agent -y", { facts: ownNode("agent") });
   expect(unfinished.changes).toContain("wherry join");
   expect(unfinished.changes).not.toContain("apt");
+});
+
+test("a host joins the address that it reaches and that the plan shows, or is refused before any change", async () => {
+  const join = (unreachable: RegExp, more = "") =>
+    setUp(`--role agent --from /dist -y ${more}`, { unreachable, nodeUrl: "https://192.168.1.20:6443" });
+  for (const [unreachable, server] of [
+    [/boat/, "https://192.168.1.20:6443"],
+    [/192\.168/, "https://boat:6443"],
+  ] as const) {
+    const { out, changes } = await join(unreachable);
+    expect(out).toContain(`Join ${server} as an agent`);
+    expect(changes).toContain(`'--server' '${server}'`);
+  }
+  expect(await join(/./)).toMatchObject({ changes: "", err: expect.stringContaining("cannot reach the cluster at") });
+  expect((await join(/./, "-- --server=https://vpn:6443")).out).toContain("Join https://vpn:6443");
 });
 
 test("a witness gets no Docker, and its token is short-lived, revoked, and in no command line or output", async () => {

@@ -13,7 +13,7 @@ import {
   uploadPackage,
   waitForServer,
 } from "./install.ts";
-import { joinCluster, readClusterFacts } from "./join.ts";
+import { findJoinServer, joinCluster, readClusterFacts } from "./join.ts";
 import { findPackage, type Package, readPackage } from "./packages.ts";
 import {
   type ClusterFacts,
@@ -71,7 +71,7 @@ async function setUpFirstServer(run: Run): Promise<void> {
   if (confirmed === undefined) return;
   await prepareHost(run, confirmed);
   const isNew = has(confirmed, "create");
-  if (isNew) await printHostOutput(cli, await checkHost(shell));
+  if (isNew) await reportHostCheck(run);
   if (isNew || has(confirmed, "start")) {
     await cli.print("Starting the server...");
     await startServer(shell);
@@ -83,16 +83,19 @@ async function setUpFirstServer(run: Run): Promise<void> {
 
 async function addNode(run: Run, role: Exclude<Role, "relay">, cluster: ClusterFacts): Promise<void> {
   const { cli, shell, request } = run;
-  const confirmed = await confirm(run, planJoin(request, role, cluster));
+  const { target } = request;
+  const plan = planJoin(request, role, cluster);
+  const server = has(plan, "join") ? await findJoinServer(cli, shell, target) : undefined;
+  const confirmed = await confirm(run, plan, server);
   if (confirmed === undefined) return;
   await prepareHost(run, confirmed);
-  if (has(confirmed, "join")) {
-    if (role !== "witness" && request.host.node === undefined) await printHostOutput(cli, await checkHost(shell));
+  if (server !== undefined) {
+    if (role !== "witness" && request.host.node === undefined) await reportHostCheck(run);
     await cli.print("Joining the cluster...");
-    await printHostOutput(cli, await joinCluster(cli, shell, request.target, role));
+    await printHostOutput(cli, await joinCluster(cli, shell, { target, role, server }));
   }
   await saveServerAddresses(cli.env, cli.flags);
-  await cli.print(`${request.target} is ${withArticle(role)} of the cluster. To check it, run: wherry member list`);
+  await cli.print(`${target} is ${withArticle(role)} of the cluster. To check it, run: wherry member list`);
 }
 
 async function setUpRelay(run: Run, cluster: ClusterFacts): Promise<void> {
@@ -126,6 +129,11 @@ async function findOfferedVersion({ cli, options: { from }, request: { host } }:
 
 const printHostOutput = (cli: Cli, output: string) => cli.print(indented(output.split("\n")));
 
+async function reportHostCheck({ cli, shell, request }: Run): Promise<void> {
+  await cli.print(`Checking ${request.target}. Any commands below are for that host:`);
+  await printHostOutput(cli, await checkHost(shell));
+}
+
 interface ConfirmedPlan extends Plan {
   readonly pkg: Package | undefined;
 }
@@ -133,10 +141,14 @@ interface ConfirmedPlan extends Plan {
 const has = ({ steps }: Plan, kind: Plan["steps"][number]["kind"]) => steps.some((step) => step.kind === kind);
 
 /** Finds the plan's package, and asks. Resolves to undefined if the owner declines. */
-async function confirm({ cli, options, request }: Run, plan: Plan): Promise<ConfirmedPlan | undefined> {
+async function confirm(
+  { cli, options, request }: Run,
+  plan: Plan,
+  joinServer?: string,
+): Promise<ConfirmedPlan | undefined> {
   const wanted = plan.steps.find((step) => step.kind === "install")?.wanted;
   const pkg = wanted && (await findPackage(cli, options.from, wanted));
-  const server = options.role && (await cli.session()).api.server;
+  const server = joinServer ?? (options.role && (await cli.session()).api.server);
   if (await confirmPlan(cli, plan, { request, pkg, server }, options)) return { ...plan, pkg };
   await cli.print("Nothing was changed.");
   return undefined;
