@@ -6,8 +6,8 @@ import { withServerPaths } from "./server_paths.ts";
 
 const path = "/mnt/nas/photos";
 const copy: MountSource = { kind: "directory", files: [{ path: "a", mode: 0o644, bytes: new Uint8Array(1) }] };
-const mounted = (backing: object, isWritable = true) =>
-  [{ identity: { type: "path", source: path }, path: "/photos", backing, isWritable }] as RecordedMount[];
+const mounted = (backing: object) =>
+  [{ identity: { type: "path", source: path }, path: "/photos", backing, isWritable: true }] as RecordedMount[];
 
 interface Case {
   has?: string[];
@@ -15,10 +15,11 @@ interface Case {
   mounts?: RecordedMount[];
   placed?: string;
   refusal?: number;
+  down?: string;
   localNode?: string;
 }
 
-function read({ has = [], own, mounts = [], placed, refusal, localNode }: Case) {
+function read({ has = [], own, mounts = [], placed, refusal, down, localNode }: Case) {
   const directories = withServerPaths(
     { nodeName: async () => localNode, read: async () => own },
     {
@@ -26,6 +27,7 @@ function read({ has = [], own, mounts = [], placed, refusal, localNode }: Case) 
       nodeNames: async () => ["n1", "n2"],
       kindOf: async (node) => {
         if (refusal !== undefined) throw new StatusError(refusal, "Forbidden", "refused");
+        if (node === down) throw new StatusError(503, "ServiceUnavailable", "down");
         return has.includes(node) ? "directory" : undefined;
       },
     },
@@ -44,7 +46,8 @@ test.each<[string, Case, string]>([
     "n2",
   ],
   ["its disk is missing for now", { has: ["n1"], mounts: mounted({ type: "hostPath", node: "n2" }) }, "n2"],
-  ["an empty read-only volume stood in for it", { has: ["n1"], mounts: mounted({ type: "claim" }, false) }, "n1"],
+  ["it has appeared since a volume stood in for it", { has: ["n1"], mounts: mounted({ type: "claim" }) }, "n1"],
+  ["another node is down", { has: ["n1"], down: "n2" }, "n1"],
 ])("a path is the server's if %s", async (_, facts, node) => {
   expect((await read(facts))?.keptAs).toEqual({ node, path });
 });
@@ -52,7 +55,7 @@ test.each<[string, Case, string]>([
 test.each<[string, Case]>([
   ["no server has it", {}],
   ["this computer has files to copy", { has: ["n1"], own: copy }],
-  ["a volume has the app's data", { has: ["n1"], mounts: mounted({ type: "claim" }) }],
+  ["a volume stands in for it, and a node is down", { down: "n1", mounts: mounted({ type: "claim" }) }],
   ["the user is no admin", { has: ["n1"], refusal: 403 }],
   ["the deploy runs on a server", { has: ["n2"], localNode: "n1" }],
 ])("a path stays this computer's if %s", async (_, facts) => {
@@ -61,5 +64,7 @@ test.each<[string, Case]>([
 
 test("a path is never guessed: several servers have it, or one cannot be asked", async () => {
   await expect(read({ has: ["n1", "n2"] })).rejects.toThrow("several servers have it (n1, n2)");
-  await expect(read({ refusal: 503 })).rejects.toThrow("refused");
+  await expect(read({ down: "n2" })).rejects.toThrow(
+    "/mnt/nas/photos is a path of a server, because n2 cannot be reached",
+  );
 });

@@ -22,19 +22,23 @@ const hasCopy = (source: MountSource | undefined) =>
 
 /**
  * A path outside the project is the server's if the app already mounts it there, or if a server has it and this
- * computer has nothing to copy. A mount that has become a writable volume stays one, because it has the app's data.
+ * computer has nothing to copy. If a volume has stood in for the path, the planner asks before it is replaced.
  */
 export function withServerPaths(own: LocalDirectories, servers: ServerPaths): LocalDirectories {
   async function readOutside(path: string, { node: placedNode }: OutsideMount): Promise<MountSource | undefined> {
     const mounts = (await servers.deployedMounts()).filter(
       ({ identity }) => identity?.type === "path" && identity.source === path,
     );
-    if (mounts.some(({ backing, isWritable }) => backing.type === "claim" && isWritable)) return own.read(path);
     const [mountedNode] = mounts.flatMap(({ backing }) => (backing.type === "hostPath" && backing.node) || []);
     if (mountedNode === undefined && hasCopy(await own.read(path))) return own.read(path);
     const node = placedNode ?? mountedNode;
     try {
-      const found = await findPath(servers, node === undefined ? await servers.nodeNames() : [node], path);
+      const found = await findPath(
+        servers,
+        node === undefined ? await servers.nodeNames() : [node],
+        path,
+        mounts.length > 0,
+      );
       if (found !== undefined) return found;
     } catch (error) {
       if (mayNotAsk(error)) return own.read(path);
@@ -58,9 +62,21 @@ export function withServerPaths(own: LocalDirectories, servers: ServerPaths): Lo
   };
 }
 
-async function findPath(servers: ServerPaths, nodes: readonly string[], path: string) {
-  const answers = await Promise.all(nodes.map(async (node) => ({ node, kind: await servers.kindOf(node, path) })));
+/** A node that is down stops only the first deploy of a path that no other node has. */
+async function findPath(servers: ServerPaths, nodes: readonly string[], path: string, isDeployed: boolean) {
+  const unreachable: string[] = [];
+  const ask = (node: string) =>
+    servers.kindOf(node, path).catch((error: unknown) => {
+      if (!(error instanceof StatusError && error.code === 503)) throw error;
+      unreachable.push(node);
+      return undefined;
+    });
+  const answers = await Promise.all(nodes.map(async (node) => ({ node, kind: await ask(node) })));
   const [first, ...others] = answers.flatMap(({ node, kind }) => (kind === undefined ? [] : { node, kind }));
+  if (first === undefined && unreachable.length > 0 && !isDeployed)
+    throw new UsageError(
+      `cannot tell whether ${path} is a path of a server, because ${unreachable.join(", ")} cannot be reached. Start it, or use a named volume`,
+    );
   if (first === undefined) return undefined;
   if (others.length === 0) return sourceAt(first.node, path, first.kind);
   const names = [first, ...others].map(({ node }) => node).join(", ");
