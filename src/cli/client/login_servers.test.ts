@@ -9,7 +9,7 @@ import { resolveReachableAccess } from "./login_servers.ts";
 
 const path = "/config";
 const caData = btoa("-----BEGIN CERTIFICATE-----");
-type Behaviour = "up" | "hangs" | "refuses" | "starts" | "revoked";
+type Behaviour = "up" | "hangs" | "refuses" | "starts" | "revoked" | "renamed";
 
 interface Laptop {
   /** Runs a command while the hosts behave so. Any other host refuses connections. */
@@ -41,7 +41,9 @@ const withLaptop = (token: string, body: (laptop: Laptop) => Promise<void>) =>
           const { hostname } = new URL(url);
           asked.push(hostname);
           expect(tls?.caPem).toBeDefined();
-          const behaviour = hosts[hostname] ?? "refuses";
+          const given = hosts[hostname] ?? "refuses";
+          const withOtherName = tls?.serverName === "kubernetes" ? "up" : "refuses";
+          const behaviour = given === "renamed" ? withOtherName : given;
           if (behaviour === "hangs") await sleep(clock, 120_000, signal ?? undefined);
           if (behaviour === "hangs" || behaviour === "refuses") throw new Error("no connection");
           if (behaviour !== "up") return Response.json({}, { status: behaviour === "starts" ? 503 : 401 });
@@ -90,6 +92,13 @@ test("a login keeps its server and its list if nothing answers, or if it is refu
     expect((await laptop.run({ first: "revoked", box: "up" })).server).toBe("first");
     expect((await laptop.run({ box: "revoked" })).server).toBe("first");
     expect((await laptop.run({ box: "up" })).server).toBe("box");
+  }));
+
+test("a login keeps an address that its server's certificate no longer names", () =>
+  withLaptop(login, async (laptop) => {
+    expect(await laptop.run({ first: "renamed" })).toMatchObject({ server: "first", asked: ["first", "first"] });
+    expect(await laptop.run({ first: "renamed" })).toMatchObject({ server: "first", asked: ["first"] });
+    expect(laptop.warnings).toEqual([]);
   }));
 
 test("--server, and a token that is no login, cause no search", async () => {

@@ -61,8 +61,8 @@ export async function resolveReachableAccess(
   const answer = await findServer(env, saved, [known.first, ...known.urls]);
   if (answer === undefined) return saved;
   const { access, urls = known.urls } = answer;
-  const hasMoved = access.server !== saved.server;
-  if (hasMoved) warn(`${saved.server} does not answer, so this login now uses ${access.server}`);
+  const hasMoved = access !== saved;
+  if (access.server !== saved.server) warn(`${saved.server} does not answer, so this login now uses ${access.server}`);
   if (hasMoved || urls.join() !== known.urls.join()) {
     const edit = (one: Cluster) => withServers(one, hasMoved ? access : undefined, { ...known, urls: [...urls] });
     // A kubeconfig that cannot be written still works, and the next command searches again.
@@ -105,8 +105,10 @@ async function findServer(
   };
   const first = ask(saved);
   const headStart = Promise.race([first.catch(() => undefined), sleep(clock, headStartMs, signal)]);
-  const others = [...new Set(urls)]
-    .filter((server) => server !== saved.server && server.startsWith("https://"))
+  const others = [...new Set([saved.server, ...urls])]
+    // The saved address may still reach a server whose certificate no longer names it.
+    .filter((server) => server !== saved.server || saved.tls.serverName !== commonServerName)
+    .filter((server) => server.startsWith("https://"))
     .map(async (server) => {
       if ((await headStart) !== undefined) return first;
       return ask({ ...saved, server, tls: { ...saved.tls, serverName: commonServerName } });
