@@ -1,7 +1,7 @@
 /** `wherry status APP`. */
 
+import { objectName } from "../../apps/compose/project/names.ts";
 import { readList } from "../../client/rest/object.ts";
-import { readRelayedNames } from "../../client/rest/relay_checks.ts";
 import { workloadStateOf } from "../../health/diagnosis/app_state.ts";
 import { appCommand } from "../../health/diagnosis/command_text.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -16,6 +16,8 @@ import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { alignTabs, kubectlDescribeTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
+import { describeEntries, isEmpty } from "../relay/relay_api.ts";
+import { hostOfUrl, type RelayStanding, readRelayStanding } from "../relay/standing.ts";
 import { listSourcesOrEmpty } from "../sources/source_api.ts";
 import { findingLines } from "../status/apps.ts";
 import { readMembers } from "../status/members.ts";
@@ -43,8 +45,11 @@ export async function printAppStatus(
   const namespaces = state.workloads.map((one) => one.namespace);
   const [promise, usageOf] = await Promise.all([readPromise(cli, state), readUsage(cli, namespaces)]);
   const memory = memoryOf(state, usageOf);
-  const { domains } = await readRelayedNames((await cli.session()).api, namespace);
-  const relayed = state.urls.filter((url) => domains.includes(url.replace(/^https?:\/\//, "")));
+  const relay = await readRelayStanding(cli, { namespace, app: objectName(app) }, state.urls);
+  const relayed = [
+    ...state.urls.filter((url) => relay?.listed.domains.includes(hostOfUrl(url))),
+    ...(relay?.publicAddresses ?? []),
+  ];
   const report = {
     healthy,
     ...stateToJson(state),
@@ -54,7 +59,9 @@ export async function printAppStatus(
     ...outsideDataReport(data),
   };
   await cli.print(
-    isJson ? JSON.stringify(report, null, 4) : await statusText(cli, state, report, outsideDataLines(data)),
+    isJson
+      ? JSON.stringify(report, null, 4)
+      : await statusText(cli, state, { promise, memory, relay }, outsideDataLines(data)),
   );
   if (!healthy) throw new ExitError(1);
 }
@@ -94,14 +101,21 @@ function withServedAddress(port: string, { workloads }: AppState): string {
   return local === undefined ? port : `${loopbackAddress}:${local}`;
 }
 
+const publicMark = "(public through the relay)";
+
+function withRelayMark(url: string, relay: RelayStanding | undefined): string {
+  if (relay?.listed.domains.includes(hostOfUrl(url))) return `${url} ${publicMark}`;
+  return relay?.privateDomains.includes(hostOfUrl(url)) ? `${url} (not through the relay)` : url;
+}
+
 async function statusText(
   cli: Cli,
   state: AppState,
   {
     promise,
     memory,
-    relayed,
-  }: { promise: FailoverPromise | undefined; memory: ReturnType<typeof memoryOf>; relayed?: readonly string[] },
+    relay,
+  }: { promise: FailoverPromise | undefined; memory: ReturnType<typeof memoryOf>; relay: RelayStanding | undefined },
   dataLines: readonly string[],
 ): Promise<string> {
   const nowMs = cli.env.clock.now();
@@ -128,8 +142,20 @@ async function statusText(
       [pauseText(state) ?? (health === "stopped" ? `stopped. To start it, run: ${appCommand("start", id)}` : health)],
     ],
     ["Quarantine", await quarantineLines((await cli.session()).api, id.namespace)],
-    ["URL", urls.map((url) => (relayed?.includes(url) ? `${url} (public through the relay)` : url))],
-    ["Ports", shown.flatMap(({ ports }) => ports).map((port) => withServedAddress(port, state))],
+    ["URL", urls.map((url) => withRelayMark(url, relay))],
+    [
+      "Ports",
+      [
+        ...shown.flatMap(({ ports }) => ports).map((port) => withServedAddress(port, state)),
+        ...(relay?.publicAddresses ?? []).map((address) => `${address} ${publicMark}`),
+      ],
+    ],
+    [
+      "Relay",
+      relay && !isEmpty(relay.unheld)
+        ? [`${describeEntries(relay.unheld)}: published, but the app no longer serves that`]
+        : [],
+    ],
     [
       "Release",
       release

@@ -56,7 +56,7 @@ export async function runDeploy(cli: Cli, context: DeployContext, deploy: Comman
     });
   const prepareHost = async (preview: Preview) => {
     await options.onPreviewed?.(preview);
-    await relay?.beforeApply();
+    await relay?.beforeApply(bundle);
     const applied = bundle.manifests.filter((manifest) => options.only?.(manifest) !== false);
     await releasePortReservations(cli, applied);
     await noteFirewallGaps(cli, bundle.manifests, preview);
@@ -72,7 +72,7 @@ export async function runDeploy(cli: Cli, context: DeployContext, deploy: Comman
     attach: deploy.attach,
     policy: flags?.policy,
     images: flags && { pulls: flags.pull, named: deploy.namedImage },
-    trial: flags && trialOnServer(cli, flags),
+    trial: flags && trialOnServer(cli, flags, () => relay?.needsVerdict === true),
     options: {
       ...options,
       release: { via: "cli", ...deploy.origin, isVariableChange: flags?.isVariableChange },

@@ -20,10 +20,12 @@ export interface TrialFlags {
   readonly waitsForVerdict?: true | undefined;
 }
 
-export function trialOnServer(cli: Cli, flags: TrialFlags): App["trial"] {
-  const { timeoutMs = defaultTrialTimeoutMs, rollsBack = true, waitsForVerdict } = flags;
-  const follow = followTrial(cli);
-  return { timeoutMs, rollsBack, follow: (request, signal) => follow({ ...request, waitsForVerdict }, signal) };
+/** `needsVerdict` is asked when the trial starts, and has the effect of --wait. */
+export function trialOnServer(cli: Cli, flags: TrialFlags, needsVerdict: () => boolean): App["trial"] {
+  const { timeoutMs = defaultTrialTimeoutMs, rollsBack = true } = flags;
+  const follow: FollowTrial = (request, signal) =>
+    followTrial(cli)({ ...request, waitsForVerdict: flags.waitsForVerdict || needsVerdict() || undefined }, signal);
+  return { timeoutMs, rollsBack, follow };
 }
 
 const followTrial =

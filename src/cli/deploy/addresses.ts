@@ -26,12 +26,17 @@ import { type Notice, showNotices, warningOf } from "../output/events.ts";
 import { reportPendingCertificates } from "../output/pending_certificates.ts";
 
 /** The ports of `kept` objects are listed too, because they stay open although the files no longer have them. */
-export async function printAddresses(cli: Cli, bundle: Bundle, kept: readonly KeptObject[]): Promise<void> {
+export async function printAddresses(
+  cli: Cli,
+  bundle: Bundle,
+  kept: readonly KeptObject[],
+  changedDomains: readonly string[],
+): Promise<void> {
   const { api } = await cli.session();
   const urls = urlsOf(bundle, { withWildcards: true }) ?? [];
   const ingresses = bundle.manifests.filter((manifest) => isKind(manifest, "Ingress"));
   for (const namespace of new Set(ingresses.flatMap((one) => one.namespace ?? [])))
-    await reportPendingCertificates(cli, namespace, urls);
+    await reportPendingCertificates(cli, namespace, urls, changedDomains);
   const published: string[] = [];
   let nodes: readonly Observed<Node>[] | undefined;
   const services = [

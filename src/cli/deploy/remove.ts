@@ -1,6 +1,7 @@
 /** `wherry remove`. See "Removal" in ../apps/DESIGN.md. */
 
 import type { Preview } from "../../apps/check/preview.ts";
+import { objectName } from "../../apps/compose/project/names.ts";
 import { HazardError } from "../../apps/model/api/context.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
 import type { RemovalRequest } from "../../apps/plan/facts/plan.ts";
@@ -24,6 +25,8 @@ import {
 import { needsYes, UsageError, withFailure } from "../errors.ts";
 import { showNotices } from "../output/events.ts";
 import { printable } from "../output/table.ts";
+import { describeEntries, isEmpty, without } from "../relay/relay_api.ts";
+import { readRelayStanding, relayFlagsFor } from "../relay/standing.ts";
 import { ask } from "../settings/hazard_prompt.ts";
 import { callSourceApi } from "../sources/source_api.ts";
 import { readSource } from "./variables.ts";
@@ -54,6 +57,12 @@ export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFla
   if (!flags.yes) await confirm(cli, consequences(selection, request, preview, source?.name), subject);
   if (source !== undefined && source.pausedBy === undefined) await callSourceApi(cli, "POST", [source.name, "pause"]);
   if (id.type === "compose") await prepareProject(cli, selection);
+  // The leader takes the app off the relay's list as soon as it is gone.
+  const relay = service
+    ? undefined
+    : await readRelayStanding(cli, { namespace: id.namespace, app: objectName(id.name) });
+  const published = relay?.listed ?? { domains: [], ports: [] };
+  const held = relay === undefined ? published : without(published, relay.unheld);
   const result = await performRemoval(await composeContext(cli), request);
   if (source !== undefined && flags.volumes) await callSourceApi(cli, "DELETE", [source.name]);
   // The line below covers the saved variables.
@@ -65,12 +74,13 @@ export async function removeApp(cli: Cli, selection: Selection, flags: RemoveFla
         noteOf`VolumeInTrash: to get the volume back, run: ${wherryCommand(["undelete", "pvc", name], id.namespace)}`,
       );
   await cli.print(`Removed ${subject}`);
+  if (!isEmpty(published)) await cli.warn(`Withdrawn from the relay: ${describeEntries(published)}`);
   if (service !== undefined) await cli.warn("The next deploy creates it again, unless you remove it from the files.");
   else if (flags.volumes) return;
   else if (source === undefined && id.type === "manifests") await cli.warn(`Its volumes stay. ${claimsHint(id)}`);
   else if (source === undefined)
     await cli.warn(
-      `Its volumes and variables stay. To deploy it again, run: ${wherryCommand(["deploy", "--name", id.name, "--saved-files"], namespaceToName(id))}\nTo delete them, run: ${appCommand("remove", id, "--volumes")}`,
+      `Its volumes and variables stay. To deploy it again, run: ${wherryCommand(["deploy", "--name", id.name, "--saved-files", ...relayFlagsFor(held)], namespaceToName(id))}\nTo delete them, run: ${appCommand("remove", id, "--volumes")}`,
     );
   else
     await cli.warn(

@@ -20,6 +20,7 @@ import { ExitError, withFailure } from "../errors.ts";
 import { showNotices, warningOf } from "../output/events.ts";
 import { printableLines } from "../output/printable_lines.ts";
 import { adviseTrustingCa } from "../output/trust_internal_ca.ts";
+import { reportRelayStanding } from "../relay/after_deploy.ts";
 import { printAddresses } from "./addresses.ts";
 
 export interface DeployedApp {
@@ -66,13 +67,9 @@ export async function printDryRun(
   await printChanges(cli, await withEdits(context.api, bundle, preview));
 }
 
-function changedInternalDomains({ bundle, preview }: DeployResult): string[] {
+function changedObjectsOf({ bundle, preview }: DeployResult) {
   const changed = preview.changes.flatMap(({ object, action }) => (action === "unchanged" ? [] : keyOf(object)));
-  return bundle.manifests
-    .filter(
-      (one) => one.object.metadata?.annotations?.[tlsAnnotation] === "internal" && changed.includes(keyOf(refOf(one))),
-    )
-    .flatMap(({ object }) => domainsOf(object));
+  return bundle.manifests.filter((one) => changed.includes(keyOf(refOf(one)))).map(({ object }) => object);
 }
 
 /** Throws if the release has failed, whether or not it was rolled back, or if a conversion for failover has. */
@@ -96,9 +93,14 @@ export async function reportDeploy(cli: Cli, { name, result, variables }: Deploy
     else cli.events?.setResult({ trialContinues: conclusion?.continues !== undefined });
     const continuation = continuationText(conclusion?.continues);
     if (continuation !== undefined && release !== undefined) await cli.warn(continuation);
-    const internalDomains = changedInternalDomains(result);
+    const changed = changedObjectsOf(result);
+    const internalDomains = changed
+      .filter((one) => one.metadata?.annotations?.[tlsAnnotation] === "internal")
+      .flatMap(domainsOf);
     if (internalDomains.length > 0) await adviseTrustingCa(cli, internalDomains);
-    return printAddresses(cli, bundle, preview.kept);
+    const changedDomains = changed.flatMap(domainsOf);
+    await reportRelayStanding(cli, result, changedDomains);
+    return printAddresses(cli, bundle, preview.kept, changedDomains);
   }
   if (conclusion.isReplaced) throw withFailure(new Error(printableLines(conclusion.message)), { code: "Replaced" });
   const masker = SecretMasker.forLogs(Object.values({ ...bundle.generated, ...variables }));

@@ -30,7 +30,12 @@ import { UsageError, withFailure } from "../errors.ts";
 import { showNotices, warningOf } from "../output/events.ts";
 import { printableLines } from "../output/printable_lines.ts";
 import { baseName } from "../path.ts";
-import { changeRelayOfRunningApp, printRelayDryRun, relayChangeOf } from "../relay/deploy_relay.ts";
+import {
+  changeRelayOfRunningApp,
+  printRelayDryRun,
+  publishesRemovedApp,
+  relayChangeOf,
+} from "../relay/deploy_relay.ts";
 import { acceptsHazards, canAskAboutHazards } from "../settings/hazard_prompt.ts";
 import { hasPolicyFlags } from "../settings/setting_flags.ts";
 import { callSourceApi, waitAndReportSync } from "../sources/source_api.ts";
@@ -128,13 +133,18 @@ export async function deploySavedApp(
   const changesNothing = !flags.prunes && Object.values(change).every((one) => one === undefined);
   const keepsSettings = changesNothing && !flags.isDryRun;
   const source = keepsSettings && pull ? await findOwningSource(context.api, record) : undefined;
-  if (flags.relay !== undefined && (source !== undefined || (changesNothing && !pull && !flags.noCache))) {
+  // A removed app has nothing to publish until it is deployed again.
+  const isRemoved = flags.relay !== undefined && (await publishesRemovedApp(cli, id, flags.relay));
+  if (
+    flags.relay !== undefined &&
+    (source !== undefined || (changesNothing && !pull && !flags.noCache && !isRemoved))
+  ) {
     const { settings } = (await readDefinition(context.api, id)) ?? {};
     await changeRelayOfRunningApp(cli, { name, namespace, settings }, flags, flags.relay);
     if (flags.isDryRun || (source === undefined && !hasPolicyFlags(policy))) return undefined;
   }
   // A schedule needs no deploy, so it can also be changed while the app is stopped or broken.
-  if (source !== undefined || (keepsSettings && hasPolicyFlags(policy) && !pull && !flags.noCache)) {
+  if (source !== undefined || (keepsSettings && hasPolicyFlags(policy) && !pull && !flags.noCache && !isRemoved)) {
     await changePolicy(context, record.id, policy);
     if (source === undefined) return void cli.events?.setResult({ outcome: "configured" });
     const request = { pull, rebuild: flags.noCache, skipRehearsal: policy.skipRehearsal };

@@ -33,7 +33,13 @@ interface Pending {
   readonly project: string | undefined;
 }
 
-export async function reportPendingCertificates(cli: Cli, namespace: string, urls: readonly string[]): Promise<void> {
+/** Only `changedDomains` get the advice about Wherry's CA, so that later deploys do not repeat it. */
+export async function reportPendingCertificates(
+  cli: Cli,
+  namespace: string,
+  urls: readonly string[],
+  changedDomains: readonly string[] = [],
+): Promise<void> {
   const hosts = urls.flatMap((url) => /^https:\/\/(.*)/.exec(url)?.[1] ?? []);
   if (hosts.length === 0) return;
   const { api } = await cli.session();
@@ -57,7 +63,7 @@ export async function reportPendingCertificates(cli: Cli, namespace: string, url
         cli,
         noteOf`InterimCertificate: ${host} has a certificate from Wherry's own CA until a public one arrives, so a browser may ask before it opens the site`,
       );
-      await adviseTrustingCa(cli, [host]);
+      if (changedDomains.includes(host)) await adviseTrustingCa(cli, [host]);
       continue;
     }
     const command = project

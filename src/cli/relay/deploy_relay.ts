@@ -11,22 +11,30 @@ import { hostsOf } from "../../apps/model/settings/domains.ts";
 import type { ConversionSettings, SettingsChange } from "../../apps/model/settings/schema.ts";
 import type { RelayPlanInput } from "../../apps/plan/facts/plan.ts";
 import { reviewRelayChange } from "../../apps/plan/hazards/relay.ts";
-import { type AnyObject, readList } from "../../client/rest/object.ts";
-import { serviceKind } from "../../kinds/core/service.ts";
-import { ingressKind } from "../../kinds/networking/ingress.ts";
-import { composeProjectLabel } from "../../wherry_api/deploy/compose_label.ts";
+import type { AnyObject } from "../../client/rest/object.ts";
+import { readRelayReport } from "../../client/rest/relay_checks.ts";
+import { relayFindings } from "../../health/diagnosis/findings/relay_findings.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { addressInHost, autoHost } from "../../wherry_api/networking/apps_domain.ts";
-import { type Owner, type RelayInfo, relayPath } from "../../wherry_api/networking/relay.ts";
-import { type Entries, entriesOwnedBy } from "../../wherry_api/networking/relay_change.ts";
+import { type RelayInfo, relayPath } from "../../wherry_api/networking/relay.ts";
+import { entriesOwnedBy } from "../../wherry_api/networking/relay_change.ts";
 import type { Cli } from "../cli.ts";
 import { unconfirmedHazards } from "../compose/hazards.ts";
 import { UsageError, withFailure } from "../errors.ts";
 import { showNotices, warningOf } from "../output/events.ts";
 import { acceptsHazards } from "../settings/hazard_prompt.ts";
 import { noteLocalDns } from "./local_dns.ts";
-import { callRelayApi, changePublished, describeEntries, isEmpty, pausedNotice, requireRelay } from "./relay_api.ts";
+import {
+  callRelayApi,
+  changePublished,
+  describeEntries,
+  isEmpty,
+  pausedNotice,
+  requireRelay,
+  without,
+} from "./relay_api.ts";
 import type { RelayFlags } from "./relay_flags.ts";
+import { readLiveObjects } from "./standing.ts";
 
 /** The flags, and the relay as it was when the command started. */
 export interface RelayRequest extends RelayInfo {
@@ -50,11 +58,6 @@ interface App extends Required<NamedApp> {
   readonly settings: ConversionSettings | undefined;
   readonly objects: readonly AnyObject[];
 }
-
-const without = (entries: Entries, others: Entries): Entries => ({
-  domains: entries.domains.filter((one) => !others.domains.includes(one)),
-  ports: entries.ports.filter((one) => !others.ports.includes(one)),
-});
 
 /** The domains that the command's --host flags name, or else the app's main domain. */
 function defaultDomains({ name, settings, objects }: App, { host, domains }: SettingsChange): string[] {
@@ -117,29 +120,39 @@ export async function printRelayDryRun(cli: Cli, input: RelayPlanInput | undefin
     await showNotices(cli, noteOf`WouldWithdraw: the relay would stop passing ${describeEntries(withdraw)}`);
 }
 
-export async function readLiveObjects(cli: Cli, { namespace, app }: Owner): Promise<AnyObject[]> {
-  const { api } = await cli.session();
-  const services = (await readList(api, serviceKind, namespace)).map((one) => ({ ...one, kind: "Service" }));
-  const ingresses = (await readList(api, ingressKind, namespace)).map((one) => ({ ...one, kind: "Ingress" }));
-  // Safe cast: nothing changes the objects.
-  return [...services, ...ingresses].filter(
-    ({ metadata }) => metadata.labels?.[composeProjectLabel] === app,
-  ) as AnyObject[];
-}
-
 export async function withdrawFromRelay(cli: Cli, { change: { owner, withdraw } }: RelayPlanInput): Promise<void> {
   if (isEmpty(withdraw)) return;
   await changePublished(cli, { owner, withdraw });
   await cli.warn(`Withdrawn from the relay: ${describeEntries(withdraw)}`);
 }
 
+/** Returns why no visitor passes the relay. Call this before a change, which needs a moment to reach the relay. */
+async function readOutage(cli: Cli): Promise<string | undefined> {
+  const report = await readRelayReport((await cli.session()).api, true).catch(() => undefined);
+  const findings = relayFindings(report && { ...report, isInUse: true, domains: [] });
+  return findings.find(({ severity }) => severity === "high")?.finding;
+}
+
 export async function publishAtRelay(cli: Cli, { published, change }: RelayPlanInput): Promise<void> {
   const { owner, add } = change;
   if (isEmpty(add)) return;
+  const outage = await readOutage(cli);
   const { relay, isActive } = await changePublished(cli, { owner, add });
   await cli.warn(`Published through the relay at ${relay?.address}: ${describeEntries(add)}`);
   await noteLocalDns(cli, owner.namespace, without(add, entriesOwnedBy(published, owner)).domains);
   if (!isActive) await showNotices(cli, warningOf`RelayPaused: ${pausedNotice}`);
+  if (outage !== undefined)
+    await showNotices(cli, warningOf`RelayFails: visitors cannot get through yet, because ${outage}`);
+}
+
+/** Whether the flags publish something of an app that has neither a Service nor an Ingress. */
+export async function publishesRemovedApp(
+  cli: Cli,
+  { name, namespace }: Pick<App, "name" | "namespace">,
+  { flags }: RelayRequest,
+): Promise<boolean> {
+  if (!flags.addsHosts && isEmpty(flags.add)) return false;
+  return (await readLiveObjects(cli, { namespace, app: objectName(name) })).length === 0;
 }
 
 /** Changes the list without a deploy, so that it also works for a Git source's app, or a broken one. */

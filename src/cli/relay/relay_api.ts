@@ -53,5 +53,10 @@ export const describeEntries = ({ domains, ports }: Entries): string =>
 
 export const isEmpty = ({ domains, ports }: Entries): boolean => domains.length + ports.length === 0;
 
+export const without = (entries: Entries, others: Entries): Entries => ({
+  domains: entries.domains.filter((one) => !others.domains.includes(one)),
+  ports: entries.ports.filter((one) => !others.ports.includes(one)),
+});
+
 export const pausedNotice =
   "this cluster was restored from a backup, so it does not dial the relay. If it replaces the original, run: wherry backup adopt";

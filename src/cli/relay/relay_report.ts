@@ -30,12 +30,15 @@ const table = (rows: readonly (readonly string[])[]) =>
 function resultOf({ domain, port }: Row, check: RelayCheck | undefined): string {
   if (domain !== undefined && check?.unheldDomains?.includes(domain))
     return "not passed, because the app does not have this domain now";
+  if (port !== undefined && check?.unheldPorts?.includes(port))
+    return "not passed, because the app does not have this port open now";
   const closed = check?.servers.flatMap(({ link }) => link.closedPorts).find((one) => one.port === port);
   const visit = check?.domains.find((one) => one.domain === domain);
   return closed?.problem ?? visit?.problem ?? (visit === undefined ? "not checked" : "ok");
 }
 
-export const hasProblem = ({ servers, ports, domains }: RelayCheck): boolean =>
+export const hasProblem = ({ servers, ports, domains, unheldDomains = [], unheldPorts = [] }: RelayCheck): boolean =>
+  unheldDomains.length + unheldPorts.length > 0 ||
   servers.some(({ link }) => !link.isConnected || link.closedPorts.length > 0) ||
   [...ports, ...domains].some(({ problem }) => problem !== undefined);
 

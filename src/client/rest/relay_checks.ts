@@ -14,7 +14,13 @@ export async function readRelayReport(api: RestClient, isFresh: boolean): Promis
   return RelayReport.safeParse(await api.json(request).catch(ignoreAbsent)).data;
 }
 
-export async function readRelayedNames(api: RestClient, namespace: string | undefined): Promise<RelayedNames> {
-  const request = { method: "GET", path: relayedNamesPath, query: query({ namespace }) } as const;
-  return RelayedNames.safeParse(await api.json(request).catch(ignoreAbsent)).data ?? { domains: [], ips: [] };
+export async function readRelayedNames(
+  api: RestClient,
+  namespace: string | undefined,
+  app?: string,
+): Promise<RelayedNames> {
+  const request = { method: "GET", path: relayedNamesPath, query: query({ namespace, app }) } as const;
+  return (
+    RelayedNames.safeParse(await api.json(request).catch(ignoreAbsent)).data ?? { domains: [], ports: [], ips: [] }
+  );
 }

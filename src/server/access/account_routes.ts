@@ -105,7 +105,7 @@ export function accountRoutes(context: AccessContext): CallerRoute[] {
       path: serverAddressesPath,
       async handle(request) {
         if (request.method !== "GET") throw methodNotAllowed();
-        return jsonResponse(200, listServerAddresses(context));
+        return jsonResponse(200, await listServerAddresses(context));
       },
     },
     {

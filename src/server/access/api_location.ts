@@ -5,10 +5,12 @@ import type { Env } from "../../env/env.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import type { ServerAddresses } from "../../wherry_api/cluster/server_addresses.ts";
 import { consoleHostHeader } from "../../wherry_api/networking/console_ingress.ts";
+import { relayApiPort } from "../../wherry_api/networking/relay_ports.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Config } from "../config/config.ts";
 import { readConsoleHost } from "../console/console_host.ts";
 import type { Servers } from "../members/membership.ts";
+import { findRelay } from "../relay/record.ts";
 
 export interface AccessContext extends Pick<Env, "clock" | "random" | "log"> {
   readonly api: ApiServer;
@@ -22,11 +24,16 @@ export interface AccessContext extends Pick<Env, "clock" | "random" | "log"> {
 const maxAddresses = 6;
 const isLocal = (address: string) => /^(localhost:|127\.|\[::1\])/.test(address) || address.startsWith(hostLocalNodeIp);
 
-const addressOf = (host: string, config: Config) =>
-  `${host.includes(":") ? `[${host}]` : host}:${config.httpsListenPort}`;
+const addressOf = (host: string, port: number) => `${host.includes(":") ? `[${host}]` : host}:${port}`;
+
+/** The API's address at the relay, while it is published. */
+async function relayAddresses({ admin }: ApiServer): Promise<string[]> {
+  const { relay, isActive, published } = await findRelay(admin);
+  return relay !== undefined && isActive && published.isApiPublished ? [addressOf(relay.address, relayApiPort)] : [];
+}
 
 /** Lists every server by name and by address, so that a login survives a lost server and a new DHCP address. */
-export function listServerAddresses({ config, servers }: AccessContext): ServerAddresses {
+export async function listServerAddresses({ api, config, servers }: AccessContext): Promise<ServerAddresses> {
   const { apiAddress, nodeIp, nodeName, tlsSans = [] } = config;
   // A home network often resolves a host's name only with mDNS.
   const names = [nodeName, ...servers.otherNames()].flatMap((name) =>
@@ -34,8 +41,9 @@ export function listServerAddresses({ config, servers }: AccessContext): ServerA
   );
   const hosts = [apiAddress ?? [], nodeIp, config.node.externalIps ?? [], names, tlsSans].flat();
   const addresses = [
-    ...hosts.filter((host) => !host.includes("*")).map((host) => addressOf(host, config)),
+    ...hosts.filter((host) => !host.includes("*")).map((host) => addressOf(host, config.httpsListenPort)),
     ...servers.otherUrls().map((url) => new URL(url).host),
+    ...(await relayAddresses(api)),
   ];
   return {
     addresses: [...new Set(addresses.filter((address) => !isLocal(address)))].sort(),
@@ -52,7 +60,7 @@ export async function locateApi(
   request: Request,
   given?: string,
 ): Promise<ApiLocation & { readonly consoleHost: string }> {
-  const withPort = (host: string) => addressOf(host, config);
+  const withPort = (host: string) => addressOf(host, config.httpsListenPort);
   const domain = await readConsoleHost(api.admin, clock.now());
   const { bindAddress, apiAddress, tlsSans = [] } = config;
   const used = new URL(request.url);
@@ -66,7 +74,10 @@ export async function locateApi(
   ].filter((address) => !isLocal(address));
   const bound = /^(0\.0\.0\.0|::)$/.test(bindAddress) ? [] : [withPort(bindAddress)];
   const chosen = given === undefined ? [] : [/:\d+$/.test(given) ? given : `${given}:${config.httpsListenPort}`];
-  const addresses = [...new Set([...chosen, ...bound, ...found])].slice(0, maxAddresses);
+  // The limit spares the relay's address, which may be the only one that the internet reaches.
+  const relayed = await relayAddresses(api);
+  const direct = [...new Set([...chosen, ...bound, ...found])].slice(0, maxAddresses - relayed.length);
+  const addresses = [...new Set([...direct, ...relayed])];
   if (addresses.length === 0) addresses.push(withPort("127.0.0.1"));
   return {
     addresses,

@@ -55,7 +55,8 @@ export const relayLinkOperation = {
   request: z.object({}),
   result: z.object({
     link: z.optional(RelayLinkStatus),
-    /** The published domains that the proxy lets through now. */
+    /** The published domains and ports that the proxy lets through now. */
     domains: z.optional(z.array(z.string())),
+    ports: z.optional(z.array(z.int())),
   }),
 } as const;

@@ -91,6 +91,7 @@ export async function startNode(
   handlers.handle(relayLinkOperation, async () => ({
     link: (await proxyConnection?.status?.())?.publicRelay,
     domains: proxy?.appliedRoutes()?.state.publicRelay?.domains.slice(),
+    ports: proxy?.appliedRoutes()?.state.publicRelay?.ports.map(({ port }) => port),
   }));
   if (proxyConnection !== undefined) {
     const proxyLink = withHttpObserver(proxyConnection, (state) => {

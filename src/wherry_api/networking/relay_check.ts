@@ -29,13 +29,14 @@ export const CaaCheck = z.object({
 });
 export type CaaCheck = z.infer<typeof CaaCheck>;
 
-/** GET with `?namespace` answers `RelayedNames`, for everyone who may list its Ingresses. */
+/** GET with `?namespace`, and optionally `app`, answers `RelayedNames` to everyone who may list its Ingresses. */
 export const relayedNamesPath = "/wherry/v1/relay/names";
 
 export const RelayedNames = z.object({
-  /** The namespace's domains that are public through the relay. */
+  /** The published domains of the namespace or the app. */
   domains: z.array(z.string()),
-  /** The addresses that they must resolve to. Empty without such a domain. */
+  ports: z.array(z.int()),
+  /** The relay's addresses. Empty without such a domain or port. */
   ips: z.array(z.string()),
 });
 export type RelayedNames = z.infer<typeof RelayedNames>;

@@ -56,13 +56,18 @@ export function reviewRelayChange(
   const before = entriesOwnedBy(published, owner);
   const hazards = [
     ...ports.filter((port) => !before.ports.includes(port)).map(portHazard),
-    ...domains
-      .filter((domain) => !before.domains.includes(domain))
-      .filter((domain) => objects.some((one) => domainsOf(one).includes(domain) && reliesOnPublicAddresses(one)))
-      .map(allowListHazard),
+    ...allowListHazards(
+      domains.filter((domain) => !before.domains.includes(domain)),
+      objects,
+    ),
   ];
   return { problems, hazards };
 }
+
+export const allowListHazards = (domains: readonly string[], objects: readonly AnyObject[]): Hazard[] =>
+  domains
+    .filter((domain) => objects.some((one) => domainsOf(one).includes(domain) && reliesOnPublicAddresses(one)))
+    .map(allowListHazard);
 
 const portHazard = (port: number) =>
   hazard(

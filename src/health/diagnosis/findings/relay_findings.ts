@@ -1,4 +1,4 @@
-/** Reduces a check of the relay to one finding, which names the first cause. Pure. */
+/** Reduces a check of the relay to one finding with the first fault, and one for entries that do not pass. Pure. */
 import { shortList } from "../../../wherry_api/cluster/survival.ts";
 import type { RelayReport } from "../../../wherry_api/networking/relay_check.ts";
 import type { Finding } from "../finding.ts";
@@ -7,10 +7,29 @@ type Fault = Pick<Finding, "finding" | "risk"> & { readonly command?: string; re
 
 const noVisitors = "Visitors from the internet cannot reach what is published. The apps keep running at home";
 
-export function relayFindings(report: RelayReport | undefined): Finding[] {
-  const fault = report && firstFault(report);
+export const relayFindings = (report: RelayReport | undefined): Finding[] =>
+  report === undefined ? [] : [...faultFindings(report), ...unheldFindings(report)];
+
+/** It has its own ID, so that its alert does not hide a later failure of the relay. */
+function unheldFindings({ unheldDomains = [], unheldPorts = [] }: RelayReport): Finding[] {
+  const entries = [...unheldDomains, ...unheldPorts.map((port) => `port ${port}`)];
+  if (entries.length === 0) return [];
+  return [
+    {
+      id: "PublishedNotServed",
+      severity: "medium",
+      finding: `the relay does not pass ${shortList(entries)}, because the app no longer serves what was published. Give it back to the app, or remove it with "wherry relay withdraw"`,
+      risk: "Visitors from the internet cannot reach the app there",
+      command: "wherry relay status",
+      autoFixable: false,
+    },
+  ];
+}
+
+function faultFindings(report: RelayReport): Finding[] {
+  const fault = firstFault(report);
   if (fault === undefined) return [];
-  const isOutage = fault.isOutage && report?.isInUse === true;
+  const isOutage = fault.isOutage && report.isInUse;
   const { finding, risk, command = "wherry relay status" } = fault;
   // It has no `about`, so it stays one alert if the cause changes or the relay is replaced.
   return [{ id: "RelayFails", severity: isOutage ? "high" : "medium", finding, risk, command, autoFixable: false }];

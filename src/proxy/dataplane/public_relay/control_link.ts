@@ -31,7 +31,8 @@ const problemByRefusal: Readonly<Record<Refusal, string>> = {
 };
 
 const problemByReason = {
-  closed: "the relay has closed the link",
+  // The network or a timeout at either end can close it too.
+  closed: "the link was interrupted",
   silent: "the relay has stopped answering",
   invalid: "the relay has sent an invalid message",
 };

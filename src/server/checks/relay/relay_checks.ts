@@ -4,7 +4,7 @@ import { methodNotAllowed } from "../../../api/http/respond.ts";
 import type { Client } from "../../../client/client.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { ignoreNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
-import { relayCheckPath, relayConfigMap } from "../../../wherry_api/networking/relay.ts";
+import { type Owner, relayCheckPath, relayConfigMap } from "../../../wherry_api/networking/relay.ts";
 import {
   type RelayedNames,
   type RelayReport,
@@ -80,13 +80,19 @@ export function relayChecks(options: RelayCheckOptions): RelayChecks {
     path: relayedNamesPath,
     async handle({ method, url }, { identity }) {
       if (method !== "GET") throw methodNotAllowed();
-      const namespace = new URL(url).searchParams.get("namespace") || undefined;
+      const { searchParams } = new URL(url);
+      const namespace = searchParams.get("namespace") || undefined;
+      const app = searchParams.get("app") || undefined;
       authorize(authorizer, { identity, verb: "list", group: "networking.k8s.io", resource: "ingresses", namespace });
       const { relay, isActive, published } = await readInfo();
-      const domains = published.domains
-        .filter(({ owner }) => isActive && (namespace === undefined || owner?.namespace === namespace))
-        .map(({ domain }) => domain);
-      return Response.json({ domains, ips: domains.length > 0 ? (relay?.ips ?? []) : [] } satisfies RelayedNames);
+      const isAsked = ({ owner }: { readonly owner?: Owner | undefined }) =>
+        isActive &&
+        (namespace === undefined || owner?.namespace === namespace) &&
+        (app === undefined || owner?.app === app);
+      const domains = published.domains.filter(isAsked).map(({ domain }) => domain);
+      const ports = published.ports.filter(isAsked).map(({ port }) => port);
+      const ips = domains.length + ports.length > 0 ? (relay?.ips ?? []) : [];
+      return Response.json({ domains, ports, ips } satisfies RelayedNames);
     },
   };
 

@@ -50,20 +50,30 @@ export async function visitRelay(options: VisitOptions, info: RelayInfo, relay: 
   const ports = await Promise.all(relayPorts.map(checkPort));
   const problem = ports.find(({ port }) => port === 443)?.problem;
   const passingLists = answers.flatMap(({ passing }) => (passing === undefined ? [] : [passing]));
-  const isHeld = (domain: string) => passingLists.length === 0 || passingLists.some((list) => list.includes(domain));
+  const isHeld = (entry: string | number) =>
+    passingLists.length === 0 || passingLists.some((list) => list.includes(entry));
   const names = relayedDomains(info).filter(isHeld);
   const unheldDomains = relayedDomains(info).filter((domain) => !isHeld(domain));
+  const unheldPorts = published.ports.map(({ port }) => port).filter((port) => !isHeld(port));
   const domains =
     problem === undefined ? await visitDomains(options, ip, names) : names.map((domain) => ({ domain, problem }));
-  return { ...facts, servers, ports, domains, ...(unheldDomains.length > 0 && { unheldDomains }) };
+  return {
+    ...facts,
+    servers,
+    ports,
+    domains,
+    ...(unheldDomains.length > 0 && { unheldDomains }),
+    ...(unheldPorts.length > 0 && { unheldPorts }),
+  };
 }
 
-type ServerAnswer = RelayReport["servers"][number] & { readonly passing?: readonly string[] | undefined };
+type ServerAnswer = RelayReport["servers"][number] & { readonly passing?: readonly (string | number)[] | undefined };
 
 async function readLink({ nodeRpc }: VisitOptions, name: string): Promise<ServerAnswer> {
   const unconnected = (problem: string) => ({ isConnected: false, problem, closedPorts: [] });
   try {
-    const { link, domains: passing } = await nodeRpc.call(name, relayLinkOperation, {}, { timeoutMs });
+    const { link, domains, ports = [] } = await nodeRpc.call(name, relayLinkOperation, {}, { timeoutMs });
+    const passing = domains && [...domains, ...ports];
     return { name, passing, link: link ?? unconnected("its proxy has not dialled the relay yet") };
   } catch (error) {
     return { name, link: unconnected(`the server did not answer (${describeError(error)})`), isSilent: true };

@@ -1,7 +1,11 @@
 /** Tests what passes through the relay, by the state that a server sends to its proxy. */
 import { expect } from "bun:test";
+import { agentsGroup } from "../../../api/rbac/node_authorizer.ts";
 import { checkVersionSupportsFormats } from "../../../client/stored_formats.ts";
+import { codeOfLink, parseCode } from "../../../cluster/access/codes.ts";
 import { whyRelayWouldBeLost } from "../../../cluster/upgrade/relay_protocol.ts";
+import { pauseRelay } from "../../../server/relay/record.ts";
+import { serverAddressesPath } from "../../../wherry_api/cluster/server_addresses.ts";
 import { RelayInfo, relayPath } from "../../../wherry_api/networking/relay.ts";
 import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
 import { Job } from "../access/people.test_support.ts";
@@ -17,6 +21,18 @@ async function relayState(cluster: SimCluster) {
 async function passing(cluster: SimCluster) {
   const { domains = [], ports = [] } = (await relayState(cluster)) ?? {};
   return [...domains, ...ports.map(({ port }) => port)];
+}
+
+/** Collects what the proxy is sent from now on. */
+function recordRelayStates({ node: { proxy } }: SimCluster): unknown[] {
+  const states: unknown[] = [];
+  const apply = proxy.apply.bind(proxy);
+  proxy.apply = (state) => {
+    // The standby ends by itself, and drops no link.
+    states.push(state.publicRelay && { ...state.publicRelay, isStandby: undefined });
+    return apply(state);
+  };
+  return states;
 }
 
 async function listed(shop: Shop) {
@@ -47,16 +63,32 @@ scenario("a domain passes the relay only from its publication until it leaves wi
   expect(await passing(cluster)).toEqual(["a.test"]);
 
   // Another deploy and a rollback leave the list alone, even if they drop the domain.
-  await shop.mustRun("deploy --host a.test-");
+  const dropped = await shop.mustRun("deploy --host a.test-");
+  expect(dropped).toContain("the internet cannot reach a.test through the relay");
+  expect(dropped).toContain("the relay does not pass b.test. To publish, deploy with: --relay b.test");
+  expect((await shop.run("status -o json")).stdout).toContain("PublishedNotServed");
   expect([await passing(cluster), await listed(shop)]).toEqual([[], ["a.test"]]);
   expect((await shop.run("relay status")).stdout).toMatch(/a\.test +shop +not passed/);
   await shop.mustRun("rollback shop");
   expect(await passing(cluster)).toEqual(["a.test"]);
 
+  expect(await shop.mustRun("deploy --name shop --saved-files --allow-from 198.51.100.7")).toContain(
+    "only an allow-list protects a.test",
+  );
+  await shop.mustRun("fork shop copy --no-data");
+  expect([await passing(cluster), await listed(shop)]).toEqual([["a.test"], ["a.test"]]);
+  expect(await shop.mustRun("status shop -n copy")).not.toContain("relay");
+  await shop.mustRun("delete namespace copy");
+
   await shop.mustRun("compose down");
   await shop.mustRun("deploy --host a.test --tls internal");
   expect([await passing(cluster), await listed(shop)]).toEqual([[], []]);
-  await shop.mustRun("deploy --name shop --saved-files --relay");
+  await shop.mustRun("deploy --name shop --saved-files --relay --allow relay:a.test");
+  expect(await passing(cluster)).toEqual(["a.test"]);
+  const again = "deploy --name shop --saved-files --relay a.test";
+  expect(await shop.mustRun("remove shop --yes")).toContain(`To deploy it again, run: wherry ${again}\n`);
+  await cluster.sleep(5000);
+  await shop.mustRun(`${again} --allow relay:a.test`);
   expect(await passing(cluster)).toEqual(["a.test"]);
   await shop.mustRun("delete namespace shop");
   expect(await listed(shop)).toEqual([]);
@@ -71,18 +103,37 @@ scenario("ports and allow-lists are asked about once, and a failed deploy publis
   for (const cause of ["it is UDP", "without a host address", "needs it for SSH"]) expect(refused).toContain(cause);
   const answers = "--allow relay:1883 --allow relay:a.test";
   expect(await refusal(shop, `${deploy} --relay 1883 --relay`)).toContain(answers);
-  await shop.mustRun(`${deploy} --relay 1883 --relay ${answers}`);
+  expect(await shop.mustRun(`${deploy} --relay 1883 --relay ${answers}`)).toContain("relay: 203.0.113.9:1883");
+  expect(await shop.mustRun("status shop")).toContain("203.0.113.9:1883 (public through the relay)");
   await shop.mustRun("deploy --name shop --saved-files --relay 1883 --relay");
   const patch = JSON.stringify({ spec: { loadBalancerSourceRanges: ["198.51.100.0/24"] } });
   await shop.mustRun(`patch service broker-published -n shop -p ${patch}`);
   expect((await relayState(cluster))?.ports).toMatchObject([{ port: 1883, allowLists: [["198.51.100.0/24"]] }]);
 
+  await shop.mustRun("stop shop");
+  expect((await shop.run("relay status")).stdout).not.toContain("not passed");
+  await shop.mustRun("start shop");
+  await cluster.writeProjectFiles(projectDir, composeFile(web(), service("broker", { ports: ["1884:1883"] })));
+  expect(await shop.mustRun("deploy")).toContain("the internet cannot reach port 1883 through the relay");
+  expect(await shop.mustRun("status shop")).toContain("port 1883: published, but the app no longer serves");
+  expect((await shop.run("relay status")).stdout).toMatch(/port 1883 +shop +not passed/);
+
+  const states = recordRelayStates(cluster);
   await cluster.writeProjectFiles(projectDir, composeFile(web({ command: "sim sleep 1000 exit 1" })));
   expect(await refusal(shop, "deploy --host +web=new.test --password a:secret-words --relay --relay 1883-")).toContain(
     "the relay does not pass new.test, because the deploy has failed",
   );
   expect(await listed(shop)).toEqual(["a.test"]);
+  // The old version would have answered the new domain.
+  expect(JSON.stringify(states)).not.toContain("new.test");
   await shop.mustRun("deploy --name shop --saved-files --no-relay");
+  expect(await listed(shop)).toEqual([]);
+
+  // This release serves at first, and its rollback brings back one that nobody has published.
+  await cluster.sleep(120_000);
+  await cluster.writeProjectFiles(projectDir, composeFile(web({ command: "sim sleep 30000 exit 1" })));
+  const late = await refusal(shop, "deploy --drop-failed-flags --relay a.test --allow relay:a.test");
+  expect(late).toMatch(/the app serves.*the relay does not pass a\.test.*Rolled back/s);
   expect(await listed(shop)).toEqual([]);
 });
 
@@ -96,16 +147,20 @@ scenario("the roster follows the servers, and the relay survives a restart", asy
   const addedNames = await cluster.node.disk.readFile(`${cluster.node.config.dataDir}/pki/added-names`);
   expect(new TextDecoder().decode(addedNames).split("\n")).toEqual(["203.0.113.9", "relay.test"]);
 
-  const { proxy } = cluster.node;
-  const states: unknown[] = [];
-  const apply = proxy.apply.bind(proxy);
-  proxy.apply = (state) => {
-    states.push(state.publicRelay);
-    return apply(state);
-  };
+  const states = recordRelayStates(cluster);
   await cluster.restartServer();
   await cluster.sleep(5000);
-  expect(new Set(states.map((one) => JSON.stringify(one)))).toEqual(new Set([JSON.stringify(published)]));
+  const expected = JSON.stringify({ ...published, isStandby: undefined });
+  expect(new Set(states.map((one) => JSON.stringify(one)))).toEqual(new Set([expected]));
+
+  expect(await shop.mustRun(`get --raw ${serverAddressesPath}`)).toContain("relay.test:6443");
+  const link = (await shop.run("invite carl --role admin")).stdout.trim();
+  expect(parseCode(codeOfLink(link) ?? "")?.location?.addresses).toContain("relay.test:6443");
+
+  await pauseRelay(cluster.node.server.client);
+  expect(await shop.mustRun(`get --raw ${serverAddressesPath}`)).not.toContain("relay.test");
+  expect(await shop.mustRun("backup adopt")).toContain("as at the time of the backup: port 6443");
+  const claim = (await relayState(cluster))?.roster.claim;
 
   await cluster.addServer();
   await cluster.sleep(10_000);
@@ -114,7 +169,7 @@ scenario("the roster follows the servers, and the relay survives a restart", asy
   await shop.mustRun("member remove s2");
   await cluster.sleep(5000);
   const left = (await relayState(cluster))?.roster;
-  expect(left).toMatchObject({ claim: roster?.claim, servers: roster?.servers });
+  expect(left).toMatchObject({ claim, servers: roster?.servers });
   expect(left?.revision).toBeGreaterThan(joined?.revision ?? Infinity);
 
   expect(await enrol(cluster, { key: "B" })).toContain("already has a relay");
@@ -130,6 +185,13 @@ scenario("the roster follows the servers, and the relay survives a restart", asy
   await enrol(cluster);
   expect((await relayState(cluster))?.clusterKey).not.toBe(published?.clusterKey);
   expect(await passing(cluster)).toEqual([]);
+
+  await cluster.addAgent();
+  const asAgent = `--as system:node:a1 --as-group system:nodes --as-group ${agentsGroup}`;
+  const readKey = "get secret wherry-relay-key -n kube-system";
+  await shop.mustRun(readKey);
+  await shop.mustRun(`get node a1 ${asAgent}`);
+  expect(await refusal(shop, `${readKey} ${asAgent}`)).toMatch(/forbidden/i);
 });
 
 scenario(
@@ -164,4 +226,5 @@ scenario("only an administrator publishes a Git source's app, and a push changes
   await cluster.push("shop", composeFile(web({ labels: { version: "2" } })));
   await shop.mustRun("source sync shop");
   expect(await passing(cluster)).toEqual(["a.test"]);
+  expect(await shop.mustRun("remove shop --yes")).toContain("Withdrawn from the relay: a.test");
 });
