@@ -118,22 +118,27 @@ scenario("ports and allow-lists are asked about once, and a failed deploy publis
   expect(await shop.mustRun("status shop")).toContain("port 1883: published, but the app no longer serves");
   expect((await shop.run("relay status")).stdout).toMatch(/port 1883 +shop +not passed/);
 
-  const states = recordRelayStates(cluster);
   await cluster.writeProjectFiles(projectDir, composeFile(web({ command: "sim sleep 1000 exit 1" })));
   expect(await refusal(shop, "deploy --host +web=new.test --password a:secret-words --relay --relay 1883-")).toContain(
     "the relay does not pass new.test, because the deploy has failed",
   );
   expect(await listed(shop)).toEqual(["a.test"]);
-  // The old version would have answered the new domain.
-  expect(JSON.stringify(states)).not.toContain("new.test");
   await shop.mustRun("deploy --name shop --saved-files --no-relay");
   expect(await listed(shop)).toEqual([]);
 
   // This release serves at first, and its rollback brings back one that nobody has published.
   await cluster.sleep(120_000);
-  await cluster.writeProjectFiles(projectDir, composeFile(web({ command: "sim sleep 30000 exit 1" })));
-  const late = await refusal(shop, "deploy --drop-failed-flags --relay a.test --allow relay:a.test");
-  expect(late).toMatch(/the app serves.*the relay does not pass a\.test.*Rolled back/s);
+  const states = recordRelayStates(cluster);
+  await cluster.writeProjectFiles(
+    projectDir,
+    composeFile(web({ command: "sim sleep 30000 exit 1", expose: [80, 81] })),
+  );
+  const late = await refusal(
+    shop,
+    "deploy --drop-failed-flags --host +web:80=late.test --relay --relay a.test --allow relay:a.test --allow relay:late.test",
+  );
+  expect(late).toMatch(/the app serves.*the relay does not pass late\.test, a\.test.*Rolled back/s);
+  expect(JSON.stringify(states)).not.toMatch(/(late|a)\.test/);
   expect(await listed(shop)).toEqual([]);
 });
 
