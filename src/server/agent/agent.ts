@@ -85,7 +85,7 @@ async function startComponents(flagConfig: Config, env: ServerEnv, lifecycle: Li
   // Close the tunnels last, because components still send API writes while they stop, for example to turn off a
   // volume's automatic failover.
   lifecycle.closeLast("tunnels", async () => pool.close());
-  pool.setServers(serverUrls(config, identity.settings));
+  pool.setServers(serverUrls(config, identity.settings), identity.settings.serversByName);
   const cache = new OfflineCache(poolTransport(pool, "kubelet"), {
     disk: env.disk,
     log,
@@ -218,7 +218,7 @@ async function syncWithCluster(
     try {
       const settings = AgentSettings.parse(await post(agentPaths.sync, { ingress: wantsIngress(config) }));
       // Update the pool before saving the settings, because saving fails on a full disk.
-      pool.setServers(serverUrls(config, { ...identity.settings, ...settings }));
+      pool.setServers(serverUrls(config, { ...identity.settings, ...settings }), settings.serversByName);
       await identity.setSettings(settings);
       if (await identity.needsRenewal()) {
         await identity.setCertificate(AgentCertificate.parse(await post(agentPaths.certificate, {})).certificatePem);

@@ -1,6 +1,6 @@
 /** Maintains the agent's tunnels to all servers, and chooses the server that receives the agent's API requests. */
 
-import { abortAfter, sleep } from "../../env/clock.ts";
+import { abortAfter, sleep, type Timer } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { type ClientTls, type RawConnection, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
@@ -47,6 +47,9 @@ const reconnectGraceMs = 5000;
  */
 const minSwitchIntervalMs = 3000;
 
+/** Longer than a restart of a server. */
+const fallbackAfterMs = 15_000;
+
 export class ServerPool {
   readonly #options: ServerPoolOptions;
   readonly #signal: AbortSignal;
@@ -55,6 +58,8 @@ export class ServerPool {
   #preferred: { readonly server: PreferredServer; readonly abort: AbortController } | undefined;
   /** When `#preferred` last changed. */
   #preferredSinceMs: number;
+  #fallbackUrls: readonly string[] = [];
+  #fallbackTimer: Timer | undefined;
   readonly #connectionWaiters = new Set<() => void>();
 
   /**
@@ -67,8 +72,25 @@ export class ServerPool {
     this.#preferredSinceMs = options.clock.monotonicMs();
   }
 
-  /** Connects to these servers, and disconnects from all others. */
-  setServers(urls: readonly string[]): void {
+  /**
+   * Connects to these servers, and disconnects from all others. `fallbackUrls` are dialled too if no server answers for
+   * some time, until the next call.
+   */
+  setServers(urls: readonly string[], fallbackUrls: readonly string[] = []): void {
+    this.#fallbackUrls = fallbackUrls;
+    this.#dialOnly(urls);
+    this.#scheduleFallback();
+  }
+
+  #scheduleFallback(): void {
+    this.#fallbackTimer?.cancel();
+    if (this.#fallbackUrls.length === 0 || this.#signal.aborted) return;
+    this.#fallbackTimer = this.#options.clock.schedule(fallbackAfterMs, () => {
+      if (this.#preferred === undefined) this.#dialOnly([...this.urls(), ...this.#fallbackUrls]);
+    });
+  }
+
+  #dialOnly(urls: readonly string[]): void {
     for (const [url, dialer] of this.#dialers)
       if (!urls.includes(url)) {
         dialer.abort();
@@ -143,6 +165,7 @@ export class ServerPool {
     this.#preferred = url && tunnel ? { server: { url, tunnel, supersededSignal: abort.signal }, abort } : undefined;
     this.#preferredSinceMs = clock.monotonicMs();
     previous?.abort.abort();
+    if (this.#preferred === undefined) this.#scheduleFallback();
     if (this.#signal.aborted) return;
     if (this.#preferred === undefined) log.warn("no server is reachable; pods keep running");
     else {

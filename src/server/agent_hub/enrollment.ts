@@ -124,6 +124,7 @@ export class Enrollment {
     const { clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns } = config;
     const ownUrl = `https://${config.nodeIp}:${config.httpsListenPort}`;
     const servers = [...new Set([ownUrl, ...datastore.servers.otherUrls()])].sort();
+    const names = [config.nodeName, ...datastore.servers.otherNames()].sort();
     return {
       clusterUid,
       clusterCidr,
@@ -134,6 +135,7 @@ export class Enrollment {
       podCidr,
       ingress,
       servers,
+      serversByName: names.map((name) => `https://${name}:${config.httpsListenPort}`),
     };
   }
 

@@ -66,6 +66,8 @@ export const AgentSettings = z.object({
   ingress: z.boolean(),
   /** The URLs of all servers, sorted. */
   servers: z.array(z.url()),
+  /** The same servers by name, in case their addresses change while the agent cannot learn of it. */
+  serversByName: z.array(z.url()).optional(),
   /**
    * The URL through which the agent joined, if that URL is not in `servers`. The agent adds this field itself; the
    * servers do not send it.
