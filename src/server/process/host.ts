@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { chmod, lstat, mkdir, readdir, readFile, readlink, rm, stat, symlink } from "node:fs/promises";
 import { connect, createServer } from "node:net";
-import { hostname, networkInterfaces } from "node:os";
+import { hostname, type NetworkInterfaceInfo, networkInterfaces } from "node:os";
 import { join, resolve as resolveRelative } from "node:path";
 import { type Clock, sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
@@ -18,24 +18,28 @@ export function hostName(): string {
   return hostname();
 }
 
+function ipv4Of(entries: readonly NetworkInterfaceInfo[] = []): string | undefined {
+  return entries.find(({ family, address }) => family === "IPv4" && isValidEndpointAddress(address))?.address;
+}
+
+/** The IPv4 address of the default route's interface. */
+export function defaultRouteAddress(): string | undefined {
+  const rows = readFileSync("/proc/net/route", "utf8").split("\n").slice(1);
+  return rows
+    .map((row) => row.split("\t"))
+    .flatMap(([name = "", destination]) => (destination === "00000000" && ipv4Of(networkInterfaces()[name])) || [])
+    .at(0);
+}
+
 /**
- * The IPv4 address of the default route's interface, or else the first reachable address. Undefined if the network is
- * not up yet.
+ * The address of the default route, or else a guess: the first reachable address, which may be that of a VPN or a
+ * bridge. Undefined if the network is not up yet.
  */
 export function hostAddress(): string | undefined {
-  const interfaces = networkInterfaces();
-  const ipv4Of = (name: string) =>
-    interfaces[name]?.find(({ family, address }) => family === "IPv4" && isValidEndpointAddress(address))?.address;
-  const rows = readFileSync("/proc/net/route", "utf8").split("\n").slice(1);
-  for (const row of rows) {
-    const [name = "", destination] = row.split("\t");
-    const address = ipv4Of(name);
-    if (destination === "00000000" && address !== undefined) return address;
-  }
-  return Object.keys(interfaces)
-    .filter((name) => !/^(docker|wherry|veth|br-)|:(lb|api|node)$/.test(name))
-    .map(ipv4Of)
-    .find((address) => address !== undefined);
+  const isOwn = (name: string) => /^(docker|wherry|veth|br-)|:(lb|api|node)$/.test(name);
+  const guesses = () =>
+    Object.entries(networkInterfaces()).flatMap(([name, entries]) => (!isOwn(name) && ipv4Of(entries)) || []);
+  return defaultRouteAddress() ?? guesses()[0];
 }
 
 /**
@@ -88,6 +92,23 @@ export async function waitForAddressChange(
 }
 
 const addressChangePollMs = 5000;
+
+/**
+ * For a node whose address was a guess. Resolves with the default route's address once there is one, unless that is
+ * `current`.
+ */
+export async function waitForDefaultRoute(
+  current: string,
+  clock: Clock,
+  routeAddress: () => string | undefined,
+): Promise<string> {
+  for (;;) {
+    await sleepUntilNextTick(clock, addressChangePollMs);
+    const address = routeAddress();
+    if (address === current) return new Promise(() => {});
+    if (address !== undefined) return address;
+  }
+}
 
 /** Resolves with the node IP for a restart, once a host without IPv4 gets an IPv4 address or its first IPv6 address. */
 export async function waitForNetwork(

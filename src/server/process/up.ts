@@ -82,6 +82,7 @@ import { JoinError, requestJoinSettings } from "../members/join.ts";
 import type { Server } from "../running_server.ts";
 import {
   DataDirectoryInUse,
+  defaultRouteAddress,
   hostAddress,
   hostName,
   lockDataDirectory,
@@ -91,13 +92,14 @@ import {
   resolvePath,
   waitForAddress,
   waitForAddressChange,
+  waitForDefaultRoute,
   waitForNetwork,
 } from "./host.ts";
 import { checkHost, creationRefusal, logFindings, withAgentRanges } from "./host_checks.ts";
-import { requireAddressForPeers } from "./host_local.ts";
 import { recordStart } from "./installation.ts";
 import { keptNodeName, saveNodeName } from "./node_name.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
+import { requireAddressForPeers } from "./peer_address.ts";
 import { atPrivateAddress, savePrivateAddress, withPrivateAddress } from "./private_address.ts";
 import { findPublicJoinProblem, openPublicJoin } from "./public_join.ts";
 
@@ -120,6 +122,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     hostAddress,
     hasWaitedForDhcp,
   };
+  const peerHost = { disk: realDisk, defaultRouteAddress, hostNetworks };
   let config: Config;
   let setup: NodeSetup;
   let sources: ConfigSources;
@@ -127,7 +130,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     const host = { disk: realDisk, executable: process.execPath, resolvePath };
     setup = await readNodeSetup({ ...host, kind: nodeService, command: upCommand, sources: processSources });
     sources = { ...processSources, inherited: setup.inherited };
-    config = await waitForAddress(() => requireAddressForPeers(realDisk, readConfig(sources)), realClock, print);
+    config = await waitForAddress(() => requireAddressForPeers(peerHost, readConfig(sources)), realClock, print);
     const warning = await protectExistingEntries(realDisk, config.dataDir);
     if (warning !== undefined) print(`warning: ${warning}`);
   } catch (error) {
@@ -221,7 +224,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       "node-name": await keptNodeName(env, config.dataDir, config.nodeName),
     };
     config = await waitForAddress(
-      () => requireAddressForPeers(realDisk, readConfig({ ...sources, defaults })),
+      () => requireAddressForPeers(peerHost, readConfig({ ...sources, defaults })),
       realClock,
       print,
     );
@@ -454,9 +457,12 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         : isHostLocal
           ? waitForNetwork(env.clock, { hostAddress, hostIpv6Addresses }, hadIpv6)
           : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces);
+      const isGuess =
+        !config.isNodeIpGiven && !isHostLocal && !isOnPrivateAddress && currentConfig.nodeIp !== defaultRouteAddress();
       const change: number | string | { readonly privateAddress: string } = await Promise.race([
         exit.promise,
         addressChangeOrExit,
+        ...(isGuess ? [waitForDefaultRoute(currentConfig.nodeIp, env.clock, defaultRouteAddress)] : []),
         ...(isOnPrivateAddress ? [] : [move.promise]),
       ]);
       if (typeof change === "number") return change;
