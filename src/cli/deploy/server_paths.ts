@@ -22,7 +22,7 @@ const hasCopy = (source: MountSource | undefined) =>
 
 /**
  * A path outside the project is the server's if the app already mounts it there, or if a server has it and this
- * computer has nothing to copy. If a volume has stood in for the path, the planner asks before it is replaced.
+ * computer has nothing to copy. If a volume has the app's data instead, the planner keeps it, and says so.
  */
 export function withServerPaths(own: LocalDirectories, servers: ServerPaths): LocalDirectories {
   async function readOutside(path: string, { node: placedNode }: OutsideMount): Promise<MountSource | undefined> {

@@ -51,7 +51,7 @@ export function reuseExistingVolumes(observed: ClusterSnapshot, given: Bundle): 
       rewritten.set(manifest, withRecreateStrategy(withNodeSelectorFor(observed, moved, mount.backing, backing)));
       if (mount.identity?.type === "path" && backing.type !== mount.backing.type)
         notes.push(
-          noteOf`KeptStorage: ${mount.path} of ${next.name} stays in ${describeBacking(backing)}, where its data is. ${mount.identity.source} of this host is not used`,
+          noteOf`KeptStorage: ${mount.path} of ${next.name} stays in ${describeBacking(backing)}, where its data is. ${describeUnused(mount.identity.source, mount.backing)}`,
         );
     }
   const services = bundle.services.map((service) => ({
@@ -151,6 +151,12 @@ function keepRecreateStrategy(
     .filter(({ next }) => next.workload === manifest.name)
     .some(({ next }) => withImageVolumes(next, claims).mounts.some(({ backing }) => backing.type === "imageVolume"));
   return hasImageVolume ? withRecreateStrategy(manifest) : manifest;
+}
+
+function describeUnused(source: string, unused: Backing): string {
+  if (unused.type !== "hostPath") return `${source} of this host is not used`;
+  const options = `{type: none, o: bind, device: ${unused.path}}`;
+  return `${source} on ${unused.node ?? "the server"} is not used. To switch to it, mount a new named volume with driver_opts: ${options}`;
 }
 
 /** Finds where the data of each mount is. */
