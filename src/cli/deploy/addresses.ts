@@ -5,7 +5,6 @@ import { isKind } from "../../apps/model/objects/workloads.ts";
 import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
 import { urlsOf } from "../../apps/model/urls.ts";
 import type { KeptObject } from "../../apps/plan/facts/plan.ts";
-import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import {
@@ -18,10 +17,10 @@ import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { ServerAddresses, serverAddressesPath } from "../../wherry_api/cluster/server_addresses.ts";
 import { localPortsOf, loopbackAddress } from "../../wherry_api/networking/local_ports.ts";
 import { type HostReport, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
+import { readFloatingAddress } from "../client/floating_address.ts";
 import { type Notice, showNotices, warningOf } from "../output/events.ts";
 import { reportPendingCertificates } from "../output/pending_certificates.ts";
 
@@ -57,11 +56,6 @@ export async function printAddresses(
   }
   cli.events?.setResult({ urls, addresses: published });
   for (const url of urls) await cli.print(url);
-}
-
-async function readFloatingAddress(api: ApiConnection): Promise<string | undefined> {
-  const answer = await api.json({ method: "GET", path: serverAddressesPath }).catch(ignoreForbiddenOrNotFound);
-  return ServerAddresses.safeParse(answer).data?.floatingAddress;
 }
 
 /**

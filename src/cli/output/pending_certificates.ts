@@ -18,6 +18,7 @@ import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { isRelayName } from "../../wherry_api/networking/apps_domain.ts";
 import { eventRelayedAnnotation, tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
+import { readFloatingAddress } from "../client/floating_address.ts";
 import { showNotices } from "./events.ts";
 import { adviseTrustingCa } from "./trust_internal_ca.ts";
 
@@ -57,6 +58,7 @@ export async function reportPendingCertificates(
     await sleep(clock, 1000);
     pending = await read();
   }
+  const floatingAddress = pending.length === 0 ? undefined : await readFloatingAddress(api).catch(() => undefined);
   for (const { host, reason, addresses, ingress, project } of pending) {
     if (isRelayName(host)) {
       await showNotices(
@@ -73,8 +75,8 @@ export async function reportPendingCertificates(
     const record = relayed?.domains.includes(host)
       ? relayed.ips.map(recordFor)
       : [
-          ...addresses.map(recordFor),
-          "  Behind NAT, a CDN or a floating address, the record needs that public address instead.",
+          ...(floatingAddress === undefined ? addresses : [floatingAddress]).map(recordFor),
+          "  Behind NAT or a CDN, the record needs that public address instead.",
         ];
     const lines = [
       `the certificate of ${host} is pending: ${reason ?? "it is being ordered"}`,
