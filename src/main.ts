@@ -128,6 +128,7 @@ async function nodeHost(): Promise<NodeHost> {
     isNodeLockHeld: async () => (await import("./server/process/host.ts")).isNodeLockHeld(),
     runningNodeDataDir: async () => (await import("./server/process/host.ts")).runningNodeDataDir(),
     serviceAgeMs: async () => (await import("./server/process/host.ts")).serviceAgeMs(),
+    isServiceWaitingForNetwork: async () => (await import("./server/process/host.ts")).isServiceWaitingForNetwork(),
     listeningPorts: async () => (await import("./env/real/net/listening_ports.ts")).readListeningPorts(),
     dockerUserRules: async () => (await import("./env/real/net/iptables.ts")).dockerUserRules(),
     restoreFiles: {

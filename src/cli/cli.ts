@@ -69,6 +69,8 @@ export interface CliEnv {
   isNodeLockHeld?(): Promise<boolean>;
   /** How long ago systemd started wherry.service. Undefined if it is not running. */
   serviceAgeMs?(): Promise<number | undefined>;
+  /** Whether wherry.service runs, but has not started its node because the host has no address. */
+  isServiceWaitingForNetwork?(): Promise<boolean>;
   /** Inspects this host's files and free space before a cluster is restored here. */
   readonly restoreFiles?: Pick<RestoreFiles, "freeBytes" | "list" | "kindOf" | "resolve">;
   /** The ports on which this host's processes listen. */

@@ -119,13 +119,18 @@ export async function openSession(env: CliEnv, flags: GlobalFlags, warn: (text: 
     const { openJobSession } = await import("./job_session.ts");
     return openJobSession(env, flags, secret, (access) => connectionTo(access, env, flags, warn));
   }
-  if (flags.kubeconfig === undefined && flags.server === undefined && !env.environment.KUBECONFIG)
+  if (flags.kubeconfig === undefined && flags.server === undefined && !env.environment.KUBECONFIG) {
     await waitForStartingService(env, async () => {
       for (const kubeconfig of await nodeKubeconfigPaths(env))
         if (await env.disk.exists(kubeconfig))
           return (await connect(env, { kubeconfig, requestTimeoutMs: 3000 }, () => {})).api;
       return undefined;
     });
+    if (await env.isServiceWaitingForNetwork?.())
+      warn(
+        'wherry.service is waiting for the network, and starts once this host has its address. Check "ip -4 address"',
+      );
+  }
   return connect(env, flags, warn);
 }
 

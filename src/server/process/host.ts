@@ -134,6 +134,10 @@ export const serviceAgeMs = (): Promise<number | undefined> =>
     () => undefined,
   );
 
+/** A node takes the network's lock only after it has an address. */
+export const isServiceWaitingForNetwork = async (): Promise<boolean> =>
+  (await serviceAgeMs()) !== undefined && defaultRouteAddress() === undefined && !(await isNodeLockHeld());
+
 /** Thrown if another process is using the data directory. The message names that process. */
 export class DataDirectoryInUse extends Error {
   override readonly name = "DataDirectoryInUse";

@@ -3,7 +3,7 @@ import { diskWith } from "../../cluster/installation/disk.test_support.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { caHash, formatJoinToken } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { readConfig } from "../config/read_config.ts";
-import { type AddressEnv, atPrivateAddress, withPrivateAddress } from "./private_address.ts";
+import { type AddressEnv, atPrivateAddress, waitForPrivateAddress, withPrivateAddress } from "./private_address.ts";
 
 const ca = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
 const token = formatJoinToken({ caSha256: caHash(ca), id: "abcdef", secret: "0123456789abcdef" });
@@ -50,4 +50,13 @@ test("the join fails at once if the server cannot move", async () => {
 
 test("the first server keeps its LAN address for visitors", () => {
   expect(atPrivateAddress(configOf("192.168.1.20"), "10.8.0.1").node.externalIps).toEqual(["192.168.1.20"]);
+});
+
+test("a node returns to its private address however late that comes", async () => {
+  const clock = new VirtualClock();
+  const disk = await diskWith({ "/var/lib/wherry/installation.json": '{"privateAddress":"10.8.0.1"}' });
+  const hostAddresses = () => (clock.monotonicMs() < 600_000 ? [] : ["10.8.0.1"]);
+  const waiting = waitForPrivateAddress(configOf("192.168.1.20"), { clock, disk, hostAddresses });
+  expect(await clock.complete(waiting, 700_000)).toBe("10.8.0.1");
+  expect(clock.monotonicMs()).toBeGreaterThanOrEqual(600_000);
 });

@@ -1,7 +1,7 @@
 /** Keeps a node on the private network through which its cluster was joined. See installation/DESIGN.md. */
 import { readInstallationRecord, updateInstallationRecord } from "../../cluster/installation/record.ts";
 import { containsNode } from "../../cluster/installation/service_setup.ts";
-import { abortAfter, sleep } from "../../env/clock.ts";
+import { abortAfter, sleep, sleepUntilNextTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { isPrivateIpv4 } from "../../lib/ipv4.ts";
 import type { Config } from "../config/config.ts";
@@ -16,6 +16,7 @@ export interface AddressEnv extends Env {
 
 /** At boot, a second interface may get its address later than the first. */
 const addressWaitMs = 30_000;
+const addressPollMs = 5000;
 const reachTimeoutMs = 8000;
 
 /** Makes `address` the node IP. A public address, or the first server's own, stays the one for visitors. */
@@ -48,6 +49,17 @@ export async function withPrivateAddress(config: Config, env: AddressEnv): Promi
     using: config.nodeIp,
   });
   return config;
+}
+
+/** Resolves with the node's private address once the host has it again. Never resolves for a node without one. */
+export async function waitForPrivateAddress(
+  config: Config,
+  env: Pick<AddressEnv, "disk" | "clock" | "hostAddresses">,
+): Promise<string> {
+  const address = (await readInstallationRecord(env.disk, config.dataDir))?.privateAddress;
+  if (config.isNodeIpGiven || address === undefined || address === config.nodeIp) return new Promise(() => {});
+  while (!env.hostAddresses().includes(address)) await sleepUntilNextTick(env.clock, addressPollMs);
+  return address;
 }
 
 /** The private address from which this host reaches the server's node IP. Undefined if that is its default address. */

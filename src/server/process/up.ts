@@ -100,7 +100,7 @@ import { recordStart } from "./installation.ts";
 import { keptNodeName, saveNodeName } from "./node_name.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
 import { requireAddressForPeers } from "./peer_address.ts";
-import { atPrivateAddress, savePrivateAddress, withPrivateAddress } from "./private_address.ts";
+import { atPrivateAddress, savePrivateAddress, waitForPrivateAddress, withPrivateAddress } from "./private_address.ts";
 import { findPublicJoinProblem, openPublicJoin } from "./public_join.ts";
 
 /**
@@ -275,8 +275,12 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   }
   const publicJoin = await openPublicJoin(config, env.disk);
   let isOnPrivateAddress = config.nodeIp !== defaultAddress;
-  // Resolves if a host joins this server through a private address, which then becomes the node IP.
+  // Resolves if a host joins this server through a private address, or if that address returns late. It then
+  // becomes the node IP.
   const move = Promise.withResolvers<{ readonly privateAddress: string }>();
+  void waitForPrivateAddress(config, { ...env, hostAddresses }).then((privateAddress) =>
+    move.resolve({ privateAddress }),
+  );
 
   await watchMountTable();
   // The helpers must run this very executable, also after an upgrade has replaced its file.
@@ -468,7 +472,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       if (typeof change === "number") return change;
       const isMove = typeof change !== "string";
       const nodeIp = isMove ? change.privateAddress : change;
-      const cause = isMove ? "a host is joining through a private network" : "the host's IP address has changed";
+      const cause = isMove ? "the nodes use a private network" : "the host's IP address has changed";
       env.log.warn(`${cause}; restarting the server with the new address`, {
         before: currentConfig.nodeIp,
         now: nodeIp,
