@@ -51,7 +51,8 @@ export const realDialer = {
       signal.addEventListener("abort", onAbort, { once: true });
       socket.once("error", (cause) => {
         signal.removeEventListener("abort", onAbort);
-        reject(new Error(`${dialTarget}: ${describeDialError(cause)}`, { cause }));
+        // The error has no `cause`, because describeError would repeat it in other words.
+        reject(new Error(`${dialTarget}: ${describeDialError(cause)}`));
       });
       socket.once("connect", () => {
         signal.removeEventListener("abort", onAbort);
