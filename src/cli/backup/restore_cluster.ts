@@ -43,14 +43,16 @@ import { rangeConflict } from "../../health/diagnosis/findings/preflight.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { relayConfigMap } from "../../wherry_api/networking/relay.ts";
-import { relayKeys } from "../../wherry_api/networking/relay_config.ts";
+import { type RelayInfo, relayConfigMap } from "../../wherry_api/networking/relay.ts";
+import { type RelayConfigMap, readRelay } from "../../wherry_api/networking/relay_config.ts";
 import { builtInKeyFile } from "../../wherry_api/storage/built_in_backups.ts";
 import { imageVolumeOf } from "../../wherry_api/storage/image_volumes.ts";
 import { endQuarantineCommand } from "../../wherry_api/storage/quarantine.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
+import { printable } from "../output/table.ts";
 import { directoryOf } from "../path.ts";
+import { publishedRows } from "../relay/relay_report.ts";
 import { describeCredentials } from "./restored_credentials.ts";
 
 export interface ClusterRestoreFlags {
@@ -133,7 +135,13 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const nonDefaultSettings = Object.entries(manifest.settings).filter(
     ([name, value]) => defaultSettings[name] !== value,
   );
-  const hasRelay = hasRelayIn(backup, revision, env);
+  const { relay, published } = relayIn(backup, revision, env);
+  const hasRelay = relay !== undefined;
+  const publicNames = publishedRows(published).map(({ name }) => printable(name));
+  if (hasRelay && !flags.practice && publicNames.length > 0)
+    await cli.print(
+      `If this cluster replaces the original, the relay passes these again, with the passwords and allow-lists of the backup: ${publicNames.join(", ")}`,
+    );
   const answer = flags.practice ? "no" : await askIfReplacesOriginal(cli, hasRelay);
   const replacesOriginal = answer === "yes";
   const isPractice = answer === "no";
@@ -199,15 +207,14 @@ async function readLogs(cli: Cli, { repository, until, bases = [], backup }: Res
   return recovery;
 }
 
-function hasRelayIn(backup: Backup, revision: number | undefined, { random }: Cli["env"]): boolean {
+function relayIn(backup: Backup, revision: number | undefined, { random }: Cli["env"]): RelayInfo {
   const { namespace, name } = relayConfigMap;
-  if (!objectNamesInBackup(backup, "namespaces", revision).includes(namespace)) return false;
-  return readNamespaceFromBackup(backup, namespace, revision, random).objects.some(
-    ({ plural, object }) =>
-      plural === "configmaps" &&
-      fieldOf(object, "metadata", "name") === name &&
-      fieldOf(object, "data", relayKeys.relay) !== undefined,
+  if (!objectNamesInBackup(backup, "namespaces", revision).includes(namespace)) return readRelay(undefined);
+  const stored = readNamespaceFromBackup(backup, namespace, revision, random).objects.find(
+    ({ plural, object }) => plural === "configmaps" && fieldOf(object, "metadata", "name") === name,
   );
+  // Safe cast: the object is a ConfigMap.
+  return readRelay(stored?.object as RelayConfigMap | undefined);
 }
 
 /**

@@ -294,6 +294,7 @@ test.each([
     old.cutPower();
     const { node, run, wherry, start } = createHost(sim, "spare", old.node);
     const { stdout } = await run("restore /mnt/backups", { input, isTerminal: true });
+    expect(stdout).toMatch(/the relay passes these again.*: port 6443\n.*Does this cluster replace/s);
     expect(stdout.includes("does not dial the relay")).toBe(!dials);
     const claims: string[] = [];
     const apply = node.proxy.apply.bind(node.proxy);
