@@ -456,3 +456,43 @@ ui.test("a token that is bound to the role view gets Deploy only with a right to
   await shows(page.getByRole("alert"), "you do not have the right to");
   expect(await page.locator(".deploy-button").count()).toBe(1);
 });
+
+ui.test("a relayed domain and port are marked, and the DNS advice names the relay", async () => {
+  const compose = site.replace("expose: [8080]", 'ports: ["1883:8080"]');
+  await git.push("pier", { "compose.yaml": compose }, "Open the pier");
+  await wherry(
+    `source add ${git.url("pier")} --host pier.example.com --host +lan.example.com --tls internal -e GREETING=ahoy`,
+  );
+  // No relay runs. The loopback address keeps the server's attempts to dial it on this node.
+  const ip = "127.0.0.9";
+  const relay = {
+    address: ip,
+    ips: [ip],
+    publicKey: `${"A".repeat(59)}=`,
+    protocols: [1],
+    version: "0.7.0",
+    claim: "a",
+  };
+  const owner = { namespace: "pier", app: "pier" };
+  const published = {
+    domains: [{ domain: "pier.example.com", owner }],
+    ports: [{ port: 1883, owner }],
+    isApiPublished: false,
+  };
+  const data = `--from-literal=relay.json=${JSON.stringify(relay)} --from-literal=published.json=${JSON.stringify(published)}`;
+  await wherry(`create configmap wherry-relay -n kube-system ${data}`);
+  await ui.open("project/pier/pier/domains");
+  await shows(row("pier.example.com"), "Public through the relay");
+  expect(await row("lan.example.com").textContent()).not.toContain("relay");
+  await shows(main(), `Point each public domain to the relay at your DNS provider: to ${ip} with an A record.`);
+  await shows(main(), "Point each other domain to");
+  await ui.checkLayout("relayed domains");
+  await tab("Overview");
+  await shows(main(), `Public through the relay at ${ip}:1883`);
+  await ui.checkLayout("relayed overview");
+  const publishConsole = () => ui.server.wherry("console", "--host", "admin.example.com", "--tls", "internal");
+  expect((await publishConsole()).stderr).not.toContain("relay");
+  await wherry("relay publish console --allow relay:admin.example.com");
+  expect((await publishConsole()).stderr).toContain(`must resolve to the relay, ${ip}.`);
+  await wherry("delete configmap wherry-relay -n kube-system");
+});

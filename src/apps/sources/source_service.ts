@@ -173,7 +173,8 @@ export class SourceService {
   }
 
   async #withAutoHost(app: NamedApp, before: Settings | undefined, change: SourceChange, signal: AbortSignal) {
-    return (await withAutoHost(this.#context.clientAs(this.#caller, signal), app, before, change)).change;
+    const api = this.#context.clientAs(this.#caller, signal);
+    return (await withAutoHost(api, { ...app, followsRelay: true }, before, change)).change;
   }
 
   /** Returns the source, or throws if the caller may not read its build log. A build log can contain secret values. */

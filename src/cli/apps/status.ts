@@ -46,10 +46,7 @@ export async function printAppStatus(
   const [promise, usageOf] = await Promise.all([readPromise(cli, state), readUsage(cli, namespaces)]);
   const memory = memoryOf(state, usageOf);
   const relay = await readRelayStanding(cli, { namespace, app: objectName(app) }, state.urls);
-  const relayed = [
-    ...state.urls.filter((url) => relay?.listed.domains.includes(hostOfUrl(url))),
-    ...(relay?.publicAddresses ?? []),
-  ];
+  const relayed = [...state.urls.filter((url) => isPublic(url, relay)), ...(relay?.publicAddresses ?? [])];
   const report = {
     healthy,
     ...stateToJson(state),
@@ -103,8 +100,15 @@ function withServedAddress(port: string, { workloads }: AppState): string {
 
 const publicMark = "(public through the relay)";
 
+const isOutdated = (url: string, relay: RelayStanding | undefined) =>
+  relay?.outdated.some(({ domain }) => domain === hostOfUrl(url));
+
+const isPublic = (url: string, relay: RelayStanding | undefined) =>
+  relay?.listed.domains.includes(hostOfUrl(url)) && !isOutdated(url, relay);
+
 function withRelayMark(url: string, relay: RelayStanding | undefined): string {
-  if (relay?.listed.domains.includes(hostOfUrl(url))) return `${url} ${publicMark}`;
+  if (isPublic(url, relay)) return `${url} ${publicMark}`;
+  if (isOutdated(url, relay)) return `${url} (leads to a former relay: see wherry relay status)`;
   return relay?.privateDomains.includes(hostOfUrl(url)) ? `${url} (not through the relay)` : url;
 }
 

@@ -5,6 +5,7 @@
 
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../client/rest/object.ts";
+import { readRelayedNames } from "../../client/rest/relay_checks.ts";
 import { sleep } from "../../env/clock.ts";
 import { lastSeenMs } from "../../health/diagnosis/pod_view.ts";
 import { matchesHost, parseTlsSecret } from "../../ingress/certificates.ts";
@@ -67,7 +68,9 @@ export async function publishConsole(
     });
   }
   const addresses = await waitUntilServed(cli, host, tls, timeoutMs);
-  await cli.warn(`The console is served at https://${host}. The name must resolve to ${addresses.join(" or ")}.`);
+  const relayed = await readRelayedNames(api, undefined);
+  const target = relayed.domains.includes(host) ? `the relay, ${relayed.ips.join(" and ")}` : addresses.join(" or ");
+  await cli.warn(`The console is served at https://${host}. The name must resolve to ${target}.`);
   if (tls === "internal") await adviseTrustingCa(cli, [host]);
 }
 

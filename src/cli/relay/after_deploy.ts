@@ -4,6 +4,7 @@ import type { DeployResult } from "../../apps/deploy/deploy_app.ts";
 import { urlsOf } from "../../apps/model/urls.ts";
 import { allowListHazards } from "../../apps/plan/hazards/relay.ts";
 import { noteOf } from "../../wherry_api/deploy/note.ts";
+import { describeOutdated } from "../../wherry_api/networking/relay_names.ts";
 import type { Cli } from "../cli.ts";
 import { showNotices, warningOf } from "../output/events.ts";
 import { describeEntries, isEmpty } from "./relay_api.ts";
@@ -19,12 +20,13 @@ export async function reportRelayStanding(
   if (name === undefined) return;
   const standing = await readRelayStanding(cli, { namespace, app: objectName(name) }, urlsOf(bundle));
   if (standing === undefined) return;
-  const { listed, unheld, publicAddresses, privateDomains, objects } = standing;
+  const { listed, unheld, outdated, publicAddresses, privateDomains, objects } = standing;
   if (!isEmpty(unheld))
     await showNotices(
       cli,
       warningOf`NoLongerPublic: the internet cannot reach ${describeEntries(unheld)} through the relay, because ${name} no longer serves that. If you mean it, deploy with: ${relayFlagsFor(unheld, "-").join(" ")}`,
     );
+  for (const one of outdated) await showNotices(cli, warningOf`RelayNameOutdated: ${describeOutdated(one)}`);
   if (privateDomains.length > 0)
     await showNotices(
       cli,

@@ -18,6 +18,7 @@ import { noteOf } from "../../wherry_api/deploy/note.ts";
 import { addressInHost, autoHost } from "../../wherry_api/networking/apps_domain.ts";
 import { type RelayInfo, relayPath } from "../../wherry_api/networking/relay.ts";
 import { entriesOwnedBy } from "../../wherry_api/networking/relay_change.ts";
+import { bypassesRelay } from "../../wherry_api/networking/relay_names.ts";
 import type { Cli } from "../cli.ts";
 import { unconfirmedHazards } from "../compose/hazards.ts";
 import { UsageError, withFailure } from "../errors.ts";
@@ -69,11 +70,6 @@ function defaultDomains({ name, settings, objects }: App, { host, domains }: Set
   throw new UsageError(`--relay needs a domain, and ${name} has none. Add --host DOMAIN, or name a port: --relay PORT`);
 }
 
-function leadsElsewhere(domain: string, { relay }: RelayInfo): boolean {
-  const address = addressInHost(domain);
-  return address !== undefined && !relay?.ips.includes(address);
-}
-
 async function resolveChange(cli: Cli, app: App, relay: RelayRequest, change: SettingsChange): Promise<RelayPlanInput> {
   const { flags, published } = relay;
   const { api } = await cli.session();
@@ -87,7 +83,7 @@ async function resolveChange(cli: Cli, app: App, relay: RelayRequest, change: Se
   const asked = { domains: await named(flags.withdraw.domains), ports: flags.withdraw.ports };
   const hosts = flags.addsHosts ? defaultDomains(app, change) : [];
   const add = without({ domains: await named([...hosts, ...flags.add.domains]), ports: flags.add.ports }, asked);
-  const bypassing = add.domains.find((domain) => leadsElsewhere(domain, relay));
+  const bypassing = add.domains.find((domain) => bypassesRelay(domain, relay.relay?.ips ?? []));
   if (bypassing !== undefined)
     throw new UsageError(
       `${bypassing} cannot pass the relay, because it always resolves to ${addressInHost(bypassing)}. For a name at the relay's address, use: --host auto --relay`,

@@ -1,5 +1,6 @@
 /** Formats `wherry relay status`. Does no I/O. */
 import type { Owner, Published, RelayCheck } from "../../wherry_api/networking/relay.ts";
+import { describeOutdated } from "../../wherry_api/networking/relay_names.ts";
 import { relayApiPort } from "../../wherry_api/networking/relay_ports.ts";
 import { alignTabs, kubectlTableTabStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
@@ -32,13 +33,21 @@ function resultOf({ domain, port }: Row, check: RelayCheck | undefined): string 
     return "not passed, because the app does not have this domain now";
   if (port !== undefined && check?.unheldPorts?.includes(port))
     return "not passed, because the app does not have this port open now";
+  if (check?.outdatedDomains?.some((one) => one.domain === domain)) return "leads to a former relay";
   const closed = check?.servers.flatMap(({ link }) => link.closedPorts).find((one) => one.port === port);
   const visit = check?.domains.find((one) => one.domain === domain);
   return closed?.problem ?? visit?.problem ?? (visit === undefined ? "not checked" : "ok");
 }
 
-export const hasProblem = ({ servers, ports, domains, unheldDomains = [], unheldPorts = [] }: RelayCheck): boolean =>
-  unheldDomains.length + unheldPorts.length > 0 ||
+export const hasProblem = ({
+  servers,
+  ports,
+  domains,
+  unheldDomains = [],
+  unheldPorts = [],
+  outdatedDomains = [],
+}: RelayCheck): boolean =>
+  unheldDomains.length + unheldPorts.length + outdatedDomains.length > 0 ||
   servers.some(({ link }) => !link.isConnected || link.closedPorts.length > 0) ||
   [...ports, ...domains].some(({ problem }) => problem !== undefined);
 
@@ -58,5 +67,6 @@ export function describeRelay({ relay, isActive, published }: RelayInUse, check:
     rows.length > 0
       ? table([["PUBLISHED", "APP", "CHECK"], ...rows])
       : "Nothing is published. To publish an app, run: wherry deploy --relay";
-  return `${table(facts)}\n\n${list}`;
+  const steps = (check?.outdatedDomains ?? []).map((one) => printable(describeOutdated(one)));
+  return [table(facts), list, ...steps].join("\n\n");
 }

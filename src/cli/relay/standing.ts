@@ -9,6 +9,7 @@ import { addressInHost, isRelayName } from "../../wherry_api/networking/apps_dom
 import type { Owner } from "../../wherry_api/networking/relay.ts";
 import type { Entries } from "../../wherry_api/networking/relay_change.ts";
 import { mainRelayIp } from "../../wherry_api/networking/relay_check.ts";
+import { outdatedDomains } from "../../wherry_api/networking/relay_names.ts";
 import { findPortPublisher } from "../../wherry_api/networking/relay_ports.ts";
 import type { Cli } from "../cli.ts";
 
@@ -17,6 +18,8 @@ export interface RelayStanding {
   readonly listed: Entries;
   /** The entries that the app does not have now, so that they do not pass. */
   readonly unheld: Entries;
+  /** The listed names that lead to a former relay, with what to do. */
+  readonly outdated: ReturnType<typeof outdatedDomains>;
   /** ADDRESS:PORT at the relay, for each port that passes. */
   readonly publicAddresses: readonly string[];
   /** The unpublished domains that the owner may take for public: beside published ones, or named after the relay. */
@@ -51,12 +54,14 @@ async function compareWithList(cli: Cli, owner: Owner, hosts: readonly string[])
   const ip = mainRelayIp(ips) ?? "";
   const canBePublished = (host: string) => !host.includes("*") && addressInHost(host) === undefined;
   const seemsPublic = (host: string) => isRelayName(host) || (domains.length > 0 && canBePublished(host));
+  const servedEntries = domains.filter((domain) => served.includes(domain)).map((domain) => ({ domain, owner }));
   return {
     listed: { domains, ports },
     unheld: {
       domains: domains.filter((domain) => !served.includes(domain)),
       ports: ports.filter((port) => !heldPorts.includes(port)),
     },
+    outdated: outdatedDomains({ domains: servedEntries }, ips),
     publicAddresses: heldPorts.map((port) => `${ip.includes(":") ? `[${ip}]` : ip}:${port}`),
     privateDomains: hosts.filter((host) => !domains.includes(host) && seemsPublic(host)),
     objects,

@@ -34,6 +34,7 @@ interface World extends CliTestOptions {
   /** They take precedence over those of `bareHost`. */
   readonly facts?: readonly string[];
   readonly relay?: typeof recorded;
+  readonly domains?: readonly string[];
   readonly serverCount?: number;
   readonly nodeUrl?: string;
   readonly isPaused?: boolean;
@@ -78,6 +79,7 @@ function fakeCluster({
   relay,
   isPaused = false,
   silent = [],
+  domains = [],
   serverCount = 2,
   nodeUrl = "https://boat:6443",
 }: World): Responder {
@@ -91,7 +93,8 @@ function fakeCluster({
     }
     const problem = silent.includes(address) ? "timed out" : undefined;
     const link = { isConnected: problem === undefined, problem, closedPorts: [] };
-    const published = { domains: [], ports: [], isApiPublished: false };
+    const owner = { namespace: "shop", app: "shop" };
+    const published = { domains: domains.map((domain) => ({ domain, owner })), ports: [], isApiPublished: false };
     return {
       "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews": { status: { allowed: true } },
       "/version": { gitVersion: "v1.37.0+wherry.0.7.0.g1a2b3c4d" },
@@ -229,9 +232,12 @@ test("a witness gets no Docker, and its token is short-lived, revoked, and in no
 });
 
 test("a new relay gets no Docker, replaces a lost one, and is dialled at the host name behind the alias", async () => {
-  const world = { relay: otherRecorded, silent: [otherRecorded.address] };
-  const { code, changes, records } = await setUp("--role relay --from /dist -y", world);
+  const automatic = "shop.relay.ip-203-0-113-1.sslip.io";
+  const world = { relay: otherRecorded, silent: [otherRecorded.address], domains: [automatic, "a.example"] };
+  const { code, out, changes, records } = await setUp("--role relay --from /dist -y", world);
   expect(code).toBe(0);
+  expect(out).toContain("Point these domains to 203.0.113.9: a.example\n");
+  expect(out).toContain(`wherry deploy --name shop --saved-files --host auto --relay auto --relay ${automatic}-`);
   expect(changes).toMatch(/--no-install-recommends.*relay trust 'cluster-key'.*restart wherry-relay/s);
   expect(changes).not.toContain("docker");
   expect(records).toMatchObject([{ address: "203.0.113.9", identity, replaces: true }]);

@@ -1,4 +1,6 @@
 /** Runs `wherry setup`: reads the facts, plans, asks, and makes the changes. See DESIGN.md. */
+import { addressInHost } from "../../wherry_api/networking/apps_domain.ts";
+import { describeOutdated, outdatedDomains } from "../../wherry_api/networking/relay_names.ts";
 import type { Cli } from "../cli.ts";
 import { saveServerAddresses } from "../client/session.ts";
 import { connectOverSsh } from "../commands/cluster/connect.ts";
@@ -117,8 +119,10 @@ async function setUpRelay(run: Run, cluster: ClusterFacts): Promise<void> {
   await cli.print(`The relay ${facts.address} has a link to the cluster, and its ports 80 and 443 answer.`);
   const domains = [...new Set(facts.info.published.domains.map(({ domain }) => domain))];
   if (domains.length === 0) await cli.print("To publish a site, run: wherry deploy --host DOMAIN --relay");
-  else if (facts.ips.some((ip) => !previous?.ips.includes(ip)))
-    await cli.print(`Point these domains to ${facts.ips.join(" and ")}: ${domains.join(", ")}`);
+  const withRecords = domains.filter((domain) => addressInHost(domain) === undefined);
+  if (withRecords.length > 0 && facts.ips.some((ip) => !previous?.ips.includes(ip)))
+    await cli.print(`Point these domains to ${facts.ips.join(" and ")}: ${withRecords.join(", ")}`);
+  for (const one of outdatedDomains(facts.info.published, facts.ips)) await cli.print(describeOutdated(one));
 }
 
 async function findOfferedVersion({ cli, options: { from }, request: { host } }: Run): Promise<string | undefined> {

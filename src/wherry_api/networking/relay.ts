@@ -82,6 +82,8 @@ export const RelayCheck = z.object({
   domains: z.array(z.object({ domain: z.string(), problem: z.optional(z.string()) })),
   /** The published domains that their apps do not hold now. They get no visit. */
   unheldDomains: z.optional(z.array(z.string())),
+  /** The published names that contain a former relay's address, with what to do. They get no visit. */
+  outdatedDomains: z.optional(z.array(z.object({ domain: z.string(), step: z.string() }))),
   /** The published ports that their apps do not have open now. */
   unheldPorts: z.optional(z.array(z.int())),
 });

@@ -32,12 +32,17 @@ export type CaaCheck = z.infer<typeof CaaCheck>;
 /** GET with `?namespace`, and optionally `app`, answers `RelayedNames` to everyone who may list its Ingresses. */
 export const relayedNamesPath = "/wherry/v1/relay/names";
 
+/** The console's mark and DNS advice for each published domain or port. */
+export const RelayWording = z.record(z.string(), z.object({ mark: z.string(), advice: z.optional(z.string()) }));
+export type RelayWording = z.infer<typeof RelayWording>;
+
 export const RelayedNames = z.object({
   /** The published domains of the namespace or the app. */
   domains: z.array(z.string()),
   ports: z.array(z.int()),
   /** The relay's addresses. Empty without such a domain or port. */
   ips: z.array(z.string()),
+  wording: z.optional(RelayWording),
 });
 export type RelayedNames = z.infer<typeof RelayedNames>;
 

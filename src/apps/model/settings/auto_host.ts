@@ -16,6 +16,7 @@ import {
   appsDomainConfigMap,
   appsDomainPath,
   autoHost,
+  isRelayName,
   relayDomainOf,
 } from "../../../wherry_api/networking/apps_domain.ts";
 import { relayConfigMap } from "../../../wherry_api/networking/relay.ts";
@@ -25,6 +26,7 @@ import { objectName } from "../../compose/project/names.ts";
 import { backendText, entryText, parseDomainText } from "../../compose/syntax/domain_text.ts";
 import { ignoreForbiddenOrNotFound } from "../record/store.ts";
 import { hostsOf } from "./domains.ts";
+import { withMovedHost } from "./moved_host.ts";
 import type { ConversionSettings, SettingsChange } from "./schema.ts";
 
 /** Needs an administrator's rights. Servers answer `appsDomainPath` with it. */
@@ -77,18 +79,27 @@ export interface NamedApp {
   readonly namespace?: string | undefined;
 }
 
-/** An app that this command publishes through the relay has `isRelayed`. */
-export type AppToName = NamedApp & { readonly isRelayed?: boolean | undefined };
+export interface AppToName extends NamedApp {
+  /** True if this command publishes the app through the relay. */
+  readonly isRelayed?: boolean | undefined;
+  /** Moves a name at a former relay without `isRelayed`, which a Git source's settings cannot give. */
+  readonly followsRelay?: boolean | undefined;
+}
 
 /** An app keeps the automatic name that it has, even if the apps domain or the server's address has changed. */
 function autoHostOf(all: AppsDomain, app: AppToName, before: ConversionSettings | undefined) {
   const { name, namespace = name } = app;
-  const relayDomain = app.isRelayed ? all.relayDomain : undefined;
-  const hasOwnDomain = all.domain !== undefined && addressInHost(all.domain) === undefined;
-  const found = hasOwnDomain ? all : { ...all, domain: relayDomain ?? all.domain };
   const own = objectName(name);
   const label = objectName([own, "default"].includes(objectName(namespace)) ? own : `${own}-${namespace}`);
-  const kept = hostsOf(before ?? {}).find((host) => {
+  const hosts = hostsOf(before ?? {});
+  const atFormerRelay = hosts.find(
+    (host) =>
+      isRelayName(host) && [own, label].includes(host.split(".")[0] ?? "") && !host.endsWith(`.${all.relayDomain}`),
+  );
+  const relayDomain = app.isRelayed || (app.followsRelay && atFormerRelay) ? all.relayDomain : undefined;
+  const hasOwnDomain = all.domain !== undefined && addressInHost(all.domain) === undefined;
+  const found = hasOwnDomain ? all : { ...all, domain: relayDomain ?? all.domain };
+  const kept = hosts.find((host) => {
     const [, first = "", parent = ""] = /^([^.]+)\.(.*)/.exec(host) ?? [];
     const isAutomatic = [found.domain, ...found.former].includes(parent) || addressInHost(parent) !== undefined;
     // A name for another address cannot lead to the relay.
@@ -101,6 +112,7 @@ function autoHostOf(all: AppsDomain, app: AppToName, before: ConversionSettings 
   const isOutdated = host !== current && !isCurrentAtRelay && found.domain !== undefined;
   return {
     host,
+    replaced: kept === undefined ? atFormerRelay : undefined,
     notes: isOutdated
       ? [noteOf`KeptAutoHost: ${name} keeps its name ${host}. To move it, use the domain ${current}`]
       : [],
@@ -120,7 +132,7 @@ export async function withAutoHost<Change extends SettingsChange>(
   const maps = mapsByHost.filter((name) => Object.hasOwn(change[name] ?? {}, autoHost));
   const isTarget = Object.values(change.redirects ?? {}).includes(autoHost);
   if (main.host !== autoHost && maps.length === 0 && !isTarget) return { change, notes: [] };
-  const { host, notes } = autoHostOf(await readAppsDomain(api), app, before);
+  const { host, replaced, notes } = autoHostOf(await readAppsDomain(api), app, before);
   const named = <Text>(text: Text) => (text === autoHost ? host : text);
   const renamed = mapsByHost.flatMap((name) => {
     const entries = Object.entries(change[name] ?? {});
@@ -128,5 +140,8 @@ export async function withAutoHost<Change extends SettingsChange>(
     return entries.length === 0 ? [] : [[name, Object.fromEntries(pairs)]];
   });
   const namedMain = main.host === autoHost && { host: entryText([host, backendText(main)]) };
-  return { change: { ...change, ...Object.fromEntries(renamed), ...namedMain }, notes };
+  const result: Change = { ...change, ...Object.fromEntries(renamed), ...namedMain };
+  const addsName = main.host === autoHost || typeof change.domains?.[autoHost] === "string";
+  if (replaced === undefined || before === undefined || !addsName) return { change: result, notes };
+  return { change: { ...result, ...withMovedHost(before, result, { from: replaced, to: host }) }, notes };
 }

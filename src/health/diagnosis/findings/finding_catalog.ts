@@ -74,6 +74,7 @@ const apps = {
 const cluster = {
   RelayFails: entry("high; medium if visitors still get through, or nothing is published", "A server has no link to the relay, one of its ports is closed, or it does not pass a domain that answers at home", "`wherry relay status`"),
   PublishedNotServed: entry("medium", "A domain or a port is published through the relay, but its app no longer serves it", "Give it back to the app, or run `wherry relay withdraw NAME`"),
+  RelayNameOutdated: entry("high", "A published name under sslip.io contains the address of a former relay", "Run the command that `wherry relay status` prints"),
   ApiAway: entry("high", "The API server does not respond", "Read its log, and start it"),
   MemberLost: entry("high", "A server or witness is unreachable", "Start it, or [remove it](../guides/high-availability.md#remove-or-replace-a-server)"),
   MemberDiskFull: entry("high", "A server cannot write, because its store's disk is full", "[Free space](../guides/high-availability.md#disk-failures)"),

@@ -91,7 +91,7 @@ export const findingPlaces = {
   },
   imageCopies: { shownIn: ["status", "doctor", "alerts", "console"], ids: ["ImageNotCopied"] },
   publicPairs: { shownIn: ["doctor", "alerts", "console"], ids: ["PodTrafficUnencrypted"] },
-  relay: { shownIn: ["status", "doctor", "alerts", "console"], ids: ["RelayFails", "PublishedNotServed"] },
+  relay: { shownIn: ["status", "doctor", "alerts", "console"], ids: ["RelayFails", "PublishedNotServed", "RelayNameOutdated"] },
   stuckPods: { shownIn: ["doctor", "alerts", "console"], ids: ["PodStuckOnLostNode"] },
   clocks: { shownIn: ["doctor", "alerts", "console"], ids: ["ClockOff"] },
   certificates: { shownIn: ["doctor", "alerts", "console"], ids: ["CertificateEnds", "CertificateInvalid"] },

@@ -1,6 +1,7 @@
-/** Reduces a check of the relay to one finding with the first fault, and one for entries that do not pass. Pure. */
+/** Reduces a check of the relay to one finding with the first fault, and others for entries that do not pass. Pure. */
 import { shortList } from "../../../wherry_api/cluster/survival.ts";
 import type { RelayReport } from "../../../wherry_api/networking/relay_check.ts";
+import { describeOutdated } from "../../../wherry_api/networking/relay_names.ts";
 import type { Finding } from "../finding.ts";
 
 type Fault = Pick<Finding, "finding" | "risk"> & { readonly command?: string; readonly isOutage: boolean };
@@ -8,7 +9,17 @@ type Fault = Pick<Finding, "finding" | "risk"> & { readonly command?: string; re
 const noVisitors = "Visitors from the internet cannot reach what is published. The apps keep running at home";
 
 export const relayFindings = (report: RelayReport | undefined): Finding[] =>
-  report === undefined ? [] : [...faultFindings(report), ...unheldFindings(report)];
+  report === undefined ? [] : [...faultFindings(report), ...unheldFindings(report), ...outdatedFindings(report)];
+
+const outdatedFindings = ({ outdatedDomains = [] }: RelayReport): Finding[] =>
+  outdatedDomains.slice(0, 1).map((first) => ({
+    id: "RelayNameOutdated",
+    severity: "high",
+    finding: describeOutdated(first),
+    risk: `Visitors of ${shortList(outdatedDomains.map(({ domain }) => domain))} reach nothing, or the next user of that address`,
+    command: "wherry relay status",
+    autoFixable: false,
+  }));
 
 /** It has its own ID, so that its alert does not hide a later failure of the relay. */
 function unheldFindings({ unheldDomains = [], unheldPorts = [] }: RelayReport): Finding[] {

@@ -14,6 +14,7 @@ import {
 import { readRelay } from "../../../wherry_api/networking/relay_config.ts";
 import type { CallerRoute } from "../../api/caller_routes.ts";
 import type { CaaOptions } from "./caa.ts";
+import { relayWording } from "./relay_wording.ts";
 import type { VisitOptions } from "./visit_relay.ts";
 
 export interface RelayCheckOptions extends VisitOptions {
@@ -89,10 +90,11 @@ export function relayChecks(options: RelayCheckOptions): RelayChecks {
         isActive &&
         (namespace === undefined || owner?.namespace === namespace) &&
         (app === undefined || owner?.app === app);
-      const domains = published.domains.filter(isAsked).map(({ domain }) => domain);
-      const ports = published.ports.filter(isAsked).map(({ port }) => port);
+      const asked = { domains: published.domains.filter(isAsked), ports: published.ports.filter(isAsked) };
+      const domains = asked.domains.map(({ domain }) => domain);
+      const ports = asked.ports.map(({ port }) => port);
       const ips = domains.length + ports.length > 0 ? (relay?.ips ?? []) : [];
-      return Response.json({ domains, ports, ips } satisfies RelayedNames);
+      return Response.json({ domains, ports, ips, wording: relayWording(asked, ips) } satisfies RelayedNames);
     },
   };
 

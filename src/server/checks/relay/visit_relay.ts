@@ -8,6 +8,7 @@ import { tokenHost } from "../../../wherry_api/networking/checks.ts";
 import type { RelayInfo, RelayRecord } from "../../../wherry_api/networking/relay.ts";
 import { mainRelayIp, type RelayReport } from "../../../wherry_api/networking/relay_check.ts";
 import { relayedDomains } from "../../../wherry_api/networking/relay_config.ts";
+import { bypassesRelay, outdatedDomains } from "../../../wherry_api/networking/relay_names.ts";
 import { relayLinkOperation } from "../operations.ts";
 
 export interface VisitOptions extends TokenVisitOptions {
@@ -52,7 +53,8 @@ export async function visitRelay(options: VisitOptions, info: RelayInfo, relay: 
   const passingLists = answers.flatMap(({ passing }) => (passing === undefined ? [] : [passing]));
   const isHeld = (entry: string | number) =>
     passingLists.length === 0 || passingLists.some((list) => list.includes(entry));
-  const names = relayedDomains(info).filter(isHeld);
+  const outdated = outdatedDomains(published, relay.ips).filter(({ domain }) => isHeld(domain));
+  const names = relayedDomains(info).filter((domain) => isHeld(domain) && !bypassesRelay(domain, relay.ips));
   const unheldDomains = relayedDomains(info).filter((domain) => !isHeld(domain));
   const unheldPorts = published.ports.map(({ port }) => port).filter((port) => !isHeld(port));
   const domains =
@@ -63,6 +65,7 @@ export async function visitRelay(options: VisitOptions, info: RelayInfo, relay: 
     ports,
     domains,
     ...(unheldDomains.length > 0 && { unheldDomains }),
+    ...(outdated.length > 0 && { outdatedDomains: outdated }),
     ...(unheldPorts.length > 0 && { unheldPorts }),
   };
 }

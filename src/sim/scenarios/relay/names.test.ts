@@ -1,6 +1,7 @@
 /** Tests the names, the advice and the findings of a relay. No relay runs in the simulator, so it is always down. */
 import { expect } from "bun:test";
-import { composeFile, projectDir, scenario, service } from "../shop.test_support.ts";
+import type { SimCluster } from "../../workloads/deploys/sim_cluster.ts";
+import { composeFile, projectDir, type Shop, scenario, service } from "../shop.test_support.ts";
 import { enrol } from "./enrol.test_support.ts";
 
 scenario("a dead relay is one finding, and fails no deploy and no app", async (shop, cluster) => {
@@ -32,6 +33,10 @@ scenario("a dead relay is one finding, and fails no deploy and no app", async (s
   const appStatus = await shop.mustRun("status shop");
   expect(appStatus).toMatch(/Health: +healthy/);
   expect(appStatus).toContain("https://shop.example.com (public through the relay)");
+  const { wording } = JSON.parse(await shop.mustRun("get --raw /wherry/v1/relay/names?namespace=shop"));
+  const mark = "Public through the relay";
+  const advice = expect.stringContaining("203.0.113.9 with an A record");
+  expect(wording).toEqual({ [host]: { mark }, "shop.example.com": { mark, advice } });
   const status = JSON.parse((await shop.run("status -o json")).stdout);
   expect(status.appProblems).toEqual([]);
   expect(status.relayProblems).toMatchObject([{ id: "RelayFails", severity: "high" }]);
@@ -42,4 +47,58 @@ scenario("a dead relay is one finding, and fails no deploy and no app", async (s
 
   await shop.mustRun("relay remove --yes");
   expect((await shop.run("status")).stdout).not.toContain("Relay");
+});
+
+const nameAt = (last: number) => `shop.relay.ip-203-0-113-${last}.sslip.io`;
+
+async function replaceRelay(cluster: SimCluster, key: string, last: number): Promise<void> {
+  await enrol(cluster, { key, replaces: true, ip: `203.0.113.${last}` });
+  await cluster.sleep(2000);
+}
+
+/** The commands that `relay status` advises, without "wherry". */
+async function advised(shop: Shop): Promise<string[]> {
+  const { stdout } = await shop.run("relay status");
+  return [...stdout.matchAll(/"wherry (.*?)"/g)].map(([, line = ""]) => line);
+}
+
+scenario("the name at a replaced relay is reported, and the advised command moves it", async (shop, cluster) => {
+  const services = [service("web", { expose: [80] }), service("admin", { expose: [81] })];
+  await cluster.writeProjectFiles(projectDir, composeFile(...services));
+  await enrol(cluster);
+  await shop.mustRun(`deploy --host web=a.test --host +admin=auto --relay auto --password ${nameAt(9)}=a:secret-words`);
+  const expectMoved = async (last: number, hosts: readonly string[]) => {
+    await shop.mustRun((await advised(shop))[0] ?? "");
+    await cluster.sleep(500);
+    expect(cluster.node.proxy.state?.publicRelay?.domains).toEqual([nameAt(last)]);
+    const { items } = JSON.parse(await shop.mustRun("get ingress -n shop -o json"));
+    const texts: string[] = items.map((one: unknown) => JSON.stringify(one));
+    expect(texts.find((text) => text.includes(`"host":"${nameAt(last)}"`))).toMatch(/auth-type.*"name":"admin/);
+    expect((await shop.run("status shop")).stdout.match(/(?<= https:\/\/)\S+(?= \()/g)?.sort()).toEqual([...hosts]);
+    expect((await shop.run("status -o json")).stdout).not.toMatch(/RelayNameOutdated|PublishedNotServed/);
+  };
+
+  await replaceRelay(cluster, "B", 10);
+  expect((await shop.run("relay status")).stdout).toMatch(/sslip\.io +shop +leads to a former relay/);
+  expect((await shop.run("status -o json")).stdout).toContain("RelayNameOutdated");
+  expect((await shop.run("status shop")).stdout).toContain(`${nameAt(9)} (leads to a former relay`);
+  expect(await shop.mustRun("deploy")).toContain("which is no longer the relay's address");
+  await expectMoved(10, ["a.test", nameAt(10)]);
+
+  // The automatic name becomes the main domain.
+  await shop.mustRun("deploy --host a.test-");
+  await replaceRelay(cluster, "C", 11);
+  await expectMoved(11, [nameAt(11)]);
+});
+
+scenario("the advised commands move the name of a Git source's app to a new relay", async (shop, cluster) => {
+  await enrol(cluster);
+  await cluster.writeProjectFiles(projectDir, { README: "" });
+  const url = await cluster.push("shop", composeFile(service("web", { expose: [80] })));
+  await shop.mustRun(`source add ${url} --name shop --host ${nameAt(9)}`);
+  await shop.mustRun("deploy --name shop --saved-files --relay");
+  await replaceRelay(cluster, "B", 10);
+  for (const line of (await advised(shop)).slice(1)) await shop.mustRun(line);
+  await cluster.sleep(500);
+  expect(cluster.node.proxy.state?.publicRelay?.domains).toEqual([nameAt(10)]);
 });

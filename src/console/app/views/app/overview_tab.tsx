@@ -4,6 +4,7 @@ import { cpuPercentText } from "../../model/metrics/usage.ts";
 import { useAppUsage } from "../../pod_usage.ts";
 import { strings } from "../../strings.ts";
 import { AddressLink, linkToApp, Memory } from "../apps.tsx";
+import { RelayMark, useRelayed } from "../relayed.tsx";
 import { AttachedResources } from "./attached_resources.tsx";
 import { Pods } from "./pods.tsx";
 import type { AppTabProps } from "./tab_props.ts";
@@ -12,6 +13,7 @@ const { app: texts } = strings;
 
 export function OverviewTab({ app, may, claims, revisions: [latestRevision], nowMs }: AppTabProps) {
   const usage = useAppUsage(app.namespace)(app);
+  const relayed = useRelayed(app.namespace);
   const restarts = app.pods.reduce((sum, pod) => sum + (Number.parseInt(`${podSummary(pod).restarts}`, 10) || 0), 0);
   const showsAddDomainLink = may.addDomain && app.ingresses.length === 0 && !app.typeName.endsWith("job");
   return (
@@ -40,6 +42,7 @@ export function OverviewTab({ app, may, claims, revisions: [latestRevision], now
             {app.addresses.slice(0, 20).map((address) => (
               <li key={address.text}>
                 <AddressLink address={address} />
+                <RelayMark relayed={relayed} address={address} />
                 {address.isInternal && <small>{texts.internalOnly}</small>}
               </li>
             ))}

@@ -12,6 +12,7 @@ import { useEvidence } from "../app/use_evidence.ts";
 import { UptimeLine } from "../app/use_incidents.tsx";
 import { AddressLink, linkToApp, Memory } from "../apps.tsx";
 import { ListingNotices } from "../data/volumes.tsx";
+import { RelayMark, useRelayed } from "../relayed.tsx";
 import { OutcomeBadge, ReleaseTitle } from "../releases/releases.tsx";
 import { CertificateNotices, useDomainStatuses } from "../settings/certificates.tsx";
 import { StateNotice } from "../sources/source_parts.tsx";
@@ -58,6 +59,7 @@ export function OverviewTab(props: ProjectTabProps) {
 
 function Site({ project, cluster, nowMs }: ProjectTabProps) {
   const { state, addresses } = siteOf(project.apps, cluster.reachability.domainChecks, cluster.isHealthKnown);
+  const relayed = useRelayed(project.namespace);
   const [shown, showMoreButton] = useShowMore(addresses, 4);
   const { tone, icon, text } = strings.states[state];
   const answers = addresses.flatMap(({ answer }) => answer ?? []);
@@ -72,7 +74,8 @@ function Site({ project, cluster, nowMs }: ProjectTabProps) {
         <h2>{`${subject} ${text}.`}</h2>
         {shown.map((address) => (
           <p key={address.text}>
-            <AddressLink address={address} /> {!isStopped && <Answer {...address} />}
+            <AddressLink address={address} /> {!isStopped && <Answer {...address} />}{" "}
+            <RelayMark relayed={relayed} address={address} />
           </p>
         ))}
         {showMoreButton}

@@ -5,6 +5,7 @@ import type { Observed } from "../../../../kinds/kind.ts";
 import type { Ingress } from "../../../../kinds/networking/ingress.ts";
 import { hidden } from "../../../../wherry_api/access/names.ts";
 import { composeProjectLabel } from "../../../../wherry_api/deploy/compose_label.ts";
+import type { RelayWording } from "../../../../wherry_api/networking/relay_check.ts";
 import { applyChange, fetchJson } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
@@ -17,6 +18,7 @@ import { DomainButtons, domainRows } from "../app_settings/domains.tsx";
 import type { Editor } from "../app_settings/editor.ts";
 import { type Row, Rows } from "../app_settings/rows.tsx";
 import { strings as appSettingsStrings } from "../app_settings/strings.ts";
+import { RelayMark, useRelayed } from "../relayed.tsx";
 import { AddDomain } from "./add_domain.tsx";
 import {
   CertificateNotices,
@@ -73,6 +75,7 @@ interface DomainsCardProps {
 export function DomainsCard({ namespace, apps, hasSettings, canEdit, editor, nowMs, children }: DomainsCardProps) {
   const domains = useDomainStatuses(namespace, apps, nowMs);
   const { run, failure } = useAction();
+  const relayed = useRelayed(namespace);
   const origins = useOrigins(namespace);
   // The next deploy would bring such a domain back.
   const isDeployed = ({ ingress: { metadata } }: Domain) => {
@@ -91,12 +94,12 @@ export function DomainsCard({ namespace, apps, hasSettings, canEdit, editor, now
   const rows: Row[] = [
     ...settingRows.map((row) => {
       const live = domains.find((domain) => domain.host === row.name && isSetting(domain));
-      return { ...(live && statusOf(live)), ...row };
+      return { ...(live && statusOf(live, relayed)), ...row };
     }),
     ...domains
       .filter((domain) => !isSetting(domain))
       .map((domain) => ({
-        ...statusOf(domain),
+        ...statusOf(domain, relayed),
         key: domain.key,
         name: domain.host,
         detail: [
@@ -108,15 +111,21 @@ export function DomainsCard({ namespace, apps, hasSettings, canEdit, editor, now
         remove: isDeployed(domain) || !canEdit ? undefined : () => run(() => removeDomain(routesOf(apps), domain)),
       })),
   ];
-  const addresses = [...new Set(domains.flatMap(({ ingress }) => addressesOf(ingress)))];
+  const local = domains.filter(({ host }) => !relayed[host]);
+  const addresses = [...new Set(local.flatMap(({ ingress }) => addressesOf(ingress)))];
+  const hints = new Set(served.flatMap((host) => relayed[host]?.advice ?? []));
+  if (local.length > 0)
+    hints.add(addresses.length > 0 ? texts.dnsHint(addresses, local.length < domains.length) : texts.noAddress);
   return (
     <Card title={texts.title} actions={editor && <DomainButtons editor={editor} served={served} />}>
       <Rows rows={rows} editor={editor} empty={editor ? appSettingsStrings.domains.none : texts.none} />
       <CertificateNotices domains={domains} canRetry={canEdit} />
       <Failure failure={failure} />
-      {domains.length > 0 && (
-        <p class="quiet footnote">{addresses.length > 0 ? texts.dnsHint(addresses) : texts.noAddress}</p>
-      )}
+      {[...hints].map((hint) => (
+        <p key={hint} class="quiet footnote">
+          {hint}
+        </p>
+      ))}
       {domains.some(({ ingress }) => tlsModeOf(ingress) === "internal") && (
         <details class="footnote">
           <summary>{texts.trustCaHint}</summary>
@@ -153,7 +162,7 @@ function detailsOf({ ingress, paths }: Domain) {
 }
 
 /** The parts of a row that only a served domain has: its link and its certificate. */
-const statusOf = ({ host, ingress, state }: DomainStatus): Pick<Row, "title" | "status"> => ({
+const statusOf = ({ host, ingress, state }: DomainStatus, relayed: RelayWording): Pick<Row, "title" | "status"> => ({
   title: host.startsWith("*") ? (
     host
   ) : (
@@ -163,6 +172,7 @@ const statusOf = ({ host, ingress, state }: DomainStatus): Pick<Row, "title" | "
   ),
   status: (
     <>
+      <RelayMark relayed={relayed} address={{ text: host }} />{" "}
       {state !== "none" && <span class="quiet">{texts.issuers[tlsModeOf(ingress) ?? "own"]}</span>}{" "}
       {state !== "unknown" && <Badge tone={tones[state]}>{texts.states[state]}</Badge>}
     </>

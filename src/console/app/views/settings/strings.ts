@@ -149,8 +149,8 @@ export const strings = {
     pending: (host: string) => `The certificate for ${host} is pending:`,
     beingOrdered: "it is being ordered.",
     noAddress: "No server serves these domains yet.",
-    dnsHint: (addresses: readonly string[]) =>
-      `Point each domain to ${addresses.map((ip) => `${ip} with an ${ip.includes(":") ? "AAAA" : "A"} record`).join(", and to ")} at your DNS provider. If the server is behind NAT, use its public address.`,
+    dnsHint: (addresses: readonly string[], hasPublic: boolean) =>
+      `Point each ${hasPublic ? "other " : ""}domain to ${addresses.map((ip) => `${ip} with an ${ip.includes(":") ? "AAAA" : "A"} record`).join(", and to ")} at your DNS provider. If the server is behind NAT, use its public address.`,
     trustCaHint: "To avoid the browser's warning, install the certificate that this command prints",
     retry: "Retry now",
     failing: (host: string) => `The certificate for ${host} is failing:`,
