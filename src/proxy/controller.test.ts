@@ -548,7 +548,15 @@ test("a server is on standby for the relay until its Node has been ready for a w
   const cluster = new TestCluster();
   const { client, clock, link } = cluster;
   const roster = { claim: "c", revision: 1, servers: ["1"] };
-  const settings = { address: "a", relayKey: "", clusterKey: "", server: "1", roster, published: nothingPublished };
+  const settings = {
+    address: "a",
+    relayKey: "",
+    clusterKey: "",
+    server: "1",
+    roster,
+    listRevision: 1,
+    published: nothingPublished,
+  };
   const publicRelay = { synced: Promise.resolve(), current: () => settings, onChange() {} };
   await clock.complete(cluster.start({ nodeName: "boat", publicRelay }).ready, 5000);
   const isStandby = () => link.states.at(-1)?.publicRelay?.isStandby === true;

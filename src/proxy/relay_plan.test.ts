@@ -12,7 +12,7 @@ function plan(published: Partial<Published>, inputs: Partial<RelayInputs>) {
   const link = { address: "relay.test", relayKey: "", clusterKey: "", server: "1" };
   const roster = { claim: "c", revision: 1, servers: ["1"] };
   return planRelay(
-    { ...link, roster, published: { ...nothingPublished, ...published } },
+    { ...link, roster, listRevision: 1, published: { ...nothingPublished, ...published } },
     {
       http: undefined,
       listeners: [],

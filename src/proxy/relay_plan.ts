@@ -13,8 +13,9 @@ import { sourceRangesOf } from "./source_ranges.ts";
 import type { EndpointAddress, Listener } from "./state.ts";
 
 /** What the store says about an active relay. */
-export interface RelaySettings extends Omit<RelayState, "domains" | "privateRoutes" | "ports" | "isStandby"> {
+export interface RelaySettings extends Omit<RelayState, "domains" | "privateRoutes" | "ports" | "list"> {
   readonly published: Published;
+  readonly listRevision: number;
 }
 
 export interface RelaySource {
@@ -33,7 +34,7 @@ export interface RelayInputs {
   servicesOf(namespace: string): readonly Observed<Service>[];
 }
 
-export function planRelay({ published, ...link }: RelaySettings, inputs: RelayInputs): RelayState {
+export function planRelay({ published, listRevision, ...link }: RelaySettings, inputs: RelayInputs): RelayState {
   const listeners = inputs.http?.listeners ?? [];
   const domains: string[] = [];
   const privateRoutes: PrivateRoute[] = [];
@@ -48,7 +49,12 @@ export function planRelay({ published, ...link }: RelaySettings, inputs: RelayIn
   const ports = published.ports.flatMap(({ port, owner }) => relayedPort(port, owner, inputs) ?? []);
   if (published.isApiPublished && inputs.apiServer !== undefined)
     ports.push({ port: relayApiPort, target: inputs.apiServer, allowLists: [], isApi: true });
-  return { ...link, domains, ...(privateRoutes.length > 0 && { privateRoutes }), ports };
+  const list = {
+    revision: listRevision,
+    domains: [...new Set(published.domains.map(({ domain }) => domain))],
+    ports: [...published.ports.map(({ port }) => port), ...(published.isApiPublished ? [relayApiPort] : [])],
+  };
+  return { ...link, list, domains, ...(privateRoutes.length > 0 && { privateRoutes }), ports };
 }
 
 /** An undefined owner stands for the console. */

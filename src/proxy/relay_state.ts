@@ -1,4 +1,4 @@
-import type { Roster } from "../relay/roster.ts";
+import type { PublishedList, Roster } from "../relay/roster.ts";
 
 export type { Roster };
 
@@ -16,12 +16,14 @@ export interface RelayState {
   /** This server's entry in `roster.servers`. */
   readonly server: string;
   readonly roster: Roster;
+  /** All that is published. `domains` and `ports` are the part that this server serves. */
+  readonly list: PublishedList;
   /** Exact names in lower case. */
   readonly domains: readonly string[];
   /** The routes under those names that belong to an app for which the name is not published. They answer 404. */
   readonly privateRoutes?: readonly PrivateRoute[];
   readonly ports: readonly RelayedPort[];
-  /** Set while the node starts, shuts down or is being removed. It gets visitors only if no other server can. */
+  /** Set while the node starts, shuts down, is being removed or lacks the quorum. Other servers then come first. */
   readonly isStandby?: true;
 }
 

@@ -1,7 +1,7 @@
 import type { ClusterRecords } from "../dns/cluster_records.ts";
 import type { HttpState } from "../ingress/http_state.ts";
 import type { PathAnswers, PathAnswersQuery } from "../wherry_api/networking/path_answers.ts";
-import type { RelayLinkStatus } from "../wherry_api/networking/relay.ts";
+import type { ProxyLinkStatus } from "../wherry_api/networking/relay_change.ts";
 import type { Flush } from "./flushes.ts";
 import type { HttpMetrics } from "./http_metrics.ts";
 import type { Probe, ProbeResult } from "./probe.ts";
@@ -165,7 +165,7 @@ export interface ProxyLink {
       readonly busyServices?: readonly string[];
       readonly heldRequests?: number;
     };
-    readonly publicRelay?: RelayLinkStatus;
+    readonly publicRelay?: ProxyLinkStatus;
   }>;
   /** The HTTP metrics, by route key. */
   httpMetrics?(): Promise<Readonly<Record<string, HttpMetrics>>>;

@@ -144,7 +144,7 @@ export class Relay {
     // A retiring proxy gets no new state, so its list counts only if it is alone.
     const current = sessions.filter(({ offer }) => !offer.isRetiring);
     const ports = (current.length > 0 ? current : sessions).flatMap(({ offer }) => offer.ports);
-    await this.#publishedPorts.update(new Set(ports));
+    await this.#publishedPorts.update(new Set(ports.filter((port) => this.#sessions.isPublished(port))));
     const { closed } = this.#publishedPorts;
     const report = JSON.stringify(closed);
     for (const session of sessions) {

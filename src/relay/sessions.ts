@@ -1,5 +1,6 @@
 import { describeError, type Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
+import { tokenHost } from "../wherry_api/networking/checks.ts";
 import { relayProtocol } from "../wherry_api/networking/relay_protocol.ts";
 import { type ChannelOwner, ControlChannel } from "./protocol/control_channel.ts";
 import {
@@ -10,7 +11,7 @@ import {
   type RelayMessage,
   type ServerMessage,
 } from "./protocol/messages.ts";
-import { type Membership, refusalOf, type ServerIdentity, withRoster } from "./roster.ts";
+import { type Membership, refusalOf, type ServerIdentity, withVersion } from "./roster.ts";
 import { Session } from "./session.ts";
 import type { AcceptedSocket } from "./sockets.ts";
 
@@ -30,7 +31,7 @@ export interface SessionsOptions {
   readonly log: Log;
   /** Called when a session has started or ended, or has changed its offer. */
   onChange(): void;
-  /** Called when the key or the roster has changed. */
+  /** Called when the key, the roster or the list has changed. */
   onMembershipChange(): void;
 }
 
@@ -42,11 +43,16 @@ export class Sessions {
   readonly #byId = new Map<string, Session>();
   #clusterKey: string | undefined;
   #membership: Membership | undefined;
+  #listedDomains: ReadonlySet<string>;
+  #isListUnsaved = false;
+  /** The last `list` message to each session. */
+  readonly #listReports = new WeakMap<Session, string>();
 
   constructor(options: SessionsOptions) {
     this.#options = options;
     this.#clusterKey = options.storage.readClusterKey();
     this.#membership = options.storage.readMembership();
+    this.#listedDomains = new Set(this.#membership?.list.domains);
   }
 
   /** The sessions, of which the first has waited longest for a visitor. */
@@ -64,6 +70,12 @@ export class Sessions {
 
   refusalOf(identity: ServerIdentity): Refusal | undefined {
     return this.#membership === undefined ? "key" : refusalOf(this.#membership, identity);
+  }
+
+  /** Whether the newest list has a visitor's name or port. The servers check the hosts on port 80. */
+  isPublished(port: number, serverName = ""): boolean {
+    if (port === 443) return serverName === tokenHost || this.#listedDomains.has(serverName);
+    return port === 80 || (this.#membership?.list.ports.includes(port) ?? false);
   }
 
   /** Takes over a control link after its TLS handshake. */
@@ -85,11 +97,12 @@ export class Sessions {
       const identity = { ...proven, claim: message.roster.claim };
       // A session belongs to one claim, so that its visitors leave with that claim.
       if (session !== undefined && session.identity.claim !== identity.claim) return "invalid";
-      const refusal = this.#learnRoster(identity, message) ?? this.refusalOf(identity);
+      const refusal = this.#learnVersion(identity, message) ?? this.refusalOf(identity);
       if (refusal !== undefined) return refusal;
       if (session === undefined) onAuthenticated();
       session ??= this.#start(identity, channel, message);
       session.offer = message;
+      this.#reportList(session);
       this.#options.onChange();
       return undefined;
     };
@@ -125,15 +138,18 @@ export class Sessions {
     return isValid ? { clusterKey, server } : "key";
   }
 
-  #learnRoster({ clusterKey }: ServerIdentity, { roster }: Offer): Refusal | undefined {
+  #learnVersion({ clusterKey }: ServerIdentity, offer: Offer): Refusal | undefined {
     if (clusterKey !== this.#clusterKey) return "key";
-    const membership = withRoster(this.#membership, clusterKey, roster);
+    const membership = withVersion(this.#membership, clusterKey, offer);
     if (membership === this.#membership) return undefined;
     try {
       this.#options.storage.writeMembership(membership);
+      this.#isListUnsaved = false;
     } catch (error) {
-      this.#options.log.error("cannot save the list of servers", { error: describeError(error) });
-      return "storage";
+      this.#options.log.error("cannot save the roster and the list", { error: describeError(error) });
+      if (JSON.stringify(membership.roster) !== JSON.stringify(this.#membership?.roster)) return "storage";
+      // Refusing a new list would leave the visitors to the servers that still pass what it withdraws.
+      this.#isListUnsaved = true;
     }
     this.#setMembership(membership);
     return undefined;
@@ -141,11 +157,33 @@ export class Sessions {
 
   #setMembership(membership: Membership | undefined): void {
     this.#membership = membership;
-    for (const { identity, channel } of this.all) {
-      const refusal = this.refusalOf(identity);
-      if (refusal !== undefined) refuse(channel, refusal);
+    this.#listedDomains = new Set(membership?.list.domains);
+    for (const session of this.all) {
+      const refusal = this.refusalOf(session.identity);
+      if (refusal === undefined) this.#reportList(session);
+      else refuse(session.channel, refusal);
     }
     this.#options.onMembershipChange();
+  }
+
+  /** Only the server sees a request's host, so it must learn which of its domains have been withdrawn. */
+  #reportList(session: Session): void {
+    const { list, domains } = session.offer;
+    const withdrawn = domains.filter((domain) => !this.isPublished(443, domain));
+    const message = { type: "list", revision: list.revision, withdrawn } as const;
+    const report = JSON.stringify(message);
+    if (this.#listReports.get(session) !== report) session.channel.send(message);
+    this.#listReports.set(session, report);
+  }
+
+  #retrySavingList(): void {
+    if (!this.#isListUnsaved || this.#membership === undefined) return;
+    try {
+      this.#options.storage.writeMembership(this.#membership);
+      this.#isListUnsaved = false;
+    } catch {
+      // The first failure has been logged.
+    }
   }
 
   #start(identity: ServerIdentity, channel: Session["channel"], offer: Offer): Session {
@@ -161,6 +199,7 @@ export class Sessions {
 
   tick(): void {
     for (const session of this.all) session.tick();
+    this.#retrySavingList();
     let clusterKey: string | undefined;
     try {
       clusterKey = this.#options.storage.readClusterKey();

@@ -73,6 +73,11 @@ export class Visitor implements SocketEvents, BufferingConnection, TunnelOwner {
     return this.#declinedBy.includes(session);
   }
 
+  /** True if a server that is in service has declined the visitor, perhaps because of a newer allow-list. */
+  get wasDeclinedByCurrentServer(): boolean {
+    return this.#declinedBy.some(({ offer }) => !offer.isRetiring);
+  }
+
   /** Sends the header and the first bytes together, so that the answer costs no round trip. */
   offerOn(link: Link): void {
     this.#link = link;

@@ -60,7 +60,10 @@ export class Visitors implements VisitorOwner {
 
   #sessionsFor(visitor: Visitor): Session[] {
     const { port, serverName } = visitor;
-    return this.#sessions.all.filter((session) => session.serves(port, serverName) && !visitor.wasDeclinedBy(session));
+    if (!this.#sessions.isPublished(port, serverName)) return [];
+    return this.#sessions.all
+      .filter((session) => session.serves(port, serverName) && !visitor.wasDeclinedBy(session))
+      .filter(({ offer }) => !(offer.isRetiring && visitor.wasDeclinedByCurrentServer));
   }
 
   #bestSessionFor(visitor: Visitor): Session | undefined {
@@ -80,10 +83,14 @@ export class Visitors implements VisitorOwner {
     this.assignLinks();
   }
 
-  /** Closes the visitors of the servers that may no longer dial, even if their control links are gone. */
+  /** Closes the visitors of the servers that may no longer dial, and those of what has been withdrawn. */
   membershipChanged(): void {
-    for (const visitor of this.#all)
-      if (visitor.server !== undefined && this.#sessions.refusalOf(visitor.server) !== undefined) visitor.evict();
+    for (const visitor of this.#all) {
+      const { server, port, serverName } = visitor;
+      if (server === undefined) continue;
+      if (this.#sessions.refusalOf(server) !== undefined || !this.#sessions.isPublished(port, serverName))
+        visitor.evict();
+    }
   }
 
   visitorClosed(visitor: Visitor): void {

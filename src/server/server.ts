@@ -135,7 +135,8 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   // node) could act on the restored objects before the restore has prepared them.
   const { backupsUnblocked } = await resumeClusterRestore(api, datastore, rpc.nodeRpc, config, env, lifecycle);
   const builtInBackups = startBuiltInBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, backupsUnblocked);
-  const relay = openRelay(api, datastore, config, env, lifecycle);
+  const serverNames = () => [config.nodeName, ...datastore.servers.otherNames()];
+  const relay = openRelay(api, datastore, { nodeRpc: rpc.nodeRpc, serverNames, hasQuorum }, config, env, lifecycle);
   const gitSources = openSources(api, datastore, rpc, env, lifecycle);
   const { stopSignal } = lifecycle;
   const drills = openDrills({ env, authorizer: api.core.authorizer, kubelets, stopSignal });
@@ -145,7 +146,6 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
     nodeName: config.nodeName,
     clock: env.clock,
   });
-  const serverNames = () => [config.nodeName, ...datastore.servers.otherNames()];
   const relayChecks = openRelayChecks(api, { nodeRpc: rpc.nodeRpc, serverNames }, config, env, stopSignal);
   const serverApi = (): RestClient => clientAs(componentIdentity("system:wherry", "system:masters"));
   const { port: apiPort, clientAs } = await serveApi(

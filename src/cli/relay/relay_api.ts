@@ -1,7 +1,8 @@
 /** Calls the relay's routes. */
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { RelayInfo, type RelayRecord, relayPath } from "../../wherry_api/networking/relay.ts";
+import { type RelayInfo, type RelayRecord, relayPath } from "../../wherry_api/networking/relay.ts";
 import {
+  ChangeResult,
   type Entries,
   noRelayProblem,
   type PublishedChange,
@@ -9,6 +10,7 @@ import {
 } from "../../wherry_api/networking/relay_change.ts";
 import type { Cli } from "../cli.ts";
 import { withFailure } from "../errors.ts";
+import { showNotices, warningOf } from "../output/events.ts";
 
 export type RelayInUse = RelayInfo & { readonly relay: RelayRecord };
 
@@ -20,7 +22,9 @@ export async function callRelayApi(
 ): Promise<RelayInfo> {
   const { api } = await cli.session();
   try {
-    return RelayInfo.parse(await api.json({ method, path, body }));
+    const info = ChangeResult.parse(await api.json({ method, path, body }));
+    for (const server of info.unconfirmedServers ?? []) await warnOfUnconfirmed(cli, server);
+    return info;
   } catch (error) {
     if (error instanceof StatusError && error.code === 403)
       throw withFailure(
@@ -35,6 +39,13 @@ export async function callRelayApi(
       throw withFailure(new Error(error.message), { code: "Invalid" });
     throw error;
   }
+}
+
+function warnOfUnconfirmed(cli: Cli, server: string): Promise<void> {
+  return showNotices(
+    cli,
+    warningOf`WithdrawalUnconfirmed: the server ${server} did not confirm the withdrawal. The relay enforces it once another server has told it, but a compromised relay could still reach ${server}. To be sure, start Wherry there, reconnect it to the cluster, or turn it off`,
+  );
 }
 
 /** Call this before any change. */

@@ -4,7 +4,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import { relayIpv6Address } from "../../lib/node_ipv6.ts";
 import type { PathAnswers, PathAnswersQuery } from "../../wherry_api/networking/path_answers.ts";
-import type { RelayLinkStatus } from "../../wherry_api/networking/relay.ts";
+import type { ProxyLinkStatus } from "../../wherry_api/networking/relay_change.ts";
 import { endpointKey } from "../balancer.ts";
 import type { HttpMetrics } from "../http_metrics.ts";
 import type { Probe, ProbeResult } from "../probe.ts";
@@ -56,7 +56,7 @@ export interface HttpServer {
 /** The servers' end of the link to the relay (public_relay/). That module is loaded when a state first has a relay. */
 export interface PublicRelay {
   /** Undefined if the state has no relay. */
-  readonly status: RelayLinkStatus | undefined;
+  readonly status: ProxyLinkStatus | undefined;
   /** Takes effect immediately, and closes the connections of what is no longer published. */
   apply(state: ProxyState): void;
   /** Asks the relay to prefer any other proxy process. */
@@ -134,7 +134,7 @@ export interface DataplaneStatus {
   readonly refusedConnections: number;
   readonly flows: number;
   readonly http?: HttpStatus;
-  readonly publicRelay?: RelayLinkStatus;
+  readonly publicRelay?: ProxyLinkStatus;
 }
 
 /**

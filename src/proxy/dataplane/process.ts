@@ -9,7 +9,7 @@ import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import { requestsDirectoryName } from "../../wherry_api/metrics/request_files.ts";
 import type { Flush } from "../flushes.ts";
 import type { ProxyState } from "../state.ts";
-import { type Hello, protocolVersion, type Request } from "./control/protocol.ts";
+import { type Hello, heartbeatIntervalMs, protocolVersion, type Request } from "./control/protocol.ts";
 import { serveControl } from "./control/server.ts";
 import { applyStateChange } from "./control/state_change.ts";
 import { Dataplane } from "./dataplane.ts";
@@ -64,6 +64,7 @@ const handoverMs = 5000;
 /** How long this proxy waits for its successor to start, which can take seconds on a slow host. */
 const successorTimeoutMs = 20_000;
 const followIntervalMs = 500;
+const contactTimeoutMs = 3 * heartbeatIntervalMs;
 
 /** Runs the proxy until the process should exit. Throws if the proxy cannot start. */
 export async function runProxyProcess(options: ProxyProcessOptions): Promise<void> {
@@ -96,6 +97,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
     });
     return forwardingThread;
   };
+  let lastContactMs = Number.NEGATIVE_INFINITY;
   const resolver = new Resolver({ clock, forwarder: dnsForwarder, servers: options.dnsServers });
   const dataplane = new Dataplane({
     tcp,
@@ -135,6 +137,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         resolve: (await import("../../env/real/net/resolve_host.ts")).resolveHost,
         port: options.relayPort ?? 443,
         apiSocketPath: directory.apiSocketPath,
+        hasContact: () => clock.monotonicMs() - lastContactMs < contactTimeoutMs,
         http,
         budget,
         clock,
@@ -190,6 +193,7 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
   let requestedState: ProxyState | undefined;
   const applyAndSave = async (state: ProxyState, saveState: () => void) => {
     requestedState = state;
+    lastContactMs = clock.monotonicMs();
     let failure: unknown;
     await dataplane.apply(state).catch((error: unknown) => {
       failure = error;
@@ -205,6 +209,9 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
 
   const handle = async (request: Request) => {
     switch (request.type) {
+      case "heartbeat":
+        lastContactMs = clock.monotonicMs();
+        return {};
       case "status":
         return { status: dataplane.status };
       case "figures":

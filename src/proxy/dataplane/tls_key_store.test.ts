@@ -37,7 +37,16 @@ describe("private keys", () => {
     directory.create();
     const roster = { claim: "c", revision: 1, servers: ["n1"] };
     const ports = [{ port: 1883, target: { address: "10.43.0.9", port: 1883 }, allowLists: [["2001:db8::/32"]] }];
-    const publicRelay = { address: "r", relayKey: "k", clusterKey: "secret", server: "n1", roster, domains: [], ports };
+    const publicRelay = {
+      address: "r",
+      relayKey: "k",
+      clusterKey: "secret",
+      server: "n1",
+      roster,
+      list: { revision: 1, domains: [], ports: [] },
+      domains: [],
+      ports,
+    };
     const state = proxyState({ http: { listeners: [], certificates: [] }, publicRelay });
     directory.writeState(state);
     expect(readFileSync(join(proxyPath, "state.json"), "utf8")).not.toContain("secret");

@@ -1,14 +1,13 @@
 /** The messages of the control link. They are validated by hand, because zod would add 8 MB to both processes. */
 import { Buffer } from "node:buffer";
 import { createPublicKey, sign, verify } from "node:crypto";
-import { fieldsOf, isStringList, parseRoster, type Roster } from "../roster.ts";
+import { fieldsOf, isPort, isPortList, isStringList, parseList, parseRoster, type RecordVersion } from "../roster.ts";
 
 /** The TLS server name of a control link. The name is reserved (RFC 6761). */
 export const controlServerName = "control.wherry-relay.invalid";
 
 /** What a server serves. */
-export interface Offer {
-  readonly roster: Roster;
+export interface Offer extends RecordVersion {
   readonly domains: readonly string[];
   readonly ports: readonly number[];
   /** A proxy that retires, or is on standby, gets visitors only while no other proxy can serve them. */
@@ -33,10 +32,9 @@ export type RelayMessage =
   /** The session's ID and the key of its MACs, both in hexadecimal. */
   | { readonly type: "welcome"; readonly session: string; readonly key: string }
   | { readonly type: "refused"; readonly reason: Refusal }
-  | { readonly type: "ports"; readonly closed: readonly ClosedPort[] };
-
-const isPort = (value: unknown): value is number =>
-  typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= 65_535;
+  | { readonly type: "ports"; readonly closed: readonly ClosedPort[] }
+  /** The revision of the session's list that the relay has seen, and its domains that a newer list lacks. */
+  | { readonly type: "list"; readonly revision: number; readonly withdrawn: readonly string[] };
 
 const isHex = (value: unknown, bytes: number): value is string =>
   typeof value === "string" && value.length === 2 * bytes && /^[0-9a-f]*$/.test(value);
@@ -46,19 +44,21 @@ export function parseServerMessage(value: unknown): ServerMessage | undefined {
   if (type === "hello" && typeof protocol === "number" && typeof server === "string" && isHex(signature, 64))
     return { type, protocol, server, signature };
   const roster = parseRoster(rest.roster);
-  if (type === "offer" && roster && isStringList(domains) && Array.isArray(ports) && ports.every(isPort))
-    return { type, roster, domains, ports, isRetiring: isRetiring === true };
+  const list = parseList(rest.list);
+  if (type === "offer" && roster && list && isStringList(domains) && isPortList(ports))
+    return { type, roster, list, domains, ports, isRetiring: isRetiring === true };
   return undefined;
 }
 
 export function parseRelayMessage(value: unknown): RelayMessage | undefined {
-  const { type, protocols, nonce, session, key, closed, ...rest } = fieldsOf(value);
+  const { type, protocols, nonce, session, key, closed, revision, withdrawn, ...rest } = fieldsOf(value);
   if (type === "challenge" && Array.isArray(protocols) && protocols.every(Number.isInteger) && isHex(nonce, 32))
     return { type, protocols, nonce };
   if (type === "welcome" && isHex(session, 16) && isHex(key, 32)) return { type, session, key };
   const reason = refusals.find((known) => known === rest.reason);
   if (type === "refused" && reason !== undefined) return { type, reason };
   if (type === "ports" && Array.isArray(closed) && closed.every(isClosedPort)) return { type, closed };
+  if (type === "list" && typeof revision === "number" && isStringList(withdrawn)) return { type, revision, withdrawn };
   return undefined;
 }
 

@@ -18,7 +18,12 @@ afterEach(() => rmSync(path, { recursive: true }));
 test("the key is created once, and only another cluster's key resets the claims", () => {
   expect(directory.ensureKeyPair(0)).toEqual(directory.ensureKeyPair(0));
   directory.trust(firstKey);
-  const membership = { clusterKey: firstKey, roster: { claim: "b", revision: 1, servers: [] }, replacedClaims: ["a"] };
+  const membership = {
+    clusterKey: firstKey,
+    roster: { claim: "b", revision: 1, servers: [] },
+    list: { revision: 2, domains: ["a.test"], ports: [1883] },
+    replacedClaims: ["a"],
+  };
   directory.writeMembership(membership);
   directory.trust(firstKey);
   expect(directory.readMembership()).toEqual(membership);

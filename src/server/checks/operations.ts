@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { DomainCheckSchema, PortCheckSchema } from "../../wherry_api/networking/check_schemas.ts";
 import { PathAnswers, PathAnswersQuery } from "../../wherry_api/networking/path_answers.ts";
-import { RelayLinkStatus } from "../../wherry_api/networking/relay.ts";
+import { ProxyLinkStatus } from "../../wherry_api/networking/relay_change.ts";
 
 /** The result has no `items` if the node serves no Ingresses, or has not configured its proxy yet. */
 export const checkDomainsOperation = {
@@ -54,7 +54,8 @@ export const relayLinkOperation = {
   isAlwaysAvailable: true,
   request: z.object({}),
   result: z.object({
-    link: z.optional(RelayLinkStatus),
+    link: z.optional(ProxyLinkStatus),
+    listRevision: z.optional(z.int()),
     /** The published domains and ports that the proxy lets through now. */
     domains: z.optional(z.array(z.string())),
     ports: z.optional(z.array(z.int())),

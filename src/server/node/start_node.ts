@@ -89,6 +89,8 @@ export async function startNode(
     items: (await proxyConnection?.pathAnswers?.(query)) ?? [],
   }));
   handlers.handle(relayLinkOperation, async () => ({
+    // Read before the link, so that the link's status is about this list or a later one.
+    listRevision: proxy?.appliedRoutes()?.state.publicRelay?.list.revision,
     link: (await proxyConnection?.status?.())?.publicRelay,
     domains: proxy?.appliedRoutes()?.state.publicRelay?.domains.slice(),
     ports: proxy?.appliedRoutes()?.state.publicRelay?.ports.map(({ port }) => port),

@@ -1,5 +1,4 @@
 /** Records and removes the relay. */
-import type { Client } from "../../client/client.ts";
 import { markFormatInUse, releaseFormat } from "../../client/stored_formats.ts";
 import type { Env } from "../../env/env.ts";
 import { uuid } from "../../env/random.ts";
@@ -7,12 +6,14 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { ipFamily } from "../../lib/ip.ts";
 import { isValidSan } from "../../wherry_api/cluster/tls_san.ts";
 import { type RelayEnrolment, type RelayInfo, relayProtocol } from "../../wherry_api/networking/relay.ts";
+import type { ChangeResult } from "../../wherry_api/networking/relay_change.ts";
+import { nothingPublished } from "../../wherry_api/networking/relay_config.ts";
 import { deleteClusterKey, findClusterKey } from "./cluster_key.ts";
+import { type ConfirmationContext, withConfirmation } from "./confirmation.ts";
 import { updateRelay } from "./record.ts";
 import { nextRoster, type RosterEntries } from "./roster.ts";
 
-export interface RelayContext extends Pick<Env, "clock" | "random"> {
-  readonly client: Client;
+export interface RelayContext extends ConfirmationContext, Pick<Env, "random"> {
   readonly entries: RosterEntries;
 }
 
@@ -61,10 +62,14 @@ export async function enrolRelay(context: RelayContext, given: RelayEnrolment): 
   });
 }
 
-/** Also clears the list, so that a later relay publishes nothing by itself. Safe to repeat. */
-export async function removeRelay({ client }: RelayContext): Promise<RelayInfo> {
+/** Safe to repeat. */
+export async function removeRelay(context: RelayContext): Promise<ChangeResult> {
+  const { client } = context;
+  // A stopped server keeps its link, so the relay must get an empty list before the other servers leave it.
+  const emptied = await updateRelay(client, (stored) => ({ ...stored, published: nothingPublished }));
+  const { unconfirmedServers } = await withConfirmation(context, emptied);
   const info = await updateRelay(client, (stored) => ({ ...stored, relay: undefined }));
   await deleteClusterKey(client);
   await releaseFormat(client, "relay");
-  return info;
+  return { ...info, unconfirmedServers };
 }

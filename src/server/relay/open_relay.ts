@@ -7,6 +7,7 @@ import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { ServerEnv } from "../server_env.ts";
+import type { ConfirmationContext } from "./confirmation.ts";
 import { rosterEntries } from "./roster.ts";
 import { relayRoutes } from "./routes.ts";
 import { runRelayUpkeep } from "./upkeep.ts";
@@ -16,12 +17,13 @@ import { watchRelay } from "./watch.ts";
 export function openRelay(
   api: ApiServer,
   datastore: Datastore,
+  cluster: Pick<ConfirmationContext, "nodeRpc" | "serverNames"> & { hasQuorum(): boolean },
   { nodeName }: Config,
   { clock, random, log }: ServerEnv,
   lifecycle: Lifecycle,
 ): { readonly routes: readonly CallerRoute[]; readonly source: RelaySource } {
   const entries = rosterEntries(datastore, nodeName);
-  const context = { client: api.admin, clock, random, entries, log: log.with({ area: "relay" }) };
+  const context = { ...cluster, client: api.admin, clock, random, entries, log: log.with({ area: "relay" }) };
   const upkeep = runWhileLeader(datastore.store, lifecycle.stopSignal, (_term, signal) =>
     runRelayUpkeep(context, signal),
   );

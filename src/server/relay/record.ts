@@ -5,7 +5,7 @@ import { type Random, uuid } from "../../env/random.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
 import { type RelayInfo, relayConfigMap } from "../../wherry_api/networking/relay.ts";
-import { readRelay, relayKeys } from "../../wherry_api/networking/relay_config.ts";
+import { readListRevision, readRelay, relayKeys } from "../../wherry_api/networking/relay_config.ts";
 import { readRoster, type StoredRoster } from "./roster.ts";
 
 export interface StoredRelay extends RelayInfo {
@@ -15,6 +15,9 @@ export interface StoredRelay extends RelayInfo {
 export const findRelay = async (client: Client): Promise<RelayInfo> =>
   readRelay(await client.get(configMapKind, relayConfigMap).catch(ignoreNotFound));
 
+export const findListRevision = async (client: Client): Promise<number> =>
+  readListRevision(await client.get(configMapKind, relayConfigMap).catch(ignoreNotFound));
+
 /** Stores what `edit` returns, unless that changes nothing. Without a relay, the ConfigMap has no data. */
 export function updateRelay(
   client: Client,
@@ -23,8 +26,11 @@ export function updateRelay(
   return retryOnConflict(async () => {
     const configMap = await client.get(configMapKind, relayConfigMap).catch(ignoreNotFound);
     const stored = { ...readRelay(configMap), roster: readRoster(configMap) };
-    const data = dataOf(await edit(stored));
-    if (JSON.stringify(data) !== JSON.stringify(dataOf(stored))) {
+    const edited = await edit(stored);
+    const revision = readListRevision(configMap);
+    const isListChanged = JSON.stringify(edited.published) !== JSON.stringify(stored.published);
+    const data = dataOf(edited, isListChanged ? revision + 1 : revision);
+    if (JSON.stringify(data) !== JSON.stringify(dataOf(stored, revision))) {
       const next = { metadata: { ...relayConfigMap, resourceVersion: configMap?.metadata.resourceVersion }, data };
       await (configMap === undefined ? client.create(configMapKind, next) : client.update(configMapKind, next));
     }
@@ -32,11 +38,12 @@ export function updateRelay(
   }, 10);
 }
 
-function dataOf({ relay, isActive, published, roster }: StoredRelay): Record<string, string> {
+function dataOf({ relay, isActive, published, roster }: StoredRelay, listRevision: number): Record<string, string> {
   if (relay === undefined) return {};
   return {
     [relayKeys.relay]: JSON.stringify(relay),
     [relayKeys.published]: JSON.stringify(published),
+    [relayKeys.listRevision]: String(listRevision),
     ...(roster && { [relayKeys.roster]: JSON.stringify(roster) }),
     ...(!isActive && { [relayKeys.paused]: "true" }),
   };

@@ -6,6 +6,7 @@ import { RelayEnrolment, relayKeyPath, relayPath } from "../../wherry_api/networ
 import { PublishedChange, relayClaimPath, relayPublishedPath } from "../../wherry_api/networking/relay_change.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import { ensureClusterKey } from "./cluster_key.ts";
+import { withConfirmation } from "./confirmation.ts";
 import { enrolRelay, type RelayContext, removeRelay } from "./enrolment.ts";
 import { changePublished } from "./publish.ts";
 import { claimRelay, findRelay } from "./record.ts";
@@ -32,7 +33,12 @@ export function relayRoutes(context: RelayContext, authorizer: Authorizer): Call
     }),
     route(relayKeyPath, { POST: async () => ({ clusterKey: await ensureClusterKey(client, random) }) }),
     route(relayPublishedPath, {
-      POST: async (request) => changePublished(client, await readJson(request, PublishedChange)),
+      POST: async (request) => {
+        const change = await readJson(request, PublishedChange);
+        const info = await changePublished(client, change);
+        const isWithdrawal = change.withdraw !== undefined || change.isApiPublished === false;
+        return isWithdrawal ? withConfirmation(context, info) : info;
+      },
     }),
     route(relayClaimPath, { POST: () => claimRelay(client, random) }),
   ];

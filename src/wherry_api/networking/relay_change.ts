@@ -2,9 +2,9 @@
 import * as z from "zod/mini";
 import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
 import { ipFamily } from "../../lib/ip.ts";
-import { Owner, type Published } from "./relay.ts";
+import { Owner, type Published, RelayInfo, RelayLinkStatus } from "./relay.ts";
 
-/** POST applies a `PublishedChange`, and answers a `RelayInfo`. */
+/** POST applies a `PublishedChange`, and answers a `ChangeResult`. */
 export const relayPublishedPath = "/wherry/v1/relay/published";
 
 /** POST lets a restored cluster replace the original at the relay, and answers a `RelayInfo`. */
@@ -77,3 +77,11 @@ export function withChange(published: Published, change: PublishedChange): Publi
     isApiPublished,
   };
 }
+
+/** The answer to a change. After a withdrawal or a removal, it names the servers that may still have the old list. */
+export const ChangeResult = z.extend(RelayInfo, { unconfirmedServers: z.optional(z.array(z.string())) });
+export type ChangeResult = z.infer<typeof ChangeResult>;
+
+/** What a proxy reports. `isListPending` is set until the relay has acknowledged the proxy's list. */
+export const ProxyLinkStatus = z.extend(RelayLinkStatus, { isListPending: z.optional(z.boolean()) });
+export type ProxyLinkStatus = z.infer<typeof ProxyLinkStatus>;

@@ -1,9 +1,11 @@
 /** Reads the relay's ConfigMap. */
+import * as z from "zod/mini";
 import { Published, type RelayInfo, RelayRecord } from "./relay.ts";
 
 export const relayKeys = {
   relay: "relay.json",
   published: "published.json",
+  listRevision: "list-revision",
   roster: "roster.json",
   paused: "paused",
 } as const;
@@ -31,6 +33,9 @@ export function readRelay(configMap: RelayConfigMap | undefined): RelayInfo {
   if (relay === undefined) return { isActive: false, published };
   return { relay, isActive: data[relayKeys.paused] === undefined, published };
 }
+
+export const readListRevision = (configMap: RelayConfigMap | undefined): number =>
+  parseStored(z.int(), configMap?.data?.[relayKeys.listRevision]) ?? 0;
 
 /** The names that visitors reach through the relay. Empty unless the servers dial it. */
 export const relayedDomains = ({ isActive, published }: RelayInfo): string[] =>

@@ -45,6 +45,8 @@ import {
  * - Version 14 added the link to the relay.
  */
 export const protocolVersion = 14;
+/** While the state has a relay, `wherry up` sends a "heartbeat" this often. */
+export const heartbeatIntervalMs = 1000;
 export const maxLineBytes = 48 * 1024 * 1024;
 
 /** The first message from the proxy. */
@@ -62,6 +64,7 @@ export interface Hello {
 export type Request =
   | { readonly id: number; readonly type: "apply"; readonly state: ProxyState }
   | { readonly id: number; readonly type: "change"; readonly change: StateChange }
+  | { readonly id: number; readonly type: "heartbeat" }
   | { readonly id: number; readonly type: "status" }
   | { readonly id: number; readonly type: "figures" }
   | { readonly id: number; readonly type: "take-requests" }
@@ -105,6 +108,7 @@ export function parseRequest(line: string): Request {
       return { id, type: "probe", probe: checkProbe(request.probe) };
     case "answers":
       return { id, type: "answers", query: checkAnswersQuery(request.query) };
+    case "heartbeat":
     case "status":
     case "figures":
     case "take-requests":
@@ -119,7 +123,7 @@ export function parseRequest(line: string): Request {
       };
     default:
       throw new ProtocolError(
-        `Unknown request type ${JSON.stringify(request.type)}: expected apply, change, status, figures, take-requests, answers, probe, shutdown or retire`,
+        `Unknown request type ${JSON.stringify(request.type)}: expected apply, change, heartbeat, status, figures, take-requests, answers, probe, shutdown or retire`,
       );
   }
 }

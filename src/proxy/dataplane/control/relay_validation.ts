@@ -1,11 +1,12 @@
 import { parseCidr } from "../../../lib/cidr/cidr_set.ts";
-import type { RelayLinkStatus } from "../../../wherry_api/networking/relay.ts";
+import type { ProxyLinkStatus } from "../../../wherry_api/networking/relay_change.ts";
 import type { PrivateRoute, RelayedPort, RelayState } from "../../relay_state.ts";
 import { checkInteger, checkListOf, checkObject, checkPortNumber, checkString, ProtocolError } from "./validation.ts";
 
 export function checkRelayState(value: unknown, at: string): RelayState {
   const state = checkObject(value, at);
   const roster = checkObject(state.roster, `${at}.roster`);
+  const list = checkObject(state.list, `${at}.list`);
   return {
     address: checkString(state.address, `${at}.address`),
     relayKey: checkString(state.relayKey, `${at}.relayKey`),
@@ -15,6 +16,11 @@ export function checkRelayState(value: unknown, at: string): RelayState {
       claim: checkString(roster.claim, `${at}.roster.claim`),
       revision: checkInteger(roster.revision, `${at}.roster.revision`, 0),
       servers: checkListOf(roster.servers, `${at}.roster.servers`, checkString),
+    },
+    list: {
+      revision: checkInteger(list.revision, `${at}.list.revision`, 0),
+      domains: checkListOf(list.domains, `${at}.list.domains`, checkString),
+      ports: checkListOf(list.ports, `${at}.list.ports`, checkPortNumber),
     },
     domains: checkListOf(state.domains, `${at}.domains`, checkString),
     ...(state.privateRoutes !== undefined && {
@@ -50,10 +56,11 @@ function checkRange(value: unknown, at: string): string {
   return range;
 }
 
-export function checkRelayStatus(value: unknown, at: string): RelayLinkStatus {
-  const { isConnected, problem, closedPorts } = checkObject(value, at);
+export function checkRelayStatus(value: unknown, at: string): ProxyLinkStatus {
+  const { isConnected, problem, closedPorts, isListPending } = checkObject(value, at);
   return {
     isConnected: isConnected === true,
+    ...(isListPending === true && { isListPending }),
     ...(problem !== undefined && { problem: checkString(problem, `${at}.problem`) }),
     closedPorts: checkListOf(closedPorts, `${at}.closedPorts`, (item, itemAt) => {
       const closed = checkObject(item, itemAt);

@@ -61,8 +61,8 @@ class ClientHandler {
         this.#enqueue(() => this.#sendError(idOf(line), error));
         continue;
       }
-      // A probe waits for an app, so it must not delay the next state.
-      if (request.type === "probe") void this.#respond(request);
+      // A probe waits for an app, so it must not delay the next state. A heartbeat must not wait for a state.
+      if (request.type === "probe" || request.type === "heartbeat") void this.#respond(request);
       else this.#enqueue(() => this.#respond(request));
     }
   }

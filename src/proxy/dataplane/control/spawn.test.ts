@@ -58,6 +58,16 @@ describe("the link to the proxy", () => {
     expect(generations()).toEqual([1]);
   });
 
+  test("sends heartbeats if the state has a relay", async () => {
+    await startFakeProxy();
+    link = await connect();
+    const roster = { claim: "c", revision: 1, servers: ["n1"] };
+    const nothing = { domains: [], ports: [] };
+    const keys = { address: "r", relayKey: "k", clusterKey: "k", server: "n1" };
+    await link.apply(proxyState({ publicRelay: { ...keys, roster, list: { revision: 1, ...nothing }, ...nothing } }));
+    await until(() => requests.some(({ type }) => type === "heartbeat"));
+  });
+
   test("apply throws the proxy's error, and the next state can still be applied", async () => {
     await startFakeProxy();
     link = await connect();

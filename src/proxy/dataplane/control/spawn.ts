@@ -15,7 +15,7 @@ import { defaultPrivateAddress, removeFromHost } from "../nftables/host_network.
 import { type Command, wrapInSystemdScope } from "../systemd_scope.ts";
 import { type ControlConnection, connectControl } from "./client.ts";
 import { serveFlushes } from "./flush_socket.ts";
-import { protocolVersion } from "./protocol.ts";
+import { heartbeatIntervalMs, protocolVersion } from "./protocol.ts";
 import { changeBetween } from "./state_change.ts";
 
 export interface ConnectProxyOptions {
@@ -80,6 +80,7 @@ class ReconnectingProxyConnection implements ProxyConnection {
   readonly #directory: ProxyDirectory;
   readonly #shutdown = new AbortController();
   #connection: ControlConnection | undefined;
+  #isSendingHeartbeats = false;
   #desiredState: ProxyState | undefined;
   /** The last state that was sent on this connection. The next state is sent as a change relative to it. */
   #lastSent: ProxyState | undefined;
@@ -105,6 +106,7 @@ class ReconnectingProxyConnection implements ProxyConnection {
   apply(state: ProxyState): Promise<void> {
     if (this.#shutdown.signal.aborted) return Promise.reject(new Error("Cannot apply a state: the link is closed"));
     this.#desiredState = state;
+    if (state.publicRelay !== undefined && !this.#isSendingHeartbeats) void this.#sendHeartbeats();
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#waiters.push({ generation: state.generation, resolve, reject });
     if (this.#connection !== undefined) this.#send(this.#connection, state);
@@ -177,6 +179,17 @@ class ReconnectingProxyConnection implements ProxyConnection {
         if (connection.isOpen) settle((waiter) => waiter.reject(error));
       },
     );
+  }
+
+  /** Without heartbeats, the proxy lets the other servers take the relay's visitors. */
+  async #sendHeartbeats(): Promise<void> {
+    const { signal } = this.#shutdown;
+    this.#isSendingHeartbeats = true;
+    while (!signal.aborted && this.#desiredState?.publicRelay !== undefined) {
+      await sleep(this.#options.clock, heartbeatIntervalMs, signal);
+      await this.#connection?.request({ type: "heartbeat" }).catch(() => undefined);
+    }
+    this.#isSendingHeartbeats = false;
   }
 
   #setConnection(connection: ControlConnection): void {

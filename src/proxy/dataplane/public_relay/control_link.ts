@@ -15,6 +15,8 @@ import type { Wire } from "../http/transport/wire.ts";
 export interface ControlLinkOwner {
   offer(): Offer;
   welcomed(session: string, key: Uint8Array): void;
+  /** The relay knows a newer list, which lacks these domains. */
+  withdrawn(domains: readonly string[]): void;
   /** Called once. `isRefused` is true if dialling again is unlikely to help. */
   closed(problem: string, isRefused: boolean): void;
 }
@@ -43,6 +45,8 @@ const maxHandshakeTicks = 10;
 /** A server's end of the control link, after the TLS handshake. */
 export class ControlLink implements ChannelOwner {
   closedPorts: readonly ClosedPort[] = [];
+  /** The revision of the last list that the relay has acknowledged. */
+  listRevision: number | undefined;
   readonly #state: RelayState;
   readonly #owner: ControlLinkOwner;
   readonly #channel: ControlChannel<ServerMessage>;
@@ -54,7 +58,7 @@ export class ControlLink implements ChannelOwner {
     this.#state = state;
     this.#owner = owner;
     this.#channel = new ControlChannel(wire, this);
-    this.#channel.maxLineBytes = 64 << 10;
+    this.#channel.maxLineBytes = 1 << 20;
   }
 
   get isConnected(): boolean {
@@ -86,7 +90,10 @@ export class ControlLink implements ChannelOwner {
       this.#phase = "connected";
       this.#owner.welcomed(message.session, Buffer.from(message.key, "hex"));
     } else if (message?.type === "ports" && this.isConnected) this.closedPorts = message.closed;
-    else return false;
+    else if (message?.type === "list" && this.isConnected) {
+      this.listRevision = message.revision;
+      this.#owner.withdrawn(message.withdrawn);
+    } else return false;
     return true;
   }
 

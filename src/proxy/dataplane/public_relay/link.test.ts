@@ -265,7 +265,7 @@ test.each([
   ["heartbeats", "\n".repeat(300)],
   [
     "an offer",
-    `${JSON.stringify({ type: "offer", roster: { claim: "x", revision: 1, servers: [] }, domains: [], ports: [] })}\n`,
+    `${JSON.stringify({ type: "offer", roster: { claim: "x", revision: 1, servers: [] }, list: { revision: 1, domains: [], ports: [] }, domains: [], ports: [] })}\n`,
   ],
 ])("a peer that sends %s instead of its proof is disconnected at once", async (_, text) => {
   // The time stands still, so no timeout can close the connection.

@@ -93,6 +93,7 @@ export class RelayFixture {
   acceptedCount = 0;
   ports = { http: 0, https: 0 };
   relay: Relay | undefined;
+  #listRevision = 0;
   readonly #sockets: SocketProvider;
   readonly #clock: Clock;
   readonly #cleanups: (() => unknown)[] = [];
@@ -137,15 +138,18 @@ export class RelayFixture {
     this.ports = await relay.start();
   }
 
+  /** Unless `changes` has a list, the state has a newer one, with its own domains and ports. */
   relayState(changes: Partial<RelayState> = {}): RelayState {
+    const { domains = ["shop.test"], ports = [] } = changes;
     return {
+      list: { revision: ++this.#listRevision, domains, ports: ports.map(({ port }) => port) },
       address: "relay.test",
       relayKey: this.keyPair.publicKey,
       clusterKey: this.clusterKey.privateKey,
       server: "n1",
       roster: { claim: "original", revision: 1, servers: ["n1", "n2"] },
-      domains: ["shop.test"],
-      ports: [],
+      domains,
+      ports,
       ...changes,
     };
   }
@@ -158,6 +162,7 @@ export class RelayFixture {
       resolve: async () => [address],
       port,
       apiSocketPath: this.apiSocketPath,
+      hasContact: () => true,
       http: http.ingressProxy,
       budget: http.connectionBudget,
       clock: this.#clock,
@@ -167,8 +172,9 @@ export class RelayFixture {
       http,
       client,
       state: this.relayState(),
-      publish(newChanges: Partial<RelayState>) {
-        server.state = { ...server.state, ...newChanges };
+      publish: (newChanges: Partial<RelayState>) => {
+        const { list: _list, ...kept } = server.state;
+        server.state = this.relayState({ ...kept, ...newChanges });
         client.apply(proxyState({ publicRelay: server.state }));
       },
     };

@@ -1,6 +1,6 @@
 import type { Timer } from "../../../env/clock.ts";
 import { tickMs } from "../../../relay/protocol/control_channel.ts";
-import type { RelayLinkStatus } from "../../../wherry_api/networking/relay.ts";
+import type { ProxyLinkStatus } from "../../../wherry_api/networking/relay_change.ts";
 import type { RelayState } from "../../relay_state.ts";
 import type { EndpointAddress, ProxyState } from "../../state.ts";
 import type { PublicRelay } from "../dataplane.ts";
@@ -11,7 +11,11 @@ import { Dialer, type DialerOptions } from "./dialer.ts";
 import { LinkPool } from "./link_pool.ts";
 import { RelayedVisitors, type RelayedVisitorsOptions } from "./relayed_visitors.ts";
 
-export type RelayClientOptions = RelayedVisitorsOptions & Pick<DialerOptions, "resolve" | "port">;
+export type RelayClientOptions = RelayedVisitorsOptions &
+  Pick<DialerOptions, "resolve" | "port"> & {
+    /** False while `wherry up` is silent, because the routes may then be stale. */
+    hasContact(): boolean;
+  };
 
 const ticksAfterRefusal = 3;
 const missingKeyProblem = "the proxy has restarted, and waits for the cluster's key";
@@ -32,6 +36,7 @@ export class RelayClient implements PublicRelay {
   #problem: string | undefined;
   #ticksUntilDial = 0;
   #isRetiring = false;
+  #hasOfferedWithContact = false;
   #isStopped = false;
   #timer: Timer | undefined;
 
@@ -45,7 +50,7 @@ export class RelayClient implements PublicRelay {
     });
   }
 
-  get status(): RelayLinkStatus | undefined {
+  get status(): ProxyLinkStatus | undefined {
     const state = this.#state;
     if (state === undefined) return undefined;
     if (!this.#control?.isConnected)
@@ -53,7 +58,8 @@ export class RelayClient implements PublicRelay {
     const closedPorts = this.#control.closedPorts
       .filter(({ port }) => state.ports.some((published) => published.port === port))
       .map(({ port, code }) => ({ port, problem: portProblem(port, code) }));
-    return { isConnected: true, closedPorts };
+    const isListPending = this.#control.listRevision !== state.list.revision;
+    return { isConnected: true, closedPorts, ...(isListPending && { isListPending }) };
   }
 
   apply(proxyState: ProxyState): void {
@@ -114,9 +120,10 @@ export class RelayClient implements PublicRelay {
     let pool: LinkPool | undefined;
     const control: ControlLink = new ControlLink(wire, state, {
       offer: () => {
-        const { roster, domains, ports, isStandby = false } = this.#state ?? state;
-        const isRetiring = this.#isRetiring || isStandby;
-        return { roster, domains: [...domains, tokenHost], ports: ports.map(({ port }) => port), isRetiring };
+        const { roster, list, domains, ports, isStandby = false } = this.#state ?? state;
+        this.#hasOfferedWithContact = this.#options.hasContact();
+        const isRetiring = this.#isRetiring || isStandby || !this.#hasOfferedWithContact;
+        return { roster, list, domains: [...domains, tokenHost], ports: ports.map(({ port }) => port), isRetiring };
       },
       welcomed: (session, key) => {
         pool = new LinkPool({ sockets, relay, session, key, onVisitor: (visitor) => this.#visitors.add(visitor) });
@@ -124,6 +131,7 @@ export class RelayClient implements PublicRelay {
         this.#problem = undefined;
         log.info("connected to the relay", { address: relay.address });
       },
+      withdrawn: (domains) => this.#visitors.setWithdrawn(domains),
       closed: (problem, isRefused) => {
         pool?.close();
         if (this.#control !== control) return;
@@ -151,6 +159,7 @@ export class RelayClient implements PublicRelay {
   #scheduleTick(): void {
     this.#timer ??= this.#options.clock.schedule(tickMs, () => {
       this.#timer = undefined;
+      if (this.#options.hasContact() !== this.#hasOfferedWithContact) this.#control?.sendOffer();
       this.#control?.tick();
       this.#dialer.tick();
       for (const pool of this.#pools) {

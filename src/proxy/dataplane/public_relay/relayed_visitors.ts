@@ -36,6 +36,8 @@ export class RelayedVisitors {
   readonly #options: RelayedVisitorsOptions;
   readonly #connections = new Set<Connection>();
   readonly #limits: ClientLimits;
+  #listedDomains: ReadonlySet<string> = new Set();
+  #withdrawnDomains: ReadonlySet<string> = new Set();
   #domains: ReadonlySet<string> = new Set();
   #privateRoutes: ReadonlySet<string> = new Set();
   #ports = new Map<number, RelayedPort & { readonly allowed: readonly CidrSet[] }>();
@@ -61,12 +63,23 @@ export class RelayedVisitors {
   apply(state: ProxyState): void {
     const { domains = [], privateRoutes = [], ports = [] } = state.publicRelay ?? {};
     this.#isAccepting = state.publicRelay !== undefined;
-    this.#domains = new Set(domains);
+    this.#listedDomains = new Set(domains);
     this.#privateRoutes = new Set(privateRoutes.map(({ domain, key }) => `${domain} ${key}`));
     this.#ports = new Map(
       ports.map((port) => [port.port, { ...port, allowed: port.allowLists.map((list) => new CidrSet(list)) }]),
     );
     this.#localNetworks = localNetworksOf(state);
+    this.#closeUnpublished();
+  }
+
+  /** Stops serving the domains that the relay reports as withdrawn. A report replaces the last, and adds no domain. */
+  setWithdrawn(domains: readonly string[]): void {
+    this.#withdrawnDomains = new Set(domains.filter((domain) => this.#listedDomains.has(domain)));
+    this.#closeUnpublished();
+  }
+
+  #closeUnpublished(): void {
+    this.#domains = this.#listedDomains.difference(this.#withdrawnDomains);
     for (const connection of this.#connections)
       if (!this.#isAccepting || !connection.isStillPublished()) connection.reset();
   }

@@ -86,11 +86,13 @@ export class SimCluster implements DeployCluster {
   }
 
   /** Joins the server s2. */
-  async addServer(): Promise<void> {
+  async addServer(): Promise<SimulatedNode> {
     const { address, sharedNetwork } = this.node;
     const token = (await runWherry(this.#sim, this.node, ["token", "create"])).stdout.trim();
     const flags = ["--disable", "dns", "--server", `https://${address}:6443`, "--token", token];
-    await new SimulatedNode(this.#sim, { name: "s2", address: "192.0.2.8", sharedNetwork, flags }).start();
+    const server = new SimulatedNode(this.#sim, { name: "s2", address: "192.0.2.8", sharedNetwork, flags });
+    await server.start();
+    return server;
   }
 
   restartServer(): Promise<void> {
