@@ -74,7 +74,8 @@ scenario("the name at a replaced relay is reported, and the advised command move
     const { items } = JSON.parse(await shop.mustRun("get ingress -n shop -o json"));
     const texts: string[] = items.map((one: unknown) => JSON.stringify(one));
     expect(texts.find((text) => text.includes(`"host":"${nameAt(last)}"`))).toMatch(/auth-type.*"name":"admin/);
-    expect((await shop.run("status shop")).stdout.match(/(?<= https:\/\/)\S+(?= \()/g)?.sort()).toEqual([...hosts]);
+    const shown: string[] = (await shop.run("status shop")).stdout.match(/(?<= https:\/\/)\S+(?= \()/g) ?? [];
+    expect(shown.sort()).toEqual([...hosts]);
     expect((await shop.run("status -o json")).stdout).not.toMatch(/RelayNameOutdated|PublishedNotServed/);
   };
 
