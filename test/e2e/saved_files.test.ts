@@ -49,11 +49,15 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
 
   afterAll(() => host?.destroy(), timeoutMs);
 
+  /** The containers whose files the first test saves. */
+  let first = "";
+  let second = "";
+
   test(
-    "they come back after crashes and restarts, are saved after a deploy, and are listed, copied out and restored",
+    "they come back after crashes and restarts, are saved after a deploy, and are listed and copied out",
     async () => {
       await deploy({});
-      const first = await use("first");
+      first = await use("first");
       await expect(deploy({ environment: { EDITION: "2" } })).rejects.toThrow("--allow data:web:/site");
       const allow = ["/site", "/orders", "/app/shop.db"].flatMap((path) => ["--allow", `data:web:${path}`]);
       await deploy({ environment: { EDITION: "2" } }, ...allow);
@@ -68,7 +72,7 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
         await eventually("the restart", async () => ![old, ""].includes(await container()), timeoutMs);
         expect(await describeFiles()).toBe(before);
       }
-      const second = await container();
+      second = await container();
       await wherry("restart", "shop", "--fresh");
       expect(await inside("ls /")).not.toContain("site");
 
@@ -78,7 +82,13 @@ describe.skipIf(process.getuid?.() !== 0)("files outside volumes (needs root)", 
       const copies = (await readdir(join(host.directory, "copies"), { recursive: true })).map((one) => basename(one));
       const names = [...new Set(copies.filter((name) => /\.(pdf|db)$/.test(name)))];
       expect(names.sort().join()).toBe("first.pdf,second.pdf,shop.db");
+    },
+    timeoutMs,
+  );
 
+  test(
+    "they are restored into new volumes, and what they replace is saved",
+    async () => {
       await eventually(
         "new data",
         async () => {
