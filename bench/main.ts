@@ -15,6 +15,7 @@ const scripts: Readonly<Record<string, string>> = {
   api: join(import.meta.dirname, "api", "main.ts"),
   proxy: join(import.meta.dirname, "proxy", "main.ts"),
   ingress: join(import.meta.dirname, "ingress", "main.ts"),
+  relay: join(import.meta.dirname, "relay", "main.ts"),
   dns: join(import.meta.dirname, "dns.ts"),
   scheduler: join(import.meta.dirname, "scheduler.ts"),
   failover: join(import.meta.dirname, "failover.ts"),
@@ -28,7 +29,7 @@ const scripts: Readonly<Record<string, string>> = {
 /** These have options of their own. `crowd` takes over the host's memory, so it runs only if it is named. */
 const withOwnOptions: Readonly<Record<string, string | undefined>> = {
   ...Object.fromEntries(
-    ["store", "api", "scale", "volumes", "deploy", "fork", "database"].map((name) => [name, scripts[name]]),
+    ["store", "api", "scale", "volumes", "deploy", "fork", "database", "relay"].map((name) => [name, scripts[name]]),
   ),
   crowd: join(import.meta.dirname, "crowd", "main.ts"),
 };
@@ -49,7 +50,7 @@ Options:
   --installed-docker  With apps, pods, churn or "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
-The store, api, scale, volumes, deploy, fork, database and crowd benchmarks have other options: see
+The store, api, scale, volumes, deploy, fork, database, relay and crowd benchmarks have other options: see
 "bun run bench NAME --help".`;
 
 function usageError(text: string): never {

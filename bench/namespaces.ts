@@ -69,7 +69,12 @@ export class BenchNamespaces {
     // A proxy process outlives its parent, so it has to be killed separately.
     for (const program of [realpathSync(process.execPath), builtExecutable])
       for (const pid of processesOf(program, this.directory)) process.kill(pid, "SIGKILL");
-    for (const name of this.#names) spawnSync("ip", ["netns", "del", name]);
+    for (const name of this.#names) {
+      // These are the children's own children, such as sshd's.
+      const pids = spawnSync("ip", ["netns", "pids", name], { encoding: "utf8" }).stdout.match(/\d+/g);
+      if (pids !== null) spawnSync("kill", ["-KILL", ...pids]);
+      spawnSync("ip", ["netns", "del", name]);
+    }
     rmSync(this.directory, { recursive: true, force: true });
   }
 }
