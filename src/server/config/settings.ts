@@ -60,8 +60,8 @@ export class ConfigError extends Error {
 export class NoAddressYet extends Error {
   override readonly name = "NoAddressYet";
 
-  constructor() {
-    super("this host has no reachable IPv4 address yet");
+  constructor(message = "this host has no reachable IPv4 address yet") {
+    super(message);
   }
 }
 

@@ -66,12 +66,14 @@ const addressCheckMs = 500;
 
 /**
  * Resolves with the new address once another address has replaced `current` on its interface, such as through DHCP. A
- * link that is temporarily down, or an additional interface, is ignored.
+ * link that is temporarily down, or an additional interface, is ignored. If the interface is gone, such as a tethered
+ * phone, the node returns to its `earlier` address.
  */
 export async function waitForAddressChange(
   current: string,
   clock: Clock,
   interfaces: typeof networkInterfaces,
+  earlier?: string,
 ): Promise<string> {
   let device: string | undefined;
   for (let misses = 0; ;) {
@@ -87,6 +89,8 @@ export async function waitForAddressChange(
     // Report a change only if `current` is missing in two consecutive checks, because the interface may briefly have a
     // temporary address.
     if (misses > 1 && ipv4Addresses[0] !== undefined) return ipv4Addresses[0];
+    const remaining = Object.values(allInterfaces).flat();
+    if (misses > 1 && earlier !== undefined && remaining.some((one) => one?.address === earlier)) return earlier;
     await sleepUntilNextTick(clock, addressChangePollMs);
   }
 }

@@ -99,7 +99,7 @@ import { checkHost, creationRefusal, logFindings, withAgentRanges } from "./host
 import { recordStart } from "./installation.ts";
 import { keptNodeName, saveNodeName } from "./node_name.ts";
 import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
-import { requireAddressForPeers } from "./peer_address.ts";
+import { readMemberAddresses, withAddressForPeers } from "./peer_address.ts";
 import { atPrivateAddress, savePrivateAddress, waitForPrivateAddress, withPrivateAddress } from "./private_address.ts";
 import { findPublicJoinProblem, openPublicJoin } from "./public_join.ts";
 
@@ -122,7 +122,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     hostAddress,
     hasWaitedForDhcp,
   };
-  const peerHost = { disk: realDisk, defaultRouteAddress, hostNetworks };
+  const peerHost = { disk: realDisk, defaultRouteAddress, hostAddresses, hostNetworks };
   let config: Config;
   let setup: NodeSetup;
   let sources: ConfigSources;
@@ -130,7 +130,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     const host = { disk: realDisk, executable: process.execPath, resolvePath };
     setup = await readNodeSetup({ ...host, kind: nodeService, command: upCommand, sources: processSources });
     sources = { ...processSources, inherited: setup.inherited };
-    config = await waitForAddress(() => requireAddressForPeers(peerHost, readConfig(sources)), realClock, print);
+    config = await waitForAddress(() => withAddressForPeers(peerHost, readConfig(sources)), realClock, print);
     const warning = await protectExistingEntries(realDisk, config.dataDir);
     if (warning !== undefined) print(`warning: ${warning}`);
   } catch (error) {
@@ -224,7 +224,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       "node-name": await keptNodeName(env, config.dataDir, config.nodeName),
     };
     config = await waitForAddress(
-      () => requireAddressForPeers(peerHost, readConfig({ ...sources, defaults })),
+      () => withAddressForPeers(peerHost, readConfig({ ...sources, defaults })),
       realClock,
       print,
     );
@@ -435,6 +435,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       },
     });
   let server: Server | undefined;
+  let guessedIp: string | undefined;
   try {
     // If the node IP changes, restart the server in this process. Pods, rules and proxied connections are unaffected.
     for (let currentConfig = config; ;) {
@@ -460,9 +461,14 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         ? exit.promise
         : isHostLocal
           ? waitForNetwork(env.clock, { hostAddress, hostIpv6Addresses }, hadIpv6)
-          : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces);
+          : waitForAddressChange(currentConfig.nodeIp, env.clock, cachedInterfaces, guessedIp);
       const isGuess =
-        !config.isNodeIpGiven && !isHostLocal && !isOnPrivateAddress && currentConfig.nodeIp !== defaultRouteAddress();
+        !config.isNodeIpGiven &&
+        !isHostLocal &&
+        !isOnPrivateAddress &&
+        currentConfig.nodeIp !== defaultRouteAddress() &&
+        (await readMemberAddresses(env.disk, config.dataDir)) === undefined;
+      if (isGuess) guessedIp = currentConfig.nodeIp;
       const change: number | string | { readonly privateAddress: string } = await Promise.race([
         exit.promise,
         addressChangeOrExit,
