@@ -57,7 +57,7 @@ test("the plan says once that a mount starts empty, and nothing about one that b
 test("a volume that stands in for a server's directory stays, and the plan says how to switch", async () => {
   const { record, notes } = await planAfter([mounting(data), mounting(data, large, "n1")]);
   expect(record?.services[0]?.mounts[0]?.backing.type).toBe("claim");
-  expect(textsOf(notes).join()).toMatch(/on n1 is not used\. To switch to it, .* device: \/\S*d\}/);
+  expect(textsOf(notes).join()).toMatch(/on n1 is not used\. To switch to it, without that data, .* device: \/\S*d\}/);
 });
 
 test("a directory that an earlier release replaced with a volume still deploys", async () => {

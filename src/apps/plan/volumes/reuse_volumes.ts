@@ -156,7 +156,7 @@ function keepRecreateStrategy(
 function describeUnused(source: string, unused: Backing): string {
   if (unused.type !== "hostPath") return `${source} of this host is not used`;
   const options = `{type: none, o: bind, device: ${unused.path}}`;
-  return `${source} on ${unused.node ?? "the server"} is not used. To switch to it, mount a new named volume with driver_opts: ${options}`;
+  return `${source} on ${unused.node ?? "the server"} is not used. To switch to it, without that data, mount a new named volume with driver_opts: ${options}`;
 }
 
 /** Finds where the data of each mount is. */
