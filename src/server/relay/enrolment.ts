@@ -10,7 +10,7 @@ import type { ChangeResult } from "../../wherry_api/networking/relay_change.ts";
 import { nothingPublished } from "../../wherry_api/networking/relay_config.ts";
 import { deleteClusterKey, findClusterKey } from "./cluster_key.ts";
 import { type ConfirmationContext, withConfirmation } from "./confirmation.ts";
-import { updateRelay } from "./record.ts";
+import { nextListRevision, updateRelay } from "./record.ts";
 import { nextRoster, type RosterEntries } from "./roster.ts";
 
 export interface RelayContext extends ConfirmationContext, Pick<Env, "random"> {
@@ -44,7 +44,7 @@ export async function enrolRelay(context: RelayContext, given: RelayEnrolment): 
   if ((await findClusterKey(client)) === undefined)
     throw new StatusError(422, "Invalid", "the cluster has no key for a relay. Run wherry setup again");
   await markFormatInUse(client, "relay");
-  return updateRelay(client, (stored) => {
+  return updateRelay(context, (stored) => {
     const { publicKey, protocols, version } = identity;
     const same = stored.relay?.publicKey === publicKey ? stored.relay : undefined;
     if (stored.relay !== undefined && same === undefined && !replaces)
@@ -57,6 +57,8 @@ export async function enrolRelay(context: RelayContext, given: RelayEnrolment): 
       relay: { address, ips, publicKey, protocols, version, claim: same?.claim ?? uuid(random) },
       isActive: same === undefined || stored.isActive,
       published: stored.published,
+      // The relay may remember a later list than the store has.
+      listRevision: nextListRevision(stored, clock.now()),
       roster: nextRoster(stored.roster, entries.all(), clock.now()),
     };
   });
@@ -66,9 +68,9 @@ export async function enrolRelay(context: RelayContext, given: RelayEnrolment): 
 export async function removeRelay(context: RelayContext): Promise<ChangeResult> {
   const { client } = context;
   // A stopped server keeps its link, so the relay must get an empty list before the other servers leave it.
-  const emptied = await updateRelay(client, (stored) => ({ ...stored, published: nothingPublished }));
+  const emptied = await updateRelay(context, (stored) => ({ ...stored, published: nothingPublished }));
   const { unconfirmedServers } = await withConfirmation(context, emptied);
-  const info = await updateRelay(client, (stored) => ({ ...stored, relay: undefined }));
+  const info = await updateRelay(context, (stored) => ({ ...stored, relay: undefined }));
   await deleteClusterKey(client);
   await releaseFormat(client, "relay");
   return { ...info, unconfirmedServers };

@@ -1,6 +1,7 @@
 /** Reads and writes the relay's ConfigMap. Every change is one write, which is retried after a conflict. */
 import type { Client } from "../../client/client.ts";
 import { retryOnConflict } from "../../client/retry_on_conflict.ts";
+import type { Clock } from "../../env/clock.ts";
 import { type Random, uuid } from "../../env/random.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { ignoreNotFound } from "../../kinds/meta/status_error.ts";
@@ -10,6 +11,12 @@ import { readRoster, type StoredRoster } from "./roster.ts";
 
 export interface StoredRelay extends RelayInfo {
   readonly roster?: StoredRoster | undefined;
+  readonly listRevision: number;
+}
+
+export interface RecordContext {
+  readonly client: Client;
+  readonly clock: Clock;
 }
 
 export const findRelay = async (client: Client): Promise<RelayInfo> =>
@@ -18,19 +25,31 @@ export const findRelay = async (client: Client): Promise<RelayInfo> =>
 export const findListRevision = async (client: Client): Promise<number> =>
   readListRevision(await client.get(configMapKind, relayConfigMap).catch(ignoreNotFound));
 
-/** Stores what `edit` returns, unless that changes nothing. Without a relay, the ConfigMap has no data. */
-export function updateRelay(
-  client: Client,
-  edit: (stored: StoredRelay) => StoredRelay | Promise<StoredRelay>,
-): Promise<RelayInfo> {
+/** A revision is at least the time in seconds, so that the relay also accepts it after a disk has gone back in time. */
+export const nextListRevision = ({ listRevision }: StoredRelay, nowMs: number): number =>
+  Math.max(listRevision + 1, Math.floor(nowMs / 1000));
+
+type Edit = (stored: StoredRelay) => StoredRelay | Promise<StoredRelay>;
+
+/** Stores what `edit` returns, and raises the list's revision if the list has changed. */
+export const updateRelay = ({ client, clock }: RecordContext, edit: Edit): Promise<RelayInfo> =>
+  writeRecord(client, async (stored) => {
+    const edited = await edit(stored);
+    const isListChanged = JSON.stringify(edited.published) !== JSON.stringify(stored.published);
+    return isListChanged ? { ...edited, listRevision: nextListRevision(stored, clock.now()) } : edited;
+  });
+
+/** Writes nothing if `edit` changes nothing. Without a relay, the ConfigMap has no data. */
+function writeRecord(client: Client, edit: Edit): Promise<RelayInfo> {
   return retryOnConflict(async () => {
     const configMap = await client.get(configMapKind, relayConfigMap).catch(ignoreNotFound);
-    const stored = { ...readRelay(configMap), roster: readRoster(configMap) };
-    const edited = await edit(stored);
-    const revision = readListRevision(configMap);
-    const isListChanged = JSON.stringify(edited.published) !== JSON.stringify(stored.published);
-    const data = dataOf(edited, isListChanged ? revision + 1 : revision);
-    if (JSON.stringify(data) !== JSON.stringify(dataOf(stored, revision))) {
+    const stored = {
+      ...readRelay(configMap),
+      roster: readRoster(configMap),
+      listRevision: readListRevision(configMap),
+    };
+    const data = dataOf(await edit(stored));
+    if (JSON.stringify(data) !== JSON.stringify(dataOf(stored))) {
       const next = { metadata: { ...relayConfigMap, resourceVersion: configMap?.metadata.resourceVersion }, data };
       await (configMap === undefined ? client.create(configMapKind, next) : client.update(configMapKind, next));
     }
@@ -38,7 +57,7 @@ export function updateRelay(
   }, 10);
 }
 
-function dataOf({ relay, isActive, published, roster }: StoredRelay, listRevision: number): Record<string, string> {
+function dataOf({ relay, isActive, published, roster, listRevision }: StoredRelay): Record<string, string> {
   if (relay === undefined) return {};
   return {
     [relayKeys.relay]: JSON.stringify(relay),
@@ -51,11 +70,11 @@ function dataOf({ relay, isActive, published, roster }: StoredRelay, listRevisio
 
 /** Keeps a restored cluster from dialling, because the original may still serve the visitors. */
 export const pauseRelay = (client: Client): Promise<RelayInfo> =>
-  updateRelay(client, (stored) => ({ ...stored, isActive: false }));
+  writeRecord(client, (stored) => ({ ...stored, isActive: false }));
 
 /** Lets a paused cluster dial with a new claim, after which the relay refuses the original. Safe to repeat. */
 export const claimRelay = (client: Client, random: Random): Promise<RelayInfo> =>
-  updateRelay(client, (stored) => {
+  writeRecord(client, (stored) => {
     if (stored.relay === undefined || stored.isActive) return stored;
     return { ...stored, relay: { ...stored.relay, claim: uuid(random) }, isActive: true };
   });

@@ -35,7 +35,7 @@ export function relayRoutes(context: RelayContext, authorizer: Authorizer): Call
     route(relayPublishedPath, {
       POST: async (request) => {
         const change = await readJson(request, PublishedChange);
-        const info = await changePublished(client, change);
+        const info = await changePublished(context, change);
         const isWithdrawal = change.withdraw !== undefined || change.isApiPublished === false;
         return isWithdrawal ? withConfirmation(context, info) : info;
       },

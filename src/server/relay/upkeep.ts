@@ -71,7 +71,7 @@ export async function runRelayUpkeep(
     const roster = readRoster(configMaps.list()[0]);
     if (!mayHaveLostApp && nextRoster(roster, entries.all(), clock.now()) === roster) return;
     mayHaveLostApp = false;
-    await updateRelay(client, async (stored) => ({
+    await updateRelay(context, async (stored) => ({
       ...stored,
       published: await withoutRemovedApps(client, stored.published),
       roster: nextRoster(stored.roster, entries.all(), clock.now()),

@@ -9,12 +9,22 @@ scenario("a withdrawal names a stale server, and a server without the quorum sta
   const second = await cluster.addServer();
   await cluster.sleep(30_000);
   const stateOfFirst = () => cluster.node.proxy.state?.publicRelay;
+  const listRevision = () => stateOfFirst()?.list.revision ?? Number.NaN;
+  const enrolledRevision = listRevision();
+  await enrol(cluster);
+  await cluster.sleep(500);
+  expect(listRevision()).toBeGreaterThan(enrolledRevision);
+
+  await cluster.sleep(5000);
+  const secondsBefore = Math.floor(cluster.clock.now() / 1000);
   await shop.mustRun("relay publish api");
   await cluster.sleep(500);
-  const revision = stateOfFirst()?.list.revision ?? Number.NaN;
+  const revision = listRevision();
+  expect(revision).toBeGreaterThanOrEqual(secondsBefore);
   expect(stateOfFirst()?.list.ports).toEqual([6443]);
   expect(await shop.mustRun("relay withdraw api")).not.toContain("did not confirm");
-  expect(second.proxy.state?.publicRelay?.list).toEqual({ revision: revision + 1, domains: [], ports: [] });
+  expect(second.proxy.state?.publicRelay?.list).toEqual({ revision: listRevision(), domains: [], ports: [] });
+  expect(listRevision()).toBeGreaterThan(revision);
 
   await shop.mustRun("relay publish api");
   await cluster.sleep(500);
