@@ -141,9 +141,7 @@ export class Relay {
     const sessions = this.#sessions.all;
     if (sessions.length > 0) this.#lastConnectedTick = this.#ticks;
     else if (this.#ticks - this.#lastConnectedTick < keepPortsTicks) return;
-    // A retiring proxy gets no new state, so its list counts only if it is alone.
-    const current = sessions.filter(({ offer }) => !offer.isRetiring);
-    const ports = (current.length > 0 ? current : sessions).flatMap(({ offer }) => offer.ports);
+    const ports = this.#sessions.freshest.flatMap(({ offer }) => offer.ports);
     await this.#publishedPorts.update(new Set(ports.filter((port) => this.#sessions.isPublished(port))));
     const { closed } = this.#publishedPorts;
     const report = JSON.stringify(closed);

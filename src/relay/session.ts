@@ -47,10 +47,19 @@ export class Session {
     this.#domains = new Set(offer.domains);
   }
 
+  /** How outdated the offer may be: 0 if the session is current, 1 on standby, and 2 if it is stale. */
+  get staleness(): number {
+    if (this.#offer.isStale) return 2;
+    return this.#offer.isRetiring ? 1 : 0;
+  }
+
+  get isSilent(): boolean {
+    return this.channel.silentTicks > 2;
+  }
+
   /** Only the sessions with the lowest rank get visitors. */
   get rank(): number {
-    if (this.isSuspect || this.channel.silentTicks > 2) return 2;
-    return this.#offer.isRetiring ? 1 : 0;
+    return this.isSuspect || this.isSilent ? 3 : this.staleness;
   }
 
   get hasIdleLink(): boolean {

@@ -36,6 +36,8 @@ export interface SessionsOptions {
 }
 
 const maxOfferBytes = 1 << 20;
+/** The first tick is a partial one. Each server dials once a tick, so two whole ticks let all of them connect. */
+const gatheringTicks = 3;
 
 /** Authenticates control links, and keeps the sessions of the servers that the roster admits. */
 export class Sessions {
@@ -45,6 +47,7 @@ export class Sessions {
   #membership: Membership | undefined;
   #listedDomains: ReadonlySet<string>;
   #isListUnsaved = false;
+  #ticksWithLink = 0;
   /** The last `list` message to each session. */
   readonly #listReports = new WeakMap<Session, string>();
 
@@ -58,6 +61,18 @@ export class Sessions {
   /** The sessions, of which the first has waited longest for a visitor. */
   get all(): Session[] {
     return [...this.#byId.values()];
+  }
+
+  /** The sessions whose offers decide which names and ports are served. An app may have given up the others. */
+  get freshest(): Session[] {
+    const sessions = this.all;
+    const best = Math.min(...sessions.map(({ staleness }) => staleness));
+    return sessions.filter(({ staleness }) => staleness === best);
+  }
+
+  /** True just after the relay has started or has had no link, while more servers may be about to connect. */
+  get isGathering(): boolean {
+    return this.#ticksWithLink < gatheringTicks;
   }
 
   byId(id: string): Session | undefined {
@@ -122,6 +137,7 @@ export class Sessions {
         if (session === undefined) return;
         log.info("a server has disconnected", { server: session.identity.server, reason });
         this.#byId.delete(session.id);
+        if (this.#byId.size === 0) this.#ticksWithLink = 0;
         session.closeIdleLinks();
         this.#options.onChange();
       },
@@ -199,6 +215,7 @@ export class Sessions {
 
   tick(): void {
     for (const session of this.all) session.tick();
+    this.#ticksWithLink = this.all.every(({ isSilent }) => isSilent) ? 0 : this.#ticksWithLink + 1;
     this.#retrySavingList();
     let clusterKey: string | undefined;
     try {

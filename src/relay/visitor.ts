@@ -69,13 +69,9 @@ export class Visitor implements SocketEvents, BufferingConnection, TunnelOwner {
     return this.#link?.session.identity;
   }
 
-  wasDeclinedBy(session: Session): boolean {
-    return this.#declinedBy.includes(session);
-  }
-
-  /** True if a server that is in service has declined the visitor, perhaps because of a newer allow-list. */
-  get wasDeclinedByCurrentServer(): boolean {
-    return this.#declinedBy.some(({ offer }) => !offer.isRetiring);
+  /** False if `session` has declined the visitor, or a fresher one has, perhaps because of a newer allow-list. */
+  mayGoTo(session: Session): boolean {
+    return !this.#declinedBy.some((other) => other === session || other.staleness < session.staleness);
   }
 
   /** Sends the header and the first bytes together, so that the answer costs no round trip. */

@@ -61,20 +61,22 @@ export class Visitors implements VisitorOwner {
   #sessionsFor(visitor: Visitor): Session[] {
     const { port, serverName } = visitor;
     if (!this.#sessions.isPublished(port, serverName)) return [];
-    return this.#sessions.all
-      .filter((session) => session.serves(port, serverName) && !visitor.wasDeclinedBy(session))
-      .filter(({ offer }) => !(offer.isRetiring && visitor.wasDeclinedByCurrentServer));
+    if (!this.#sessions.freshest.some((session) => session.serves(port, serverName))) return [];
+    return this.#sessions.all.filter((session) => session.serves(port, serverName) && visitor.mayGoTo(session));
   }
 
   #bestSessionFor(visitor: Visitor): Session | undefined {
-    const sessions = this.#sessionsFor(visitor);
+    const { isGathering } = this.#sessions;
+    const sessions = this.#sessionsFor(visitor).filter(({ offer }) => !(isGathering && offer.isStale));
     const bestRank = Math.min(...sessions.map(({ rank }) => rank));
     return sessions.find(({ rank, hasIdleLink }) => rank === bestRank && hasIdleLink);
   }
 
-  /** While no server is connected, every visitor waits. */
+  /** While no server is connected, or only stale ones have connected so far, every visitor waits. */
   #isUnwanted(visitor: Visitor): boolean {
-    return this.#sessions.all.length > 0 && this.#sessionsFor(visitor).length === 0;
+    const { all, isGathering } = this.#sessions;
+    const isWaitingForServer = all.every(({ offer }) => isGathering && offer.isStale);
+    return !isWaitingForServer && this.#sessionsFor(visitor).length === 0;
   }
 
   sessionsChanged(): void {
@@ -101,7 +103,7 @@ export class Visitors implements VisitorOwner {
 
   tick(): void {
     for (const visitor of this.#all) visitor.tick();
-    this.assignLinks();
+    this.sessionsChanged();
   }
 
   closeAll(): void {

@@ -10,8 +10,10 @@ export const controlServerName = "control.wherry-relay.invalid";
 export interface Offer extends RecordVersion {
   readonly domains: readonly string[];
   readonly ports: readonly number[];
-  /** A proxy that retires, or is on standby, gets visitors only while no other proxy can serve them. */
+  /** A proxy that retires, or is on standby, gets visitors only while no current proxy answers. */
   readonly isRetiring: boolean;
+  /** A proxy without contact to its `wherry up` may have old passwords, so it ranks below one on standby. */
+  readonly isStale: boolean;
 }
 
 export type ServerMessage =
@@ -40,13 +42,13 @@ const isHex = (value: unknown, bytes: number): value is string =>
   typeof value === "string" && value.length === 2 * bytes && /^[0-9a-f]*$/.test(value);
 
 export function parseServerMessage(value: unknown): ServerMessage | undefined {
-  const { type, protocol, server, signature, domains, ports, isRetiring, ...rest } = fieldsOf(value);
+  const { type, protocol, server, signature, domains, ports, isRetiring, isStale, ...rest } = fieldsOf(value);
   if (type === "hello" && typeof protocol === "number" && typeof server === "string" && isHex(signature, 64))
     return { type, protocol, server, signature };
   const roster = parseRoster(rest.roster);
   const list = parseList(rest.list);
   if (type === "offer" && roster && list && isStringList(domains) && isPortList(ports))
-    return { type, roster, list, domains, ports, isRetiring: isRetiring === true };
+    return { type, roster, list, domains, ports, isRetiring: isRetiring === true, isStale: isStale === true };
   return undefined;
 }
 

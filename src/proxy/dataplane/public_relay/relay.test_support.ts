@@ -79,6 +79,8 @@ export interface TestServer {
   readonly http: HttpFixture;
   readonly client: RelayClient;
   readonly state: RelayState;
+  /** Whether the proxy gets heartbeats from `wherry up`. */
+  hasContact: boolean;
   publish(changes: Partial<RelayState>): void;
 }
 
@@ -162,7 +164,7 @@ export class RelayFixture {
       resolve: async () => [address],
       port,
       apiSocketPath: this.apiSocketPath,
-      hasContact: () => true,
+      hasContact: (): boolean => server.hasContact,
       http: http.ingressProxy,
       budget: http.connectionBudget,
       clock: this.#clock,
@@ -171,6 +173,7 @@ export class RelayFixture {
     const server = {
       http,
       client,
+      hasContact: true,
       state: this.relayState(),
       publish: (newChanges: Partial<RelayState>) => {
         const { list: _list, ...kept } = server.state;

@@ -122,8 +122,10 @@ export class RelayClient implements PublicRelay {
       offer: () => {
         const { roster, list, domains, ports, isStandby = false } = this.#state ?? state;
         this.#hasOfferedWithContact = this.#options.hasContact();
-        const isRetiring = this.#isRetiring || isStandby || !this.#hasOfferedWithContact;
-        return { roster, list, domains: [...domains, tokenHost], ports: ports.map(({ port }) => port), isRetiring };
+        // A proxy that hands over gets no further state.
+        const isStale = this.#isRetiring || !this.#hasOfferedWithContact;
+        const served = { domains: [...domains, tokenHost], ports: ports.map(({ port }) => port) };
+        return { roster, list, ...served, isRetiring: isStale || isStandby, isStale };
       },
       welcomed: (session, key) => {
         pool = new LinkPool({ sockets, relay, session, key, onVisitor: (visitor) => this.#visitors.add(visitor) });

@@ -79,3 +79,46 @@ test("a visitor whom a newer allow-list refuses does not go to a server on stand
   await fixture.untilOpen(port.port);
   expect(await fixture.connect(port.port).echoes("a")).toBe(false);
 });
+
+/** Starts a server that answers with its name. Only `n2` has lost its `wherry up`. */
+async function startNamedServer(name: "n1" | "n2", changes: Parameters<RelayFixture["addServer"]>[0] = {}) {
+  const server = fixture.addServer({ server: name, ...changes });
+  server.hasContact = name === "n1";
+  await server.http.apply({
+    "shop.test": [{ filters: [{ type: "answer", status: 200, body: name, contentType: "text/plain" }] }],
+  });
+  await untilAcknowledged(server);
+  return server;
+}
+
+const visit = async () => (await fixture.https("shop.test")).split("\r\n\r\n")[1];
+
+test.each([
+  ["a current server", {}],
+  ["a server on standby", { isStandby: true }],
+] as const)("a stale server does not serve a listed name that %s has given up", async (_, changes) => {
+  const stale = await startNamedServer("n2");
+  expect(await visit()).toBe("n2");
+  await startNamedServer("n1", { ...changes, domains: [], list: stale.state.list });
+  expect(await visit()).toBeUndefined();
+});
+
+test("a stale server gets no visitors while a server on standby answers", async () => {
+  await startNamedServer("n2");
+  expect(await visit()).toBe("n2");
+  await startNamedServer("n1", { isStandby: true });
+  expect(new Set(await Promise.all(Array.from({ length: 12 }, visit)))).toEqual(new Set(["n1"]));
+});
+
+test("a visitor waits for a fresher server if a stale one has dialled first", async () => {
+  // The time stands still, so the wait cannot end before the second server has connected.
+  await fixture.close();
+  fixture = new RelayFixture(bunSocketProvider, { ...fastClock, schedule: () => ({ cancel() {} }) });
+  await fixture.startRelay();
+  await startNamedServer("n2");
+  const answer = visit();
+  // The control link, eight idle links, and the visitor.
+  await until(() => fixture.acceptedCount >= 10);
+  await startNamedServer("n1");
+  expect(await answer).toBe("n1");
+});
