@@ -2,6 +2,7 @@ import { Command } from "@commander-js/extra-typings";
 import { entriesOwnedBy } from "../../../wherry_api/networking/relay_change.ts";
 import type { Cli } from "../../cli.ts";
 import { withFailure } from "../../errors.ts";
+import { isConfirmed, warnIfConnectedThroughRelay } from "../../relay/own_connection.ts";
 import { changePublished, describeEntries, isEmpty, requireRelay } from "../../relay/relay_api.ts";
 import { entriesFrom } from "../../relay/relay_flags.ts";
 
@@ -14,7 +15,8 @@ export function define(cli: Cli) {
       const hasApi = texts.includes("api");
       const hasConsole = texts.includes("console");
       const named = entriesFrom(texts.filter((text) => text !== "api" && text !== "console"));
-      const { published } = await requireRelay(cli);
+      const info = await requireRelay(cli);
+      const { published } = info;
       // A mistyped name must not look as if the site were closed.
       const unknown = {
         domains: named.domains.filter((one) => !published.domains.some(({ domain }) => domain === one)),
@@ -25,7 +27,9 @@ export function define(cli: Cli) {
         throw withFailure(new Error(message), { code: "NotFound" });
       }
       const domains = [...named.domains, ...(hasConsole ? entriesOwnedBy(published, undefined).domains : [])];
-      await changePublished(cli, { withdraw: { ...named, domains }, ...(hasApi && { isApiPublished: false }) });
+      const endsConnection = hasApi && (await warnIfConnectedThroughRelay(cli, info));
+      const change = { withdraw: { ...named, domains }, ...(hasApi && { isApiPublished: false }) };
+      if (!(await isConfirmed(cli, endsConnection, changePublished(cli, change)))) return;
       const subjects = [hasApi && "the API", hasConsole && "the console", describeEntries(named)].filter(Boolean);
       await cli.print(`The relay no longer passes ${subjects.join(", ")}`);
     });
