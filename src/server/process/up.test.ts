@@ -27,7 +27,7 @@ function start(port: number, ...extraFlags: string[]) {
 const canUnshare = Bun.spawnSync(["unshare", "-n", "-u", "true"]).success;
 
 test.skipIf(!canUnshare)(
-  "a node waits for an IP address, follows address changes, and converts its hostname to a valid node name",
+  "a server starts without an IP address, follows address changes, and converts its hostname to a valid node name",
   async () => {
     const main = join(import.meta.dir, "../../main.ts");
     const command = [process.execPath, main, "up", "--data-dir", directory, "--disable", "kubelet,proxy"];
@@ -46,13 +46,13 @@ test.skipIf(!canUnshare)(
       return result.success ? result.stdout.toString() : result.stderr.toString();
     };
     try {
-      const stderr = await nodeProcess.stderr.getReader().read();
-      expect(new TextDecoder().decode(stderr.value)).toStartWith("waiting for the network: ");
+      const out = nodeProcess.stdout.getReader();
+      const readLine = async () => new TextDecoder().decode((await out.read()).value);
+      expect(await readLine()).toBe("ready https://192.0.0.8:6443 node=my-server\n");
+
       const createLinksScript =
         "ip link set lo up; ip link add uplink type veth peer name far; ip link set far up; ip link set uplink up";
       expect(runInNamespace("sh", "-c", `${createLinksScript}; ip addr add 192.0.2.9/24 dev uplink`)).toBe("");
-      const out = nodeProcess.stdout.getReader();
-      const readLine = async () => new TextDecoder().decode((await out.read()).value);
       expect(await readLine()).toBe("ready https://192.0.2.9:6443 node=my-server\n");
 
       expect(runInNamespace("sh", "-c", "ip addr flush dev uplink; ip addr add 192.0.2.91/24 dev uplink")).toBe("");
