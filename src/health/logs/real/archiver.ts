@@ -50,6 +50,17 @@ function sync(path: string): void {
   closeSync(fd);
 }
 
+const indexGrowthBytes = 4096;
+
+/** Keeps room for the next index, because the blocks could otherwise fill the disk to its last page. */
+function reserve(path: string, bytes: number): void {
+  try {
+    writeFileSync(path, Buffer.alloc(bytes), { mode: 0o600 });
+  } catch (error) {
+    if (!isDiskFull(error)) throw error;
+  }
+}
+
 /** Returns the size of the archive. Only one call may run at a time. */
 export function archive(task: ArchiveTask): number {
   const { nowMs, maxBytes } = task;
@@ -73,6 +84,7 @@ export function archive(task: ArchiveTask): number {
     for (const path of unwanted) written.delete(path);
   };
   enforceLimits();
+  const temporary = `${indexPathOf(task)}.new`;
   const finished: string[] = [];
   const sources = listSources(task, nowMs);
   const ids = new Set(sources.map(({ id }) => id));
@@ -84,6 +96,7 @@ export function archive(task: ArchiveTask): number {
     let lacksRoom = false;
     const result = opened.read(index.positions[source.id], {
       lines(lines) {
+        if (written.size === 0) reserve(temporary, (storedText?.length ?? 0) + indexGrowthBytes);
         for (const text of lines.texts) length += text.length;
         if (!append(task, index, source, lines, written)) lacksRoom = true;
       },
@@ -103,7 +116,6 @@ export function archive(task: ArchiveTask): number {
   const commit = () => {
     const text = JSON.stringify(index);
     if (text === storedText) return;
-    const temporary = `${indexPathOf(task)}.new`;
     writeFileSync(temporary, text, { mode: 0o600 });
     for (const path of [...written, directory, temporary]) sync(path);
     renameSync(temporary, indexPathOf(task));
@@ -137,6 +149,8 @@ function append(task: ArchiveTask, index: ArchiveIndex, of: StreamId, lines: Lin
     appendFileSync(path, Buffer.concat([start, body]), { mode: 0o600 });
   } catch (error) {
     if (!isDiskFull(error)) throw error;
+    // A part of a block would take the room that the index needs.
+    if (hasRoom) truncateSync(path, file.bytes);
     addGap(index, of, "limit", header);
     return false;
   }
