@@ -18,6 +18,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { hostLocalNodeIp } from "../../lib/node_ipv6.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { localPortsOf, loopbackAddress } from "../../wherry_api/networking/local_ports.ts";
+import { tlsAnnotation } from "../../wherry_api/networking/tls_annotation.ts";
 import { type HostReport, hostReportOf } from "../../wherry_api/node/host_report.ts";
 import type { Cli } from "../cli.ts";
 import { readFloatingAddress } from "../client/floating_address.ts";
@@ -33,7 +34,10 @@ export async function printAddresses(
 ): Promise<void> {
   const { api } = await cli.session();
   const urls = urlsOf(bundle, { withWildcards: true }) ?? [];
-  const ingresses = bundle.manifests.filter((manifest) => isKind(manifest, "Ingress"));
+  // Wherry's own CA issues at once, so its certificates are never pending.
+  const ingresses = bundle.manifests.filter(
+    (manifest) => isKind(manifest, "Ingress") && manifest.object.metadata?.annotations?.[tlsAnnotation] !== "internal",
+  );
   for (const namespace of new Set(ingresses.flatMap((one) => one.namespace ?? [])))
     await reportPendingCertificates(cli, namespace, urls, changedDomains);
   const published: string[] = [];
