@@ -3,7 +3,7 @@ import { readList } from "../../client/rest/object.ts";
 import { readInstallationRecord } from "../../cluster/installation/record.ts";
 import { witnessService } from "../../cluster/installation/service.ts";
 import { containsNode } from "../../cluster/installation/service_setup.ts";
-import { planSwap, type SwapFile, swapFilePath } from "../../cluster/installation/swap_plan.ts";
+import { planSwap, type SwapFile, swapFilePath, swapSecretsWarning } from "../../cluster/installation/swap_plan.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
@@ -15,8 +15,6 @@ import { serverOnlyError } from "../help/server_only.ts";
 import { textWidth, wrapText } from "../output/word_wrap.ts";
 import { readMembers } from "../status/members.ts";
 import type { Ask } from "./auto_fix.ts";
-
-const secretsWarning = "Secrets in the apps' memory can then reach the disk, unencrypted.";
 
 /** Adds the swap file without a question. Throws if this host cannot have one. */
 export async function addSwap(cli: Cli, dataDir: string | undefined): Promise<void> {
@@ -31,7 +29,7 @@ export async function addSwap(cli: Cli, dataDir: string | undefined): Promise<vo
   }
   if (problem !== undefined) throw new Error(`no swap file was added, because ${problem}`);
   if (plan.kind === "refuse") throw new Error(`no swap file was added, because ${plan.reason}`);
-  await create(cli, file, plan.sizeBytes, ` ${secretsWarning}`);
+  await create(cli, file, plan.sizeBytes, ` ${swapSecretsWarning}`);
 }
 
 /** If swap is short, asks whether to add the file or, without `ask`, says how. Says why if the host can have none. */
@@ -46,7 +44,7 @@ export async function offerSwap(cli: Cli, dataDir: string, ask?: Ask): Promise<v
   const amount = host.activeSwap.length === 0 ? "no" : `only ${formatCapacity(host.swapBytes)} of`;
   const offer =
     `This host has ${amount} swap. With a swap file of ${formatCapacity(plan.sizeBytes)}${host.hasZswap ? " and zswap" : ""}, ` +
-    `it holds more apps, because idle ones move to the disk. ${secretsWarning}`;
+    `it holds more apps, because idle ones move to the disk. ${swapSecretsWarning}`;
   await printParagraph(cli, ask ? offer : `${offer} To add it, run: wherry doctor --swap`);
   if (await ask?.(`Add ${swapFilePath}?`)) await create(cli, file, plan.sizeBytes);
 }

@@ -18,6 +18,9 @@ export interface HostFacts {
   readonly system: string;
   readonly hasSystemd: boolean;
   readonly memoryBytes: number;
+  /** The files and devices that are in use as swap, and their total size. */
+  readonly activeSwap: readonly string[];
+  readonly swapBytes: number;
   readonly freeDiskBytes: number;
   /** The kind of package for this host. A host keeps the kind that it has, as with install.sh. */
   readonly packageKind: "deb" | "archive";
@@ -66,7 +69,8 @@ echo "bits=$(getconf LONG_BIT)"
 echo "glibc=$(getconf GNU_LIBC_VERSION)"
 echo "system=$(sed -n 's/^PRETTY_NAME=//p' /etc/os-release | tr -d '"')"
 [ ! -d /run/systemd/system ] || echo systemd=1
-awk '/^MemTotal:/ { print "memoryKib=" $2 }' /proc/meminfo
+awk '/^MemTotal:/ { print "memoryKib=" $2 } /^SwapTotal:/ { print "swapKib=" $2 }' /proc/meminfo
+awk 'NR > 1 { print "swap=" $1 }' /proc/swaps
 df -Pk /var/lib | awk 'NR == 2 { print "diskKib=" $4 }'
 has() { command -v "$1" >/dev/null; }
 is_running() { systemctl is-active --quiet "$1" && systemctl is-enabled --quiet "$1"; }
@@ -145,6 +149,8 @@ export function parseHostFacts(output: string): HostFacts {
     system: text("system") ?? "Linux",
     hasSystemd: has("systemd"),
     memoryBytes: Number(text("memoryKib") ?? 0) * 1024,
+    activeSwap: all("swap"),
+    swapBytes: Number(text("swapKib") ?? 0) * 1024,
     freeDiskBytes: Number(text("diskKib") ?? 0) * 1024,
     packageKind: has("apt") ? "deb" : "archive",
     version: text("version"),

@@ -75,6 +75,11 @@ has restic || apt_get install restic`;
   await change(shell, script, "install Docker and restic");
 }
 
+/** Returns the command's report. Throws with the reason if the host cannot have a swap file. */
+export function addSwap(shell: RootShell): Promise<string> {
+  return change(shell, "wherry doctor --swap", "add swap");
+}
+
 /** A setting that cannot be applied does not matter here, because `checkHost` follows. */
 export async function tuneHost(shell: RootShell): Promise<void> {
   await change(shell, "wherry doctor --before-install --fix --yes || true", "apply the recommended settings");

@@ -1,16 +1,19 @@
 /** Decides what `wherry setup` does on a host, or why it refuses. It has no effects. See DESIGN.md. */
 import { nodeService } from "../../cluster/installation/service.ts";
+import { hasEnoughSwap } from "../../cluster/installation/swap_plan.ts";
 import type { Architecture } from "../../env/architecture.ts";
 import { formatCapacity } from "../../lib/byte_size.ts";
 import type { JoinRole } from "../../wherry_api/cluster/bootstrap_token.ts";
 import { UsageError } from "../errors.ts";
 import type { HostFacts, NodeFacts } from "./host_facts.ts";
 import { type WantedPackage, withoutCommit } from "./packages.ts";
+import { planSwapStep, type SwapFlags, type SwapStep } from "./swap_step.ts";
 
 export type Role = JoinRole | "relay";
 
 export type Step =
   | { readonly kind: "install"; readonly wanted: WantedPackage }
+  | SwapStep
   /** Installs Docker and the other programs that the Debian package recommends. */
   | { readonly kind: "addPrograms" }
   | { readonly kind: "tune" }
@@ -28,7 +31,7 @@ export interface Plan {
   readonly replacements?: readonly string[];
 }
 
-export interface SetupRequest {
+export interface SetupRequest extends SwapFlags {
   readonly target: string;
   readonly host: HostFacts;
   readonly clientVersion: string;
@@ -64,6 +67,7 @@ export function planFirstServer(request: SetupRequest, context: { name: string; 
       throw refusal(
         `${target} is ${withArticle(node.role)}, which has no logins. To log in, name a server of its cluster`,
       );
+    requireNoNewSwap(request);
     // The owner may run the server without its service.
     const isServing = node.isRunning || host.listeners.has(6443);
     if (!isServing) requireSystem(request);
@@ -92,6 +96,7 @@ export function planJoin(request: SetupRequest, role: JoinRole, cluster: Cluster
     return planNewNode(request, role, withoutCommit(cluster.version), { kind: "join", role });
   }
   requireSameNode(request, host.node, role, cluster);
+  requireNoNewSwap(request);
   return { steps: host.node.isRunning ? [] : [{ kind: "join", role }], notes: [upgradeAdvice(host)] };
 }
 
@@ -105,6 +110,12 @@ function requireSameNode({ target }: SetupRequest, node: NodeFacts, role: JoinRo
     throw refusal(
       `${target} is already ${withArticle(node.role)} of this cluster. To change its role, remove it from the cluster, and run ${removal}`,
     );
+}
+
+/** Only the node's cluster can tell whether an existing node may have swap, and `doctor` asks it. */
+function requireNoNewSwap({ target, host, swap }: SetupRequest): void {
+  if (swap === true && !hasEnoughSwap(host))
+    throw refusal(`${target} already has a node. To add swap, run "sudo wherry doctor --swap" there`);
 }
 
 function requireNoOtherUse({ target, host }: SetupRequest): void {
@@ -130,6 +141,12 @@ function planNewNode(request: SetupRequest, role: JoinRole, version: string, las
     notes.push(`${host.firewall} is active. Open the ports of Wherry in it: wherry manual requirements`);
   if (role === "witness") return { steps: [...steps, last], notes };
 
+  // Swapping would stall one of several servers.
+  if (last.kind === "create" || role === "agent") {
+    const swap = planSwapStep(host, request);
+    steps.push(...swap.steps);
+    notes.push(...swap.notes);
+  }
   if (host.packageKind === "deb") steps.push({ kind: "addPrograms" });
   else if (!host.hasDocker)
     throw refusal(`${target} has no Docker, which Wherry can install only with apt. Install Docker there first`);

@@ -1,4 +1,5 @@
 /** Shows a plan, and asks the one question of `wherry setup`. */
+import { swapSecretsWarning } from "../../cluster/installation/swap_plan.ts";
 import { formatCapacity } from "../../lib/byte_size.ts";
 import type { Cli } from "../cli.ts";
 import { needsYes, UsageError, withFailure } from "../errors.ts";
@@ -24,6 +25,10 @@ export function describeStep(step: Step, { request: { host }, pkg, server }: Ste
       const replaced = host.version === undefined ? "" : `, in place of ${host.version}`;
       return `Install ${pkg?.name} from ${pkg?.source}${replaced}`;
     }
+    case "addSwap":
+      return step.isRequired
+        ? `Add a swap file. ${swapSecretsWarning}`
+        : `Add a swap file, because this host has less than 1 GB of memory. ${swapSecretsWarning} To go without it, use --no-swap`;
     case "addPrograms":
       return `Install ${host.hasDocker ? "" : "Docker, "}restic and the other programs that Wherry uses, with apt`;
     case "tune":

@@ -40,11 +40,17 @@ interface World extends CliTestOptions {
   readonly isPaused?: boolean;
   /** The addresses at which a relay does not answer. */
   readonly silent?: readonly string[];
+  /** The scripts that contain this text fail. */
+  readonly failing?: string;
   /** The host cannot connect to the names that match. */
   readonly unreachable?: RegExp;
 }
 
-function fakeSsh({ facts = [], unreachable }: World, scripts: string[], commandLines: string[]): CommandRunner {
+function fakeSsh(
+  { facts = [], unreachable, failing }: World,
+  scripts: string[],
+  commandLines: string[],
+): CommandRunner {
   const login = { name: "me", accountId: "a", token: "t", isNew: true };
   const answer = {
     outcome: "LoggedIn",
@@ -64,7 +70,8 @@ function fakeSsh({ facts = [], unreachable }: World, scripts: string[], commandL
       const script = chunk.toString();
       scripts.push(script);
       if (script.includes("/dev/tcp") && unreachable?.test(script)) yield Buffer.from("unreachable\n");
-      yield Buffer.from(`${replies.find(([text]) => script.includes(text))?.[1] ?? ""}\n${endOfReply} 0\n`);
+      const code = failing !== undefined && script.includes(failing) ? 1 : 0;
+      yield Buffer.from(`${replies.find(([text]) => script.includes(text))?.[1] ?? ""}\n${endOfReply} ${code}\n`);
     }
   }
   return {
@@ -175,11 +182,47 @@ test.each([
     "would lose its relay",
   ],
   ["--address 203.0.113.9", {}, "--address needs --role relay"],
+  ["--role server --swap", {}, "only a single server or an agent gets a swap file"],
+  ["--swap -y", { facts: ownNode("server") }, 'run "sudo wherry doctor --swap" there'],
   ["ada@other", {}, "expected one host"],
 ] satisfies [string, World, string][])("setup %s changes nothing (%#)", async (flags, world, message) => {
   const { out, err, changes, writtenFiles } = await setUp(flags, world);
   expect(out + err).toContain(message);
   expect([changes, writtenFiles]).toEqual(["", {}]);
+});
+
+const with512Mb = "memoryKib=470000";
+const answeringYes = { terminal: true, input: "yes\n" };
+
+test.each<[flags: string, facts: string[], addsSwap: boolean]>([
+  ["", [with512Mb], true],
+  ["", ["memoryKib=740000"], true],
+  ["", [with512Mb, "swap=/dev/vda2", "swapKib=100000"], true],
+  ["--role agent", [with512Mb], true],
+  ["--swap -y", [with512Mb], true],
+  ["--swap", ["memoryKib=4000000"], true],
+  // The least that a host reports which is sold with 1 GB.
+  ["", ["memoryKib=925000"], false],
+  ["--no-swap", [with512Mb], false],
+  ["-y", [with512Mb], false],
+  ["--role server", [with512Mb], false],
+  ["--role witness", [with512Mb], false],
+  ["", [with512Mb, "swap=/dev/zram0", "swapKib=100000"], false],
+  ["--swap", [with512Mb, "swap=/dev/vda2", "swapKib=1000000"], false],
+])("setup %p with %j adds swap: %p, and only after it has named the cost", async (flags, facts, addsSwap) => {
+  const { code, out, changes } = await setUp(`--from /dist ${flags}`, { ...answeringYes, facts });
+  expect(code).toBe(0);
+  expect(changes.includes("doctor --swap")).toBe(addsSwap);
+  expect(/Changes:.*Add a swap file.*Secrets.*reach the disk.*Copying/s.test(out)).toBe(addsSwap);
+  expect(out.match(/Continue\?/g) ?? []).toHaveLength(flags.includes("-y") ? 0 : 1);
+});
+
+test("a host that cannot have swap is set up without it, unless --swap asks for it", async () => {
+  const world = { ...answeringYes, facts: [with512Mb], failing: "doctor --swap" };
+  const offered = await setUp("--from /dist", world);
+  expect(offered).toMatchObject({ code: 0, err: expect.stringMatching(/cannot add swap.*continues without swap/s) });
+  const required = await setUp("--from /dist --swap", world);
+  expect(required).toMatchObject({ code: 1, changes: expect.not.stringContaining("enable --now") });
 });
 
 test("a second run only logs in, even with a newer package, and names the way to upgrade", async () => {

@@ -1,4 +1,5 @@
 /** Runs `wherry setup`: reads the facts, plans, asks, and makes the changes. See DESIGN.md. */
+import { describeError } from "../../env/log.ts";
 import { addressInHost } from "../../wherry_api/networking/apps_domain.ts";
 import { describeOutdated, outdatedDomains } from "../../wherry_api/networking/relay_names.ts";
 import type { Cli } from "../cli.ts";
@@ -8,6 +9,7 @@ import { readUserKubeconfig } from "../kubeconfig/connect.ts";
 import { readHostFacts } from "./host_facts.ts";
 import {
   addPrograms,
+  addSwap,
   checkHost,
   installPackage,
   startServer,
@@ -30,8 +32,9 @@ import { type Answers, confirmPlan } from "./question.ts";
 import { enrolRelay, readRelayFacts, requireCommonProtocol, waitForRelay } from "./relay.ts";
 import { isRecordedRelay, planRelay } from "./relay_plan.ts";
 import { indented, openRootShell, type RootShell } from "./root_shell.ts";
+import type { SwapFlags, SwapStep } from "./swap_step.ts";
 
-export interface SetupOptions extends Answers {
+export interface SetupOptions extends Answers, SwapFlags {
   readonly target: string;
   readonly role?: Role | undefined;
   readonly from?: string | undefined;
@@ -48,12 +51,12 @@ interface Run {
 }
 
 export async function setUp(cli: Cli, options: SetupOptions): Promise<void> {
-  const { target, role } = options;
+  const { target, role, swap, yes } = options;
   const membership = role && { role, cluster: await readClusterFacts((await cli.session()).api) };
   const shell = await openRootShell(cli, target);
   try {
     const host = await readHostFacts(shell, target);
-    const request = { target, host, clientVersion: cli.env.version };
+    const request = { target, host, clientVersion: cli.env.version, swap, yes };
     const run = { cli, options, shell, request };
     if (membership === undefined) await setUpFirstServer(run);
     else if (membership.role === "relay") await setUpRelay(run, membership.cluster);
@@ -158,6 +161,16 @@ async function confirm(
   return undefined;
 }
 
+async function runSwapStep(cli: Cli, shell: RootShell, { isRequired }: SwapStep): Promise<void> {
+  await cli.print("Adding swap...");
+  try {
+    await printHostOutput(cli, await addSwap(shell));
+  } catch (error) {
+    if (isRequired) throw error;
+    await cli.warn(`Warning: ${describeError(error)}\nSetup continues without swap.`);
+  }
+}
+
 /** Makes the changes that come before a service starts. `checkPackage` can stop them after the upload. */
 async function prepareHost(
   { cli, shell }: Run,
@@ -172,6 +185,8 @@ async function prepareHost(
     await cli.print("Verified its checksum. Installing it...");
     await installPackage(shell, pkg);
   }
+  const swapStep = plan.steps.find((step) => step.kind === "addSwap");
+  if (swapStep !== undefined) await runSwapStep(cli, shell, swapStep);
   if (has(plan, "addPrograms")) {
     await cli.print("Installing the programs that Wherry uses. This can take a few minutes...");
     await addPrograms(shell);

@@ -46,13 +46,18 @@ const fileSystemReasons: Readonly<Record<string, string>> = {
   zfs: "where swapping can hang the host",
 };
 
-/** Adds the file beside swap that is smaller than the memory, but not beside zram, whose pages are compressed. */
+export const swapSecretsWarning = "Secrets in the apps' memory can then reach the disk, unencrypted.";
+
+/** The file is added beside swap that is smaller than the memory, but not beside zram, whose pages are compressed. */
+export function hasEnoughSwap(host: Pick<SwapHost, "activeSwap" | "swapBytes" | "memoryBytes">): boolean {
+  const isSettled = host.activeSwap.some((name) => name === swapFilePath || name.startsWith("/dev/zram"));
+  return isSettled || host.swapBytes >= host.memoryBytes;
+}
+
 export function planSwap(host: SwapHost): SwapPlan {
-  const { activeSwap, swapBytes, memoryBytes } = host;
   const plan = planFile(host);
-  if (activeSwap.length === 0) return plan;
-  const isSettled = activeSwap.some((name) => name === swapFilePath || name.startsWith("/dev/zram"));
-  return isSettled || swapBytes >= memoryBytes || plan.kind === "refuse" ? { kind: "exists" } : plan;
+  if (host.activeSwap.length === 0) return plan;
+  return hasEnoughSwap(host) || plan.kind === "refuse" ? { kind: "exists" } : plan;
 }
 
 function planFile({ memoryBytes, isContainer, hasSystemd, disk }: SwapHost): SwapPlan {

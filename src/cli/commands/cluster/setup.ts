@@ -25,19 +25,28 @@ export function define(cli: Cli) {
     .option("--name <name>", "Name of the new cluster's context (default: the hostname)")
     .option("--address <address>", "Public name or IP address of a relay (default: the one that ssh connects to)")
     .option("--replace", "With --yes, also replace a relay that still answers, or take one from another cluster")
-    .option("-y, --yes", "Do not ask for confirmation")
+    .option(
+      "--swap",
+      "Add a swap file to a first server or an agent; the apps' secrets can then reach the disk (default: part of the question below 1 GB of memory)",
+    )
+    .option("--no-swap", "Do not add a swap file")
+    .option("-y, --yes", "Do not ask for confirmation. Adds no swap without --swap")
     .addHelpText(
       "after",
       "\nShows its changes, and asks once. If it is interrupted, run it again. A second run only logs this computer in, or upgrades a relay.\n\nExamples:\n  wherry setup admin@192.168.1.20\n  wherry setup admin@192.168.1.21 --role server\n  wherry setup root@203.0.113.9 --role relay",
     )
     .action(async (target, joinFlags, options) => {
-      const { role, from, name, address, replace } = options;
+      const { role, from, name, address, replace, swap } = options;
       if (joinFlags.length !== (cli.afterDash?.length ?? 0))
         throw new UsageError('expected one host: set up one at a time, and put flags for wherry join after "--"');
       if (joinFlags.length > 0 && (role === undefined || role === "relay"))
         throw new UsageError('flags after "--" need --role server, agent or witness');
       if (role !== "relay" && (address !== undefined || replace === true))
         throw new UsageError(`${address === undefined ? "--replace" : "--address"} needs --role relay`);
+      if (swap === true && role !== undefined && role !== "agent")
+        throw new UsageError(
+          `--swap cannot be used with --role ${role}, because only a single server or an agent gets a swap file`,
+        );
       if (role !== undefined && name !== undefined)
         throw new UsageError(
           "--name names a new cluster's context, so it cannot be used with --role. To choose the cluster, use --context",
