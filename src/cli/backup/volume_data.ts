@@ -25,7 +25,7 @@ function parseSize(text: string, minBytes: number, advice: string): number {
 
 export const memoryLimitOption = new Option(
   "--memory-limit <size>",
-  "Stop restic if it uses more memory than this (default: 512Mi)",
+  "Stop restic if it uses more memory than this (default: 512Mi, or less on a server below 1 GB)",
 ).argParser((text) => parseSize(text, minMemoryBytes, "It must be a size of at least 128Mi, such as 1Gi."));
 
 export const dumpLimitOption = new Option(

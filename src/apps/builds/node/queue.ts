@@ -8,10 +8,10 @@ import { buildFailedError, type ContextPiece } from "../protocol.ts";
 import { ContextUpload, uploadClosedError } from "./context_upload.ts";
 import { type BuildHandle, type ExecuteOptions, executeBuild, toBuildError } from "./execute.ts";
 import {
+  cannotFitError,
+  diskShortageError,
   lowDiskError,
   lowMemoryError,
-  memoryHeadroomBytes,
-  minMemoryBytes,
   rankedHeadroomBytes,
   resourceShortageError,
 } from "./resources.ts";
@@ -140,9 +140,8 @@ export class BuildQueue {
     if (resourceShortageError(nodeName, await measureResources())?.failure.reason === "DiskFull")
       await caches.deleteAll();
     const resources = await measureResources();
-    const shortage = resourceShortageError(nodeName, resources);
+    const shortage = diskShortageError(nodeName, resources) ?? cannotFitError(nodeName, resources);
     if (shortage !== undefined) throw shortage;
-    if (memoryHeadroomBytes(resources) < minMemoryBytes) throw lowMemoryError(nodeName);
   }
 
   #activeBuilds(): BuildHandle[] {

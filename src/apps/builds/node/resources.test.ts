@@ -1,6 +1,12 @@
 import { expect, test } from "bun:test";
 import { defaultEvictionSettings } from "../../../node/eviction/settings.ts";
-import { memoryLimitOf, type NodeResources, rankedHeadroomBytes, resourceShortageError } from "./resources.ts";
+import {
+  cannotFitError,
+  memoryLimitOf,
+  type NodeResources,
+  rankedHeadroomBytes,
+  resourceShortageError,
+} from "./resources.ts";
 
 const mebibyte = 2 ** 20;
 const nodeWith = (availableMib: number, swapMib: number): NodeResources => ({
@@ -31,6 +37,20 @@ test.each<[available: number, swap: number, configured: number | undefined, limi
 test("a build is stopped only when both memory and swap run out", () => {
   expect(resourceShortageError("n1", nodeWith(5, 500))).toBeUndefined();
   expect(resourceShortageError("n1", nodeWith(50, 50))?.failure.reason).toBe("OutOfMemory");
+});
+
+test.each<[totalMb: number, availableMib: number, swapMib: number, isRefused: boolean]>([
+  [480, 200, 0, true],
+  [480, 200, 1500, true],
+  [480, 260, 0, false],
+  [760, 400, 0, false],
+  [950, 259, 0, true],
+  [950, 260, 0, false],
+  [950, 20, 1500, false],
+])("on a node with %d MB, %d MiB available and %d of swap, a build is refused: %p", (totalMb, ...row) => {
+  const [available, swap, isRefused] = row;
+  const error = cannotFitError("n1", { ...nodeWith(available, swap), memoryBytes: totalMb * 1e6 });
+  expect(error?.message).toEqual(isRefused ? expect.stringMatching(/does not fit.*n1.*wherry push/) : undefined);
 });
 
 test("a node with free memory ranks above one with only swap, which can still build", () => {

@@ -1,5 +1,6 @@
 /** Decides how much memory a build may use, and when it must stop to protect the node's pods. Pure. */
 import { formatBytes, wholeMebibytes } from "../../../lib/byte_size.ts";
+import { isBelowOneGigabyte } from "../../../lib/small_host.ts";
 import { highestThreshold, type Threshold } from "../../../node/eviction/thresholds.ts";
 import type { FileSystemStats } from "../../../node/metrics/disk_stats.ts";
 import { type BuildFailed, buildFailedError } from "../protocol.ts";
@@ -36,10 +37,16 @@ export function memoryHeadroomBytes(node: NodeResources): number {
   return roomBytes - highestThreshold(node.thresholds, "memory.available", node.memoryBytes) - memoryMarginBytes;
 }
 
-/** The headroom by which nodes are ranked. Swap makes a node eligible, but never better than one with free memory. */
+/**
+ * The headroom by which nodes are ranked, and which must be `minMemoryBytes` for a build to start. Swap makes a node
+ * eligible, but never better than one with free memory. Below 1 GB, swap does not count: Wherry and Docker, which stay
+ * in memory, and the builder would leave none for the apps that serve.
+ */
 export function rankedHeadroomBytes(node: NodeResources): number {
   const headroom = memoryHeadroomBytes(node);
-  return Math.max(headroom - node.swapRoomBytes, Math.min(headroom, minMemoryBytes));
+  const withoutSwap = headroom - node.swapRoomBytes;
+  if (isBelowOneGigabyte(node.memoryBytes)) return withoutSwap;
+  return Math.max(withoutSwap, Math.min(headroom, minMemoryBytes));
 }
 
 export interface MemoryLimit {
@@ -67,7 +74,19 @@ export function memoryLimitOf(node: NodeResources, configuredBytes: number | und
   return { bytes: rounded(bytes), swapBytes: rounded(swapBytes), isCappedByFreeMemory: free < wanted };
 }
 
-const lowMemoryAdvice = "Free some memory there, or build on a larger node";
+const lowMemoryAdvice =
+  'To build on your own computer, run "docker build -t IMAGE ." and "wherry push IMAGE" there, and deploy that image. For the steps, and for adding a node that builds, see: wherry manual images';
+
+/** Returns the failure with which a build is refused, if the node cannot spare the memory to start it. */
+export function cannotFitError(nodeName: string, node: NodeResources): BuildFailed | undefined {
+  const spareBytes = Math.max(0, rankedHeadroomBytes(node));
+  if (spareBytes >= minMemoryBytes) return undefined;
+  const amounts = `it needs at least ${wholeMebibytes(minMemoryBytes)}Mi, and the node can spare ${wholeMebibytes(spareBytes)}Mi`;
+  return buildFailedError(
+    "OutOfMemory",
+    `the build does not fit in the memory of ${nodeName}: ${amounts}. ${lowMemoryAdvice}`,
+  );
+}
 
 export function outOfMemoryError(
   nodeName: string,
@@ -76,7 +95,7 @@ export function outOfMemoryError(
   const limit = wholeMebibytes(bytes + swapBytes);
   const advice = isCappedByFreeMemory
     ? `, which is all that the node had free. ${lowMemoryAdvice}`
-    : `. To raise the limit, start that node with a flag such as --build-memory ${2 * limit}Mi`;
+    : `. To raise the limit, start that node with a flag such as --build-memory ${2 * limit}Mi. ${lowMemoryAdvice}`;
   return buildFailedError(
     "OutOfMemory",
     `the build ran out of memory: its limit on ${nodeName} is ${limit}Mi${advice}`,

@@ -20,7 +20,7 @@ export const Repository = z.object({
   to: z.string().regex(/^(\/|s3:\/\/)/),
   s3: BackupSchedule.shape.s3,
   password: z.string().min(1),
-  /** The memory limit above which restic is stopped (default: `defaultMemoryLimitBytes`). */
+  /** The memory limit above which restic is stopped (default: `defaultMemoryLimitBytes`, or less on a small host). */
   memoryLimitBytes: z.int().positive().optional(),
   /** True to read the index and the directories from the destination too, as a new server would. */
   skipsCache: z.boolean().optional(),

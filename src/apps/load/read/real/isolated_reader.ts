@@ -7,7 +7,9 @@ import { spawn } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import type { Clock, Timer } from "../../../../env/clock.ts";
 import { preferAsOomVictim } from "../../../../env/real/host/oom_victim.ts";
+import { totalMemoryBytes } from "../../../../env/real/host/total_memory.ts";
 import { parseJson } from "../../../../lib/json/text.ts";
+import { childMemoryLimitBytes } from "../../../../lib/small_host.ts";
 import {
   type DeployInput,
   failedRead,
@@ -88,7 +90,7 @@ async function readInChild(
   { child, closed }: Child,
   input: DeployInput,
 ): Promise<ReadResult> {
-  const { clock, timeoutMs = 20_000, maxMemoryBytes = 256 << 20 } = options;
+  const { clock, timeoutMs = 20_000, maxMemoryBytes = childMemoryLimitBytes(256 << 20, totalMemoryBytes()) } = options;
   let exceededLimit: string | undefined;
   const killForExceeding = (limit: string) => {
     exceededLimit ??= limit;

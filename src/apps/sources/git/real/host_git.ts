@@ -6,8 +6,10 @@ import { chmod, chown, lstat, mkdir, mkdtemp, open, readdir, rm, utimes, writeFi
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { preferAsOomVictim } from "../../../../env/real/host/oom_victim.ts";
+import { totalMemoryBytes } from "../../../../env/real/host/total_memory.ts";
 import { proxyFor } from "../../../../env/real/http/proxy_from_env.ts";
 import { resolveHost } from "../../../../env/real/net/resolve_host.ts";
+import { childMemoryLimitBytes } from "../../../../lib/small_host.ts";
 import type { Git, Remote } from "../git.ts";
 import {
   commitFormat,
@@ -35,7 +37,7 @@ export interface HostGitOptions {
 
 const resolveTimeoutMs = 20_000;
 const fetchTimeoutMs = 120_000;
-const maxMemoryBytes = 512 * 1024 * 1024;
+const maxMemoryBytes = childMemoryLimitBytes(512 * 1024 * 1024, totalMemoryBytes());
 const chunkBytes = 256 * 1024;
 const abandonedAfterMs = 3_600_000;
 const maxListingBytes = 16 * 1024 * 1024;

@@ -6,7 +6,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inDirectory } from "../../../../env/real/fs/isolation/isolate.ts";
 import { preferAsOomVictim } from "../../../../env/real/host/oom_victim.ts";
+import { totalMemoryBytes } from "../../../../env/real/host/total_memory.ts";
 import { wholeMebibytes } from "../../../../lib/byte_size.ts";
+import { childMemoryLimitBytes } from "../../../../lib/small_host.ts";
 import { bucketUrl } from "../../../backup/s3_client.ts";
 import { defaultMemoryLimitBytes, type Repository, repositoryLocation } from "../../repository/repository.ts";
 import { ResticError } from "../../repository/restic.ts";
@@ -73,7 +75,8 @@ class ResticProcess {
 
   constructor(command: ResticCommand, caFlags: readonly string[]) {
     const { executable, repository, cacheDirectory, args, cwd = "/", input } = command;
-    const limitBytes = repository.memoryLimitBytes ?? defaultMemoryLimitBytes;
+    const limitBytes =
+      repository.memoryLimitBytes ?? childMemoryLimitBytes(defaultMemoryLimitBytes, totalMemoryBytes());
     const backend = backendOf(repository);
     const cacheFlags =
       cacheDirectory === undefined || repository.skipsCache
