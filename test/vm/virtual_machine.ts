@@ -28,6 +28,8 @@ export interface VirtualMachineOptions extends DiskImageOptions {
   };
   /** Instead of `lan`: connects eth1, without an address, to a tap device in a network namespace. */
   readonly tap?: { readonly namespace: string; readonly device: string };
+  /** Maps TCP ports of the VM to unused ports on the host's loopback interface, from `freePort()`. */
+  readonly forwardedPorts?: ReadonlyMap<number, number>;
   /** Additional parameters for the kernel's command line. */
   readonly kernelParameters?: string;
 }
@@ -111,6 +113,8 @@ export class VirtualMachine {
   async boot(): Promise<void> {
     const { memoryMb = 1024, disks = [], lan, tap, kernelParameters = "" } = this.#options;
     const { architecture = processArchitecture() } = this.#options;
+    const ports = [[22, this.#port], ...(this.#options.forwardedPorts ?? [])];
+    const forwarding = ports.map(([inside, outside]) => `hostfwd=tcp:127.0.0.1:${outside}-:${inside}`);
     const board = boards[architecture];
     const program = `qemu-system-${architectureNames[architecture].uname}`;
     const isNative = hasKvm && architecture === processArchitecture();
@@ -124,7 +128,7 @@ export class VirtualMachine {
         `root=/dev/vda rw console=${board.console} panic=1 net.ifnames=0 mitigations=off systemd.getty_auto=no ${kernelParameters}`,
       ],
       ...[0, ...disks].flatMap((_, index) => ["-drive", `file=${this.#disk(index)},format=qcow2,if=virtio`]),
-      ...["-netdev", `user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:${this.#port}-:22`],
+      ...["-netdev", `user,id=net,restrict=on,${forwarding.join(",")}`],
       ...["-device", "virtio-net-pci,netdev=net,romfile="],
     ];
     if (lan !== undefined) {
