@@ -5,8 +5,8 @@ export const isSmallHost = (memoryBytes: number): boolean => memoryBytes <= 2 **
 export const isBelowOneGigabyte = (memoryBytes: number): boolean => memoryBytes < 900e6;
 
 /**
- * Returns the default memory limit of a child process, which may use `usualBytes` on a host with 1 GB or more. A smaller
- * host grants its share of that: three quarters with 768 MB, and half with 512 MB or less.
+ * Returns the default memory limit of a child process, which may use `usualBytes` on a host with 1 GB or more. A
+ * smaller host grants its share of that: three quarters with 768 MB, and half with 512 MB or less.
  */
 export function childMemoryLimitBytes(usualBytes: number, hostMemoryBytes: number): number {
   if (!isBelowOneGigabyte(hostMemoryBytes)) return usualBytes;

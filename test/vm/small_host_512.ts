@@ -83,7 +83,7 @@ async function visit({ httpsPort }: Site, app: string): Promise<{ problem: strin
   return { problem, seconds: Number.parseFloat(stdout) };
 }
 
-/** Runs `work` while each of `visited` gets a request every few seconds. No request may fail, and no process be killed. */
+/** Runs `work` while each app in `visited` gets a request every five seconds. No request may fail. */
 export async function underTraffic(site: Site, step: string, work: () => Promise<unknown>, visited = apps) {
   const { vm } = site;
   const visits: Awaited<ReturnType<typeof visit>>[] = [];
