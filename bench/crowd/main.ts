@@ -24,7 +24,7 @@ import { Visitors } from "./visitors.ts";
 import { backup, deployWithBuild, leakingService, prepareImport, prepareLeak } from "./work.ts";
 
 const options = readOptions();
-const { memoryBytes, isTrial, restMs } = options;
+const { memoryBytes, isTrial, restMs, phases: selected } = options;
 const hostSwapProblem = () =>
   isTrial || activeSwap().length === 0
     ? undefined
@@ -33,7 +33,7 @@ const problem = options.pauseUntil === undefined ? hostSwapProblem() : undefined
 if (problem !== undefined) usageError(problem);
 if (process.getuid?.() !== 0) usageError("the benchmark needs root");
 if (!existsSync(executable)) usageError(`${executable} does not exist: run ./scripts/build.sh`);
-if (Bun.which("restic") === null) usageError("the backup needs restic: install it");
+if (selected.has("backup") && Bun.which("restic") === null) usageError("the backup needs restic: install it");
 const composeProgram = installedCompose() ?? usageError("Docker Compose cannot be installed");
 process.env.PATH = pathForBuilds();
 
@@ -52,6 +52,7 @@ const id = `wcrowd${process.pid.toString(36)}`;
 const network = await TestNetwork.create(id);
 await network.inside("ip", "address", "add", "192.0.2.1/24", "dev", "wharf0");
 const visitors = new Visitors(network);
+const needsEmptyServer = selected.has("alone") || selected.has("compose");
 const full = await Server.create(`${id}a`, "192.0.2.10", network);
 /** Runs the busy app alone, and then Compose. It is off while the full server is measured. */
 const empty = await Server.create(`${id}b`, "192.0.2.11", network);
@@ -101,7 +102,7 @@ async function prepareEmptyServer(): Promise<void> {
   await empty.startWherry();
   // Wherry's containers have the lowest CPU weight, so they would starve while Compose's start beside them.
   await empty.deploy(busyApp, visitors);
-  await forEachApp(composeApps, "Compose installed", (app) => compose.prepare(app));
+  if (selected.has("compose")) await forEachApp(composeApps, "Compose installed", (app) => compose.prepare(app));
   log("  the second server is ready");
 }
 
@@ -111,18 +112,27 @@ async function prepareFullServer(scene: Scene): Promise<Work[]> {
   await forEachApp(apps, "Wherry deployed", (app) =>
     full.deploy(app, visitors, app === leakingApp || app === limitedApp ? leakingService : {}),
   );
-  const work = [deployWithBuild(scene, changedApp), backup(full, busyApp)];
-  await attempt("the dump", async () => work.push(await prepareImport(full, changedApp, options.importBytes)));
-  await attempt("the leaks' flows", async () => {
-    if (limitedApp !== leakingApp) {
-      await full.owner(limitedApp).mustRun("deploy", "--memory", "512M");
-      work.push({ ...(await prepareLeak(scene, limitedApp, isTrial)), name: "leak, with --memory" });
-    }
-    work.push(await prepareLeak(scene, leakingApp, isTrial));
-  });
-  log("  making the first backup");
-  await attempt("the first backup", backup(full, busyApp, 1_800_000).run);
+  const work: Work[] = [];
+  if (selected.has("rest")) work.push({ name: "rest", run: () => delay(restMs) });
+  if (selected.has("deploy")) work.push(deployWithBuild(scene, changedApp));
+  if (selected.has("backup")) work.push(backup(full, busyApp));
+  if (selected.has("import"))
+    await attempt("the dump", async () => work.push(await prepareImport(full, changedApp, options.importBytes)));
+  if (selected.has("leak")) await attempt("the leaks' flows", async () => work.push(...(await prepareLeaks(scene))));
+  if (selected.has("backup")) {
+    log("  making the first backup");
+    await attempt("the first backup", backup(full, busyApp, 1_800_000).run);
+  }
   return work;
+}
+
+async function prepareLeaks(scene: Scene): Promise<Work[]> {
+  const work: Work[] = [];
+  if (limitedApp !== leakingApp) {
+    await full.owner(limitedApp).mustRun("deploy", "--memory", "512M");
+    work.push({ ...(await prepareLeak(scene, limitedApp, isTrial)), name: "leak, with --memory" });
+  }
+  return [...work, await prepareLeak(scene, leakingApp, isTrial)];
 }
 
 async function pause(file: string): Promise<void> {
@@ -149,7 +159,7 @@ async function measureFullServer(scene: Scene, work: readonly Work[]): Promise<v
     await delay(restMs / 3);
     await flushWrites();
   };
-  for (const step of [{ name: "settle", run: settle }, { name: "rest", run: () => delay(restMs) }, ...work])
+  for (const step of [{ name: "settle", run: settle }, ...work])
     await attempt(step.name, async () => {
       const phase = await measure(scene, step);
       results.phases.push(lock.isBroken ? { ...phase, error: "the kernel killed the locker" } : phase);
@@ -206,14 +216,15 @@ async function measureCompose(): Promise<void> {
   await shrinkHost(Math.max(0, meminfo("AnonPages") + meminfo("Shmem") - meminfo("Mlocked")));
   await empty.powerOn();
   results.compose = { held: await compose.countHeld(composeApps, () => lock.isBroken), tried: composeApps.length };
+  log(`  Compose held ${results.compose.held} of ${composeApps.length} apps`);
 }
 
 try {
   const rare = apps.filter((app) => app !== busyApp).map((app) => full.page(app));
   const scene = { server: full, visitors, busy: full.page(busyApp), rare };
-  log(`preparing a server with ${apps.length} apps, and one for the baseline and for Compose`);
+  log(`preparing a server with ${apps.length} apps${needsEmptyServer ? ", and one for the comparisons" : ""}`);
   buildImages(images);
-  await attempt("the second server", prepareEmptyServer);
+  if (needsEmptyServer) await attempt("the second server", prepareEmptyServer);
   await empty.cutPower();
   const work = await prepareFullServer(scene);
   if (options.pauseUntil !== undefined) await pause(options.pauseUntil);
@@ -225,13 +236,14 @@ try {
   if (full.cgroup.canSwap) log("WARNING: Wherry has not kept itself and Docker out of swap");
   await shrinkHost();
   await measureFullServer(scene, work);
-  await attempt("restart", () => measureRestart(scene));
-  await attempt("baseline", measureBaseline);
-  await attempt("Compose", measureCompose);
+  if (selected.has("restart")) await attempt("restart", () => measureRestart(scene));
+  if (selected.has("alone")) await attempt("baseline", measureBaseline);
+  if (selected.has("compose")) await attempt("Compose", measureCompose);
   await lock.release();
   const phases = [...(results.baseline ? [results.baseline] : []), ...results.phases];
   hasFailed ||= phases.some(({ error }) => error !== undefined);
-  console.log(`\n${phaseTable(phases)}\n\n${aimTable(results)}\n`);
+  console.log(`\n${phaseTable(phases)}\n`);
+  if (!options.isPartial) console.log(`${aimTable(results)}\n`);
   if (isTrial) console.log("This was a trial with --lock-limit, so the figures mean nothing.");
 } catch (error) {
   hasFailed = true;

@@ -44,6 +44,7 @@ export class Server {
   readonly address: string;
   readonly cgroup: DaemonCgroup;
   #isOn = false;
+  #isInstalled = false;
 
   private constructor(host: DockerInNamespace, address: string) {
     this.host = host;
@@ -56,6 +57,7 @@ export class Server {
   }
 
   async install(): Promise<void> {
+    this.#isInstalled = true;
     this.#isOn = true;
     await this.host.startDocker(this.#dockerd());
     await loadImages(this.host, images);
@@ -124,7 +126,7 @@ export class Server {
 
   async destroy(): Promise<void> {
     // Only Docker can remove its containers' cgroups.
-    if (!this.#isOn) await this.powerOn().catch(console.error);
+    if (this.#isInstalled && !this.#isOn) await this.powerOn().catch(console.error);
     await this.host.destroy();
     await this.cgroup.remove().catch(console.error);
   }
