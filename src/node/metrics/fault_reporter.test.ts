@@ -7,7 +7,14 @@ import { type FaultReporterOptions, reportFaults } from "./fault_reporter.ts";
 function start(version: 1 | 2 = 2) {
   const clock = new VirtualClock();
   const stop = new AbortController();
-  const host = { kills: 3, availableBytes: 1e9, messages: [] as string[], events: [] as Event[] };
+  const host = {
+    kills: 3,
+    hostKills: 5,
+    reads: 0,
+    availableBytes: 1e9,
+    messages: [] as string[],
+    events: [] as Event[],
+  };
   const pod = { namespace: "shop", name: "web-1", uid: "u" };
   const container = { id: "c", name: "web", pod, state: "running", createdAtMs: 0 } as ObservedContainer;
   const create = async (_kind: unknown, event: Event) => {
@@ -25,8 +32,12 @@ function start(version: 1 | 2 = 2) {
     events: { report: (_subject, _type, _reason, message) => host.messages.push(message) },
     cgroups: {
       version,
-      readContainerFile: (_id, _of, file) => (file === counterFile ? `oom_kill ${host.kills}\n` : ""),
+      readContainerFile: (_id, _of, file) => {
+        host.reads++;
+        return file === counterFile ? `oom_kill ${host.kills}\n` : "";
+      },
     },
+    kernelFiles: { read: () => `pgfault 1\noom_kill ${host.hostKills}\n` },
     disks: { fileSystem: async () => ({ ...host, sizeBytes: 1e10, freeBytes: 0, inodes: 0, freeInodes: 0 }) },
   };
   void reportFaults(options, stop.signal);
@@ -38,11 +49,25 @@ test.each([1, 2] as const)(
   async (v) => {
     using node = start(v);
     await node.clock.advance(30_000);
+    node.host.hostKills++;
     node.host.kills++;
     await node.clock.advance(30_000);
     expect(node.host.messages).toEqual(["a process of the container web was killed for lack of memory"]);
   },
 );
+
+test("the containers are not read while the host has no new kill, and one that counts it late is reported", async () => {
+  using node = start();
+  await node.clock.advance(35_000);
+  const { reads } = node.host;
+  await node.clock.advance(60_000);
+  expect(node.host.reads).toBe(reads);
+  node.host.hostKills++;
+  await node.clock.advance(10_000);
+  node.host.kills++;
+  await node.clock.advance(10_000);
+  expect(node.host.messages).toHaveLength(1);
+});
 
 test("a disk that was too full for the store is reported afterwards, with its period", async () => {
   using node = start();

@@ -5,15 +5,17 @@ import { type Clock, rfc3339, sleepUntilNextTick } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { diskFullReason, processKilledReason } from "../../wherry_api/cluster/event_history.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
-import type { Cgroups } from "./cgroups.ts";
+import { type Cgroups, parseFlatKeyed } from "./cgroups.ts";
 import { oomKillsOf } from "./container_stats.ts";
 import type { DiskStats } from "./disk_stats.ts";
+import type { KernelFiles } from "./kernel_files.ts";
 
 export interface FaultReporterOptions {
   readonly client: Pick<Client, "create">;
   readonly clock: Clock;
   readonly events: Pick<EventRecorder, "report">;
   readonly cgroups: Pick<Cgroups, "version" | "readContainerFile">;
+  readonly kernelFiles: Pick<KernelFiles, "read">;
   readonly disks: Pick<DiskStats, "fileSystem">;
   readonly nodeName: string;
   readonly dataDir: string;
@@ -34,12 +36,18 @@ export async function reportFaults(options: FaultReporterOptions, signal: AbortS
 
 /** Reads the kernel's counter, because with cgroup v1 Docker's `oom` event also reaches the victim's neighbours. */
 async function reportKilledProcesses(options: FaultReporterOptions, signal: AbortSignal): Promise<void> {
-  const { clock, cgroups, events } = options;
+  const { clock, cgroups, events, kernelFiles } = options;
   const startedMs = clock.now();
   let known = new Map<string, number | undefined>();
+  let earlierHostKills: readonly (number | undefined)[] = [];
   for (; !signal.aborted; await sleepUntilNextTick(clock, intervalMs, signal)) {
+    // The kernel counts a kill for the host just before it does for the container, so two passes read every container.
+    const hostKills = parseFlatKeyed(kernelFiles.read("/proc/vmstat")).oom_kill;
+    const isQuiet = hostKills !== undefined && earlierHostKills.every((earlier) => earlier === hostKills);
+    earlierHostKills = [hostKills, earlierHostKills[0]];
+    const countOf = (id: string) => (isQuiet ? known.get(id) : undefined) ?? oomKillsOf(cgroups, id) ?? known.get(id);
     const running = options.containers().filter(({ state }) => state === "running");
-    const counts = new Map(running.map(({ id }) => [id, oomKillsOf(cgroups, id) ?? known.get(id)]));
+    const counts = new Map(running.map(({ id }) => [id, countOf(id)]));
     for (const { id, name, pod, createdAtMs } of running) {
       // The kills from before this process started have been reported, or have no known time.
       const before = known.get(id) ?? (createdAtMs < startedMs ? Number.POSITIVE_INFINITY : 0);

@@ -4,7 +4,7 @@
  */
 import { openSync, readFileSync } from "node:fs";
 import { type Libc, loadLibc } from "../net/libc.ts";
-import { type MountInfo, parseMountInfo } from "./mounts.ts";
+import { canonicalPath, type MountInfo, parseMountInfo } from "./mounts.ts";
 
 const path = "/proc/self/mountinfo";
 const pollPri = 2;
@@ -29,4 +29,20 @@ export function mountTable(): readonly MountInfo[] {
   if (table === undefined || performance.now() - table.atMs > maxAgeMs)
     table = { mounts: parseMountInfo(readFileSync(path, "utf8")), atMs: performance.now() };
   return table.mounts;
+}
+
+/** The device numbers of the file system that contains the path, and of those that are mounted below it. */
+export async function fileSystemsOf(rawPath: string): Promise<{ containing: string; below: string[] }> {
+  const withSlash = (directory: string) => (directory.endsWith("/") ? directory : `${directory}/`);
+  const directory = withSlash(await canonicalPath(rawPath));
+  let containing = { device: "", point: "" };
+  const below: string[] = [];
+  for (const mount of mountTable()) {
+    const point = withSlash(mount.point);
+    // A later mount at the same point hides the earlier one.
+    if (directory.startsWith(point) && point.length >= containing.point.length)
+      containing = { device: mount.device, point };
+    if (point !== directory && point.startsWith(directory)) below.push(mount.device);
+  }
+  return { containing: containing.device, below };
 }

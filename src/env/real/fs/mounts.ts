@@ -26,7 +26,7 @@ export async function mountPoints(): Promise<MountPoint[]> {
  * Resolves symbolic links, so that the path matches its entry in the mount table. The data directory, for example, may
  * be behind a link. The last component is not resolved, because that would hang on an unresponsive network mount.
  */
-async function canonicalPath(path: string): Promise<string> {
+export async function canonicalPath(path: string): Promise<string> {
   const absolute = resolve(path);
   const parent = dirname(absolute);
   return join(await realpath(parent).catch(() => parent), basename(absolute));
@@ -137,17 +137,6 @@ export const parseMountInfo = (text: string): MountInfo[] =>
       type,
     }),
   );
-
-/** The device numbers of the file system that contains the path, and of those that are mounted below it. */
-export async function fileSystemsOf(rawPath: string): Promise<{ containing: string; below: string[] }> {
-  const withSlash = (directory: string) => directory.replace(/\/?$/, "/");
-  const path = withSlash(await canonicalPath(rawPath));
-  const table = parseMountInfo(await readFile("/proc/self/mountinfo", "utf8"));
-  const mounts = table.map(({ device, point }) => ({ device, point: withSlash(point) }));
-  const above = mounts.filter(({ point }) => path.startsWith(point)).sort((a, b) => a.point.length - b.point.length);
-  const below = mounts.filter(({ point }) => point !== path && point.startsWith(path));
-  return { containing: above.at(-1)?.device ?? "", below: below.map(({ device }) => device) };
-}
 
 /** Runs a command without a shell. If the command fails, throws an error that includes its standard error. */
 export function runCommand(program: string, args: readonly string[]): Promise<void> {

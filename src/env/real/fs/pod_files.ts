@@ -22,16 +22,8 @@ import { type DeviceMount, formatAndMount } from "./block_device.ts";
 import { applyFsGroup } from "./group_ownership.ts";
 import { isolate, onlyParent } from "./isolation/isolate.ts";
 import { removeUnlessMounted } from "./mount_safe_remove.ts";
-import { mountTable } from "./mount_table.ts";
-import {
-  fileSystemsOf,
-  isMountPoint,
-  isSharedMount,
-  isSharedOrSlaveMount,
-  mount,
-  mountsBelow,
-  unmountAll,
-} from "./mounts.ts";
+import { fileSystemsOf, mountTable } from "./mount_table.ts";
+import { isMountPoint, isSharedMount, isSharedOrSlaveMount, mount, mountsBelow, unmountAll } from "./mounts.ts";
 import { openBeneath } from "./open_beneath.ts";
 import { resolvePath } from "./resolve_path.ts";
 

@@ -4,6 +4,11 @@ import { withTotalMemory } from "./total_memory.ts";
 
 /** The read buffer. Sharing it is safe because all reads are synchronous. */
 const buffer = Buffer.alloc(64 * 1024);
+/**
+ * /proc returns a large file one page of whole lines at a time, so a read of less than half a page is the last. Another
+ * read would not be free: for a socket table, the kernel would scan the whole host's sockets again.
+ */
+const lastReadBelowBytes = 2048;
 
 export const realKernelFiles = {
   read(path: string): string | undefined {
@@ -15,11 +20,10 @@ export const realKernelFiles = {
     }
     try {
       let length = 0;
-      // /proc returns a large file one page at a time.
       while (length < buffer.length) {
         const count = readSync(file, buffer, length, buffer.length - length, null);
-        if (count === 0) break;
         length += count;
+        if (count < lastReadBelowBytes) break;
       }
       const text = buffer.toString("latin1", 0, length);
       return path === "/proc/meminfo" ? withTotalMemory(text) : text;

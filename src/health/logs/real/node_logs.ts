@@ -208,7 +208,7 @@ export class RealNodeLogs implements NodeLogs {
     };
     const isDockerFull = this.#dockerRoot !== undefined && isFull(join(this.#dockerRoot, "containers"));
     const isOwnFull = isFull(dirname(this.#options.directory));
-    for (const { origin, isUnlisted } of this.#containers.values()) {
+    for (const { origin, isUnlisted } of isDockerFull || isOwnFull ? this.#containers.values() : []) {
       if (isDockerFull) lose(origin, "output");
       if (isOwnFull && isUnlisted) lose(origin, "output", origin.createdAtMs * 1000);
     }
@@ -220,22 +220,28 @@ export class RealNodeLogs implements NodeLogs {
 
   /** Links new files, and notes the sources that are due. */
   async #poll(includesRequests: boolean): Promise<void> {
-    const outputs = new Map(this.#measure("output"));
     for (const container of [...this.#containers.values()]) {
-      const [file] = outputs.get(container.sourceId) ?? [];
+      const { sourceId, path } = container;
+      const file = statSync(path, { throwIfNoEntry: false });
       if (container.isUnlisted) await this.#link(container);
-      if (!file?.size || container.linkedInode === file.ino) continue;
+      if (!file?.size) continue;
+      if (this.#unarchivedBytes(sourceId, file) >= dueBytes) this.#dueIds.add(sourceId);
+      if (container.linkedInode === file.ino) continue;
       // The file was rotated, so the one before it is complete.
-      if (container.linkedInode !== undefined) this.#dueIds.add(container.sourceId);
+      if (container.linkedInode !== undefined) this.#dueIds.add(sourceId);
       container.linkedInode = file.ino;
       await this.#link(container);
     }
-    for (const [id, files] of [...outputs, ...(includesRequests ? this.#measure("requests") : [])]) {
-      const archived = this.#archivedSizes.get(id);
-      const newBytes = ({ ino, size }: Stats) =>
-        size - (archived?.get(ino) ?? (outputs.has(id) ? 0 : -minRequestFileBytes));
-      if (files.reduce((sum, file) => sum + newBytes(file), 0) >= dueBytes) this.#dueIds.add(id);
+    for (const [id, files] of includesRequests ? this.#measure("requests") : []) {
+      const bytes = files.reduce((sum, file) => sum + this.#unarchivedBytes(id, file, minRequestFileBytes), 0);
+      if (bytes >= dueBytes) this.#dueIds.add(id);
     }
+  }
+
+  /** A file that was never archived counts for `newFileBytes` more than its size. */
+  #unarchivedBytes(sourceId: string, { ino, size }: Stats, newFileBytes = 0): number {
+    const archivedBytes = this.#archivedSizes.get(sourceId)?.get(ino);
+    return archivedBytes === undefined ? size + newFileBytes : size - archivedBytes;
   }
 
   /** Returns the sources that the next worker archives, and counts their present files as archived. */

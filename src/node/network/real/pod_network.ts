@@ -66,6 +66,8 @@ interface AttachedPod {
   readonly address: string;
   /** Identifies the process's network namespace, so that a reused PID can be detected. */
   readonly netns: string;
+  /** The name of the host's end of the pod's link. */
+  readonly link: string;
   readonly mayUseIpv6: boolean;
 }
 
@@ -243,11 +245,10 @@ class LinuxPodNetwork implements PodNetwork {
     const sysctls = requiredSysctls(this.#ipv6.isOn);
     const sysctlValues = sysctls.map(([path]) => realKernelFiles.read(`/proc/sys/${path}`));
     const missing: string[] = [];
-    const links = new Set([...devices.matchAll(/^\s*(\S+):/gm)].map((match) => match[1] ?? ""));
+    const links = new Set(devices.split("\n").map((line) => line.slice(0, line.indexOf(":")).trim()));
     if (!links.has(bridgeName)) missing.push(`bridge ${bridgeName}`);
-    for (const [uid, { pid, netns }] of this.#pods)
-      if (!links.has(hostVethNameOf(uid)) && (await netnsOf(pid)) === netns)
-        missing.push(`link ${hostVethNameOf(uid)}`);
+    for (const { pid, netns, link } of this.#pods.values())
+      if (!links.has(link) && (await netnsOf(pid)) === netns) missing.push(`link ${link}`);
     const wanted = [`${podCidr} dev ${bridgeName}`, `${clusterCidr} unreachable`, `${serviceCidr} unreachable`];
     for (const route of wanted) if (!routes.has(route)) missing.push(`route ${route}`);
     if (rules?.stdout.includes("masquerade") === false || isBridgeTableMissing) missing.push(`nft table ${podTable}`);
@@ -297,9 +298,10 @@ class LinuxPodNetwork implements PodNetwork {
     const { mayUseIpv6 = false, mayRouteForOthers = false } = permissions;
     const netns = await netnsOf(pid);
     const source = mayRouteForOthers ? undefined : address.replace(/\/.*/, "");
-    await this.#bridgeTable.setSource(hostVethNameOf(podUid), source);
+    const link = hostVethNameOf(podUid);
+    await this.#bridgeTable.setSource(link, source);
     await this.#attachWithRetry(podUid, pid, address);
-    const pod = { pid, address, netns, mayUseIpv6 };
+    const pod = { pid, address, netns, link, mayUseIpv6 };
     this.#pods.set(podUid, pod);
     await this.#attachIpv6(podUid, pod);
   }

@@ -73,6 +73,8 @@ export class BuiltInKeeper {
   readonly #volumes: Informer<PersistentVolume>;
   readonly #deployments: Informer<Deployment>;
   readonly #startedMs: number;
+  /** Undefined after a change of a volume or a Deployment. */
+  #data: readonly Item[] | undefined;
   #isRunning = false;
   #hasRestic = false;
   /** The share of their quarter that the backups took after the last sweep. */
@@ -86,6 +88,11 @@ export class BuiltInKeeper {
     this.#startedMs = options.clock.monotonicMs();
     this.#volumes = new Informer(persistentVolumeKind, options);
     this.#deployments = new Informer(deploymentKind, { ...options, select: { labelSelector: composeProjectLabel } });
+    const forgetData = () => {
+      this.#data = undefined;
+    };
+    for (const informer of [this.#volumes, this.#deployments])
+      informer.on({ add: forgetData, update: forgetData, delete: forgetData });
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -198,8 +205,11 @@ export class BuiltInKeeper {
   }
 
   /** Lists the volumes and Compose bind mounts from the caches, without a request. */
-  listData(): Item[] {
-    return takeInventory({ volumes: this.#volumes.list(), deployments: this.#deployments.list() }).filter(isAppData);
+  listData(): readonly Item[] {
+    this.#data ??= takeInventory({ volumes: this.#volumes.list(), deployments: this.#deployments.list() }).filter(
+      isAppData,
+    );
+    return this.#data;
   }
 
   async #findObstacle(state: BackupState | undefined): Promise<string | undefined> {
