@@ -23,13 +23,17 @@ const scripts: Readonly<Record<string, string>> = {
   volumes: join(import.meta.dirname, "volumes", "main.ts"),
   deploy: join(import.meta.dirname, "deploy", "main.ts"),
   logs: join(import.meta.dirname, "logs.ts"),
-  fork: join(import.meta.dirname, "fork.ts"),
+  tour: join(import.meta.dirname, "tour", "main.ts"),
+  routes: join(import.meta.dirname, "routes.ts"),
   database: join(import.meta.dirname, "database.ts"),
 };
 /** These have options of their own. `crowd` takes over the host's memory, so it runs only if it is named. */
 const withOwnOptions: Readonly<Record<string, string | undefined>> = {
   ...Object.fromEntries(
-    ["store", "api", "scale", "volumes", "deploy", "fork", "database", "relay"].map((name) => [name, scripts[name]]),
+    ["store", "api", "scale", "volumes", "deploy", "tour", "routes", "database", "relay"].map((name) => [
+      name,
+      scripts[name],
+    ]),
   ),
   crowd: join(import.meta.dirname, "crowd", "main.ts"),
 };
@@ -50,7 +54,7 @@ Options:
   --installed-docker  With apps, pods, churn or "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
-The store, api, scale, volumes, deploy, fork, database, relay and crowd benchmarks have other options: see
+The store, api, scale, volumes, deploy, tour, routes, database, relay and crowd benchmarks have other options: see
 "bun run bench NAME --help".`;
 
 function usageError(text: string): never {

@@ -1,6 +1,6 @@
 /**
  * One server with many small apps, each a web service with a domain and a second service with a volume. Measures the
- * everyday commands, and then the memory of the whole node, optionally beside Kubernetes with the same workloads.
+ * memory and the CPU use of the whole node at rest, optionally beside Kubernetes with the same workloads.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -31,8 +31,7 @@ const deploysAtOnce = 8;
 const commands = { web: ["httpd", "-f", "-p", "8080"], db: ["sleep", "90000"] };
 const composeFile = JSON.stringify({
   services: {
-    // biome-ignore lint/suspicious/noTemplateCurlyInString: Compose interpolates it.
-    web: { image, restart: "always", command: commands.web, expose: ["8080"], environment: { WORD: "${WORD:-one}" } },
+    web: { image, restart: "always", command: commands.web, expose: ["8080"] },
     db: { image, restart: "always", init: true, command: commands.db, volumes: ["data:/d"] },
   },
   volumes: { data: {} },
@@ -54,8 +53,7 @@ const postgresFlags = [
 async function wherry(host: DockerInNamespace, app: string, ...args: string[]): Promise<void> {
   const options = { cwd: join(host.directory, app), env: { WHERRY_BACKUP_PASSPHRASE: "many apps" }, timeoutMs };
   const { code, stdout, stderr } = await host.client(executable, args, options);
-  // `doctor` exits with 1 if it has a finding, as it may on any host.
-  if (code !== 0 && args[0] !== "doctor") throw new Error(`wherry ${args.join(" ")} failed: ${stdout}${stderr}`);
+  if (code !== 0) throw new Error(`wherry ${args.join(" ")} failed: ${stdout}${stderr}`);
 }
 
 async function deployOnWherry(host: DockerInNamespace, names: readonly string[], withPostgres: boolean): Promise<void> {
@@ -137,24 +135,11 @@ async function deployOnKubernetes(
   await eventually(`the apps on ${host.name}`, areReady, timeoutMs);
 }
 
-async function timeCommands(host: DockerInNamespace): Promise<Measurement[]> {
+/** Memory is measured after a first and an unchanged backup, because a server in use has made backups. */
+async function backUpTwice(host: DockerInNamespace): Promise<void> {
   const backups = join(host.directory, "backups");
   mkdirSync(backups);
-  const backup = ["backup", "now", "--to", backups, "--volumes"];
-  const rows: Measurement[] = [];
-  for (const [name, args] of Object.entries({
-    status: ["status"],
-    doctor: ["doctor"],
-    "unchanged deploy": ["deploy"],
-    "changed deploy": ["deploy", "-e", "WORD=two"],
-    "first backup": backup,
-    "unchanged backup": backup,
-  })) {
-    const fromMs = performance.now();
-    await wherry(host, "app1", ...args);
-    rows.push({ name, value: (performance.now() - fromMs) / 1000, unit: "s" });
-  }
-  return rows;
+  for (let run = 0; run < 2; run++) await wherry(host, "app1", "backup", "now", "--to", backups, "--volumes");
 }
 
 /**
@@ -186,7 +171,7 @@ export async function benchApps(options: AppsOptions): Promise<void> {
   const run = async (ours: BenchNode, theirs?: BenchNode) => {
     if (theirs !== undefined) await deployOnKubernetes(theirs.host, names, postgresImage);
     await deployOnWherry(ours.host, names, withPostgres);
-    if (!withPostgres) print(`Commands with ${apps} apps`, await timeCommands(ours.host), json);
+    if (!withPostgres) await backUpTwice(ours.host);
     const nodes = theirs === undefined ? [ours] : [ours, theirs];
     const cpu = await rest(nodes, minutes * 60_000);
     const [own, other] = nodes.map(({ title, host }) => measureMemory(title, host));

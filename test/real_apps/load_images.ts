@@ -1,4 +1,4 @@
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { must } from "../e2e/support/command.ts";
 import type { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
@@ -8,6 +8,12 @@ const imagePrefix = "localhost:5000";
 
 /** Builds the images that this machine lacks. Returns their names here, by their usual names. */
 export function buildImages(images: RealApp["images"]): Record<string, string> {
+  const names = Object.fromEntries(
+    Object.entries(images).map(([usualName, image]) => [usualName, `${imagePrefix}/${image}`]),
+  );
+  // build.sh waits for any other build, even if it has nothing to do.
+  if (spawnSync("docker", ["image", "inspect", ...Object.values(names)], { stdio: "ignore" }).status === 0)
+    return names;
   const recipes = Object.values(images).map((image) =>
     image
       .replace(/^postgres:1[78]$/, "postgres-majors")
@@ -17,7 +23,7 @@ export function buildImages(images: RealApp["images"]): Record<string, string> {
   const tags = Object.values(images).flatMap((image) => /^languages:(.+)/.exec(image)?.[1] ?? []);
   const env = { ...process.env, PREFIX: imagePrefix, LANGUAGE_TAGS: tags.join(" ") };
   execFileSync(join(import.meta.dirname, "images/build.sh"), recipes, { env, stdio: "inherit" });
-  return Object.fromEntries(Object.entries(images).map(([usualName, image]) => [usualName, `${imagePrefix}/${image}`]));
+  return names;
 }
 
 /** Loads the images into the host's Docker under their usual names. */
