@@ -3,7 +3,6 @@
 import { composePortsOf, composeText } from "../../../wherry_api/deploy/compose_ports.ts";
 import { either, worded } from "../../../wherry_api/deploy/wording.ts";
 import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
-import { formatEntries, localPortsAnnotation, localPortsOf } from "../../../wherry_api/networking/local_ports.ts";
 import { debuggingVariables } from "../../compose/source_code/exposures.ts";
 import { domainsOf, isClosedByLabels } from "../../model/objects/exposure.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
@@ -19,7 +18,7 @@ import {
 } from "../../model/record/debug_rules.ts";
 import { variablesOf } from "../../model/record/variables.ts";
 import { type Comparison, hazard, type ServiceChange } from "../facts/comparison.ts";
-import { manualAnnotationsOf } from "../facts/restricted_routes.ts";
+import { finalObjectsOf } from "../facts/final_objects.ts";
 
 /** The ways in which anyone can reach a service. */
 interface Access {
@@ -126,23 +125,9 @@ function exposuresOf(comparison: Comparison, change: ServiceChange): Exposure[] 
     });
     return [...new Map([...ofVariables, ...ofRules].map((one) => [one.cause, one])).values()];
   };
-  const withFinalAnnotations = (one: (typeof bundle.manifests)[number]): LiveObject => {
-    const live = liveOf(one)?.object;
-    const annotations = {
-      ...manualAnnotationsOf(live),
-      [localPortsAnnotation]: formatEntries(localPortsOf(live)),
-      ...one.object.metadata?.annotations,
-      ...one.addedAnnotations,
-    };
-    return { ...one, object: { ...one.object, metadata: { ...one.object.metadata, annotations } } };
-  };
   const nextRules = bundle.debugRules ?? observed.record?.debugRules;
   const liveRules = observed.record?.debugRules ?? bundle.debugRules;
-  // A port that a new route closes is still open in its Service's manifest.
-  const closers = bundle.manifests.flatMap(({ portClosers = [] }) => portClosers);
-  const nextObjects = bundle.manifests
-    .map((one) => closers.find((closer) => targetKey(closer) === targetKey(one)) ?? one)
-    .map(withFinalAnnotations);
+  const nextObjects = finalObjectsOf(comparison);
   // A database often shares the app's env file, but does not read its variables.
   const servesNoPages = next.description.isOneShot || next.description.engine;
   const access = servesNoPages ? noAccess : accessTo(manifest, nextObjects, nextRules);

@@ -3,15 +3,13 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { isStrictSubnet, parseCidr } from "../../../lib/ip.ts";
 import { accessRestrictionTypes } from "../../../wherry_api/networking/access_restrictions.ts";
-import { formatEntries, localPortsAnnotation, localPortsOf } from "../../../wherry_api/networking/local_ports.ts";
 import { changeProblem, entriesOwnedBy } from "../../../wherry_api/networking/relay_change.ts";
 import { findPortPublisher } from "../../../wherry_api/networking/relay_ports.ts";
 import { domainsOf } from "../../model/objects/exposure.ts";
 import type { Hazard } from "../../model/objects/hazard.ts";
-import { targetKey } from "../../model/objects/workloads.ts";
 import { type Comparison, hazard } from "../facts/comparison.ts";
+import { finalObjectsOf } from "../facts/final_objects.ts";
 import type { RelayPlanInput } from "../facts/plan.ts";
-import { manualAnnotationsOf } from "../facts/restricted_routes.ts";
 
 export interface RelayReview {
   readonly problems: readonly string[];
@@ -20,19 +18,7 @@ export interface RelayReview {
 
 export function planRelayChange({ bundle, options, liveOf }: Comparison): RelayReview {
   if (options.relay === undefined || bundle.copyOf !== undefined) return { problems: [], hazards: [] };
-  // A port that a new route closes is still open in its Service's manifest.
-  const closers = bundle.manifests.flatMap(({ portClosers = [] }) => portClosers);
-  const objects = bundle.manifests.map((manifest): AnyObject => {
-    const one = closers.find((closer) => targetKey(closer) === targetKey(manifest)) ?? manifest;
-    const live = liveOf(one)?.object;
-    const annotations = {
-      ...manualAnnotationsOf(live),
-      [localPortsAnnotation]: formatEntries(localPortsOf(live)),
-      ...one.object.metadata?.annotations,
-      ...one.addedAnnotations,
-    };
-    return { ...one.object, metadata: { ...one.object.metadata, annotations } };
-  });
+  const objects = finalObjectsOf({ bundle, liveOf }).map(({ object }) => object);
   return reviewRelayChange(options.relay, objects, bundle.awaitsBuild);
 }
 
