@@ -8,6 +8,7 @@ import {
   saveOperation,
 } from "../../data/volumes/backup/operations.ts";
 import { describeError } from "../../env/log.ts";
+import { hostMemory } from "../../node/metrics/host_stats.ts";
 import type { NodeWal } from "./start_wal.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -41,6 +42,7 @@ export function registerBackupHandlers(context: VolumeContext, { beginBase, with
       beginBase,
       withAdvice,
       isMemoryShort: context.isMemoryShort,
+      availableMemoryBytes: () => hostMemory(env.kernelFiles).MemAvailable ?? 0,
       pods: () => pods.list(),
     });
   };

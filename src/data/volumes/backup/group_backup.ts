@@ -25,6 +25,7 @@ import { type Consistency, itemKeyOf, type SnapshotLabel, tagsOf } from "../repo
 import { pathHoldOf } from "../restore/paths/path_hold.ts";
 import type { FinishBase } from "../wal/node_shipping.ts";
 import type { WalBase } from "../wal/operations.ts";
+import type { Pass } from "./early_restics.ts";
 import type { Freezer } from "./freezer.ts";
 import { checkDataExists, inspectHostPath, type PathEffects, standardExcludes } from "./host_paths.ts";
 import { canWriteToJobStorage } from "./job_pods.ts";
@@ -137,6 +138,20 @@ export class GroupBackup {
         frozenMs: this.#frozenMs,
       });
     return this.#results;
+  }
+
+  /**
+   * Returns the first restic command that `save` would run now for a group of one. It changes nothing. A replicated
+   * volume has none, because restic cannot start before its pool snapshot exists.
+   */
+  async guessFirstPass(): Promise<Pass | undefined> {
+    for (const job of this.#group.members) if (job.path !== undefined) await this.#addMember(job);
+    const [member] = this.#members;
+    if (member === undefined) return undefined;
+    const pods = (await this.#listContainers()).runningPods.map(parsePodSettings);
+    if (pods.length === 0) return this.#passOf(member, "unused");
+    const maySkipLivePass = this.#group.maxFreezeMs !== 0 && this.#maySkipLivePass(pods);
+    return this.#passOf(member, maySkipLivePass && (await this.#looksUnchanged(member)) ? "frozen" : "inconsistent");
   }
 
   async #finishBases(): Promise<void> {
@@ -271,11 +286,8 @@ export class GroupBackup {
         `pod ${unfreezablePod.name} was not frozen, because its ${podAnnotations.freezeLimit} is 0`,
       );
     }
-    const withoutPoolSnapshot = this.#members.filter((member) => member.snapshottableVolume === undefined);
-    const maySkipLivePass =
-      pods.every(({ freezeLimitMs }) => freezeLimitMs >= defaultFreezeLimitMs) &&
-      withoutPoolSnapshot.reduce((sum, { job }) => sum + (job.savedBytes ?? 0), 0) <= maxSkippedBytes;
-    await this.#tryEachMember(withoutPoolSnapshot, async (member) => {
+    const maySkipLivePass = this.#maySkipLivePass(pods);
+    await this.#tryEachMember(this.#withoutPoolSnapshot(), async (member) => {
       // The live pass only shortens the frozen pass, which saves every change by itself.
       if (!maySkipLivePass || !(await this.#looksUnchanged(member))) await this.#livePass(member);
     });
@@ -290,10 +302,23 @@ export class GroupBackup {
     await this.#finishMembers(summaries, "frozen");
   }
 
+  #withoutPoolSnapshot(): Member[] {
+    return this.#members.filter((member) => member.snapshottableVolume === undefined);
+  }
+
+  #maySkipLivePass(pods: readonly PodSettings[]): boolean {
+    return (
+      pods.every(({ freezeLimitMs }) => freezeLimitMs >= defaultFreezeLimitMs) &&
+      this.#withoutPoolSnapshot().reduce((sum, { job }) => sum + (job.savedBytes ?? 0), 0) <= maxSkippedBytes
+    );
+  }
+
   async #frozenPass(limitMs: number, maxStartMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
     // Acquire the restic slot before freezing the pods, so that they do not stay frozen while another job runs restic.
     await this.#context.resticSlot.acquire();
+    // The second member's restic starts during the freeze, and would have to read the lock of each waiting one.
+    if (this.#members.length > 1) await this.#context.earlyRestics.stop();
     const summaries = new Map<Member, BackupSummary>();
     const stop = new AbortController();
     // The first restic starts before the freeze, and then waits for it.
@@ -426,37 +451,41 @@ export class GroupBackup {
     signal?: AbortSignal,
     beforeReading?: () => Promise<void>,
   ): Promise<BackupSummary> {
-    const { repository, parentSnapshots, report, resticSlot } = this.#context;
-    const { pool, nodeName: node } = this.#effects;
-    const { job, snapshottableVolume, excludes = [] } = member;
-    const subject = `${job.title}${consistency === "frozen" ? " (pods frozen)" : ""}`;
-    const isFromPool = consistency === "snapshot" && snapshottableVolume !== undefined;
-    const label = this.#labelOf(job, consistency);
-    const backUp = (parentId: string | undefined) =>
-      repository.backUpDirectory(
-        isFromPool ? pool.snapshotPath(snapshottableVolume, poolSnapshotName) : member.directory,
-        {
-          tags: tagsOf(label),
-          parentId,
-          beforeReading,
-          excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],
-          onProgress: (progress) => report({ subject, ...progress }),
-          ...(signal === undefined ? {} : { signal }),
-        },
-      );
+    const { repository, earlyRestics, report, resticSlot } = this.#context;
+    const { nodeName: node } = this.#effects;
+    const subject = `${member.job.title}${consistency === "frozen" ? " (pods frozen)" : ""}`;
+    const backUp = (pass: Pass) =>
+      earlyRestics.backUp(repository, this.#group, pass, {
+        beforeReading,
+        onProgress: (progress) => report({ subject, ...progress }),
+        ...(signal === undefined ? {} : { signal }),
+      });
     await resticSlot.acquire();
-    const parentId = member.saved?.snapshotId ?? parentSnapshots.get(itemKeyOf(label))?.id;
-    const summary = await backUp(parentId)
+    const pass = this.#passOf(member, consistency);
+    const { parentId } = pass;
+    const summary = await backUp(pass)
       .catch((error: unknown) => {
         // Retry without a parent snapshot if retention has removed the parent since this backup began.
         if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;
-        return backUp(undefined);
+        return backUp({ ...pass, parentId: undefined });
       })
       .catch(this.#context.rethrow);
     this.#createdSnapshots.set(summary.snapshotId, consistency);
     // Unreadable files are tolerated in a live pass, because running pods may delete files.
     if (summary.readError === undefined || consistency === "inconsistent") return summary;
     throw new BackupError(`some files cannot be read: check the disk of node ${node} (${summary.readError})`);
+  }
+
+  #passOf(member: Member, consistency: Consistency): Pass {
+    const { job, snapshottableVolume, excludes = [] } = member;
+    const isFromPool = consistency === "snapshot" && snapshottableVolume !== undefined;
+    const label = this.#labelOf(job, consistency);
+    return {
+      directory: isFromPool ? this.#effects.pool.snapshotPath(snapshottableVolume, poolSnapshotName) : member.directory,
+      tags: tagsOf(label),
+      parentId: member.saved?.snapshotId ?? this.#context.parentSnapshots.get(itemKeyOf(label))?.id,
+      excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],
+    };
   }
 
   #labelOf(job: StorageJob, consistency: Consistency): SnapshotLabel {

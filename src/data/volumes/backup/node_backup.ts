@@ -17,11 +17,13 @@ import { type Restic, ResticError, type ResticRepository } from "../repository/r
 import { Mutex, ResticSlot } from "../repository/restic_queue.ts";
 import { formatTag, isConsistent, itemKeyOf, parseSnapshotLabels } from "../repository/tags.ts";
 import { CommandBudget } from "./command_budget.ts";
+import { batchSizeFor, EarlyRestics, UpcomingGroups } from "./early_restics.ts";
 import { GroupBackup, type GroupEffects } from "./group_backup.ts";
 import { findImagesToSave } from "./node_images.ts";
 import type { JobContext, NodeBackupContext } from "./node_run.ts";
 import type {
   ForgetRequest,
+  GroupJob,
   JobResult,
   MaintenanceRequest,
   PreflightResult,
@@ -39,6 +41,8 @@ export interface NodeBackupEffects extends GroupEffects {
   readonly disk: Pick<Disk, "exists">;
   readonly restic: Restic | undefined;
   readonly isMemoryShort?: () => boolean;
+  /** Without it, no restic starts ahead of its turn. */
+  readonly availableMemoryBytes?: () => number;
   readonly withAdvice?: (error: unknown, repository: Repository, signal: AbortSignal) => Promise<unknown>;
 }
 
@@ -48,7 +52,7 @@ const imageWaitMs = 3 * 60_000;
 export class NodeBackup {
   readonly #effects: NodeBackupEffects;
   /**
-   * These two locks limit restic's memory use on the node: each allows one restic process at a time. Every job starts
+   * These two locks limit restic's memory use on the node: each allows one restic to read at a time. Every job starts
    * with `#resticLock`. A long-running dump switches to `#slowDumpLock`, so that it does not block other jobs.
    */
   readonly #resticLock = new Mutex();
@@ -58,9 +62,11 @@ export class NodeBackup {
   /** One lock per namespace, so that two backups never freeze its pods or run its backup commands at the same time. */
   readonly #namespaceLocks = new Map<string, Mutex>();
   readonly #runningRequests = new Set<SaveRequest>();
+  readonly #earlyRestics: EarlyRestics;
 
   constructor(effects: NodeBackupEffects) {
     this.#effects = effects;
+    this.#earlyRestics = new EarlyRestics(effects.clock);
   }
 
   /**
@@ -92,6 +98,7 @@ export class NodeBackup {
     report({ finished: [] });
     const context: NodeBackupContext = {
       repository,
+      earlyRestics: this.#earlyRestics,
       to: repositoryConfig.to,
       backup,
       signal,
@@ -107,7 +114,7 @@ export class NodeBackup {
       signal.throwIfAborted();
       results.push(...finished);
       report({ finished });
-    });
+    }).finally(() => this.#earlyRestics.stop(request.groups));
     return { results, problems: context.problems, superseded: context.snapshotIdsToForget };
   }
 
@@ -183,6 +190,7 @@ export class NodeBackup {
     const { groups, images, dumps, commandLimitMs, dumpLimitBytes: limitBytes } = request;
     const newBudget = () => new CommandBudget(clock, commandLimitMs);
     const locks = { main: this.#resticLock, slowDump: this.#slowDumpLock };
+    const upcoming = new UpcomingGroups(groups);
     const namespaceRuns = [...new Set([...groups, ...dumps].map(({ namespace }) => namespace))].map((namespace) => {
       const budgets = { budget: newBudget(), postCommandBudget: newBudget() };
       const becameSlow = Promise.withResolvers<void>();
@@ -198,7 +206,7 @@ export class NodeBackup {
             // A concurrent backup may hold the namespace's lock while it runs a slow command. If the wait is long,
             // release the restic slot so that other jobs can run.
             const unlock = await jobContext.resticSlot.releaseIfSlow(lock.acquire(context.signal));
-            return new GroupBackup(effects, jobContext, group).save().finally(unlock);
+            return this.#saveGroup(request, jobContext, group, upcoming).finally(unlock);
           });
       };
       const savingGroups = saveGroups();
@@ -222,6 +230,21 @@ export class NodeBackup {
     }
   }
 
+  /** Saves the group. If no restic waits, it first starts those of this group and of the next ones. */
+  async #saveGroup({ repository }: SaveRequest, context: JobContext, group: GroupJob, upcoming: UpcomingGroups) {
+    const effects = this.#effects;
+    const earlyRestics = this.#earlyRestics;
+    await context.resticSlot.acquire();
+    const mayStart = earlyRestics.isEmpty && !effects.isMemoryShort?.();
+    const batchSize = mayStart ? batchSizeFor(effects.availableMemoryBytes?.() ?? 0, repository.memoryLimitBytes) : 1;
+    const batch = upcoming.begin(group, batchSize);
+    const guess = (next: GroupJob) => new GroupBackup(effects, context, next).guessFirstPass();
+    if (batch.length > 0 && !(await earlyRestics.start(context.repository, batch, guess))) upcoming.giveUp();
+    const results = await new GroupBackup(effects, context, group).save().finally(() => earlyRestics.stop([group]));
+    upcoming.finish(results.every(({ problem }) => problem === undefined));
+    return results;
+  }
+
   /** A backup for a deploy or a fork runs restic several times, and must not queue behind another image each time. */
   async #waitForAppBackups(request: SaveRequest, signal: AbortSignal): Promise<void> {
     const { clock } = this.#effects;
@@ -237,7 +260,11 @@ export class NodeBackup {
     signal: AbortSignal,
     work: (opened: ResticRepository) => Promise<T>,
   ) {
-    return this.#resticLock.run(signal, () => work(this.#restic().open(repositoryConfig, signal)));
+    return this.#resticLock.run(signal, async () => {
+      // `forget` and `prune` need the only lock on the repository.
+      await this.#earlyRestics.stop();
+      return work(this.#restic().open(repositoryConfig, signal));
+    });
   }
 
   #restic(): Restic {

@@ -6,10 +6,12 @@
 import type { ResticRepository, Snapshot } from "../repository/restic.ts";
 import type { ResticSlot } from "../repository/restic_queue.ts";
 import type { CommandBudget } from "./command_budget.ts";
+import type { EarlyRestics } from "./early_restics.ts";
 import type { TransferReport } from "./operations.ts";
 
 export interface NodeBackupContext {
   readonly repository: ResticRepository;
+  readonly earlyRestics: EarlyRestics;
   /** The backup's destination: a directory or an S3 bucket. */
   readonly to: string;
   /** The name of the backup's archive file. */
@@ -46,8 +48,10 @@ export interface JobContext extends NodeBackupContext {
  * final cleanup tries again.
  */
 export async function discardSnapshots(
-  { repository, snapshotIdsToForget }: NodeBackupContext,
+  { repository, earlyRestics, snapshotIdsToForget }: NodeBackupContext,
   ids: readonly string[],
 ): Promise<void> {
+  // `restic forget` needs the only lock on the repository.
+  await earlyRestics.stop();
   await repository.forget(ids).catch(() => snapshotIdsToForget.push(...ids));
 }

@@ -154,3 +154,6 @@ export class ResticError extends BackupError {
     return this.code === "Full";
   }
 }
+
+/** Aborts a backup that was started ahead. Unlike other reasons, it casts no doubt on the destination. */
+export const notNeeded = new ResticError("Aborted", "restic backup is not needed");

@@ -1,6 +1,6 @@
 /**
- * Limits the number of concurrent restic processes on a node, to bound their memory use. Normally only one process
- * runs. A second process is allowed while a slow database dump is being streamed.
+ * Limits the number of restic processes that work at once on a node, to bound their memory use. Normally only one
+ * does. A second process is allowed while a slow database dump is being streamed.
  */
 import type { Clock } from "../../../env/clock.ts";
 

@@ -10,6 +10,7 @@ import {
   open as openFile,
   readdir,
   readFile,
+  rename,
   rm,
   stat,
   symlink,
@@ -17,7 +18,7 @@ import {
 } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { repositoryLocation } from "../../repository/repository.ts";
-import type { Snapshot } from "../../repository/restic.ts";
+import { notNeeded, type Snapshot } from "../../repository/restic.ts";
 import { quickKeyPrefix } from "./quick_key.ts";
 import { realRestic } from "./restic.ts";
 
@@ -60,6 +61,25 @@ describe.skipIf(Bun.which(resticBinary) === null)("a repository (needs restic)",
     expect((await stat(root)).mode & 0o777).toBe(0o750);
     expect((await readdir(root)).sort()).toEqual(["a*", "ab", "link"]);
     expect(await readdir(`${root}/ab`)).toEqual(["file"]);
+  }, 60_000);
+
+  test("a waiting restic reads what the path names when it may read, and leaves no trace if it is not needed", async () => {
+    const repository = openRepository();
+    const app = `${destination}/app`;
+    const create = async (content: string) => {
+      await mkdir(`${app}/data`, { recursive: true });
+      await writeFile(`${app}/data/file`, content);
+    };
+    await create("old");
+    const replaceParent = () => rename(app, `${app}.old`).then(() => create("replaced"));
+    const saved = await repository.backUpDirectory(`${app}/data`, { tags: ["moved"], beforeReading: replaceParent });
+    expect(saved.totalBytes).toBe("replaced".length);
+    const unneeded = { tags: ["moved"], beforeReading: () => Promise.reject(notNeeded) };
+    expect(await errorCodeOf(repository.backUpDirectory(`${app}/data`, unneeded))).toBe("Aborted");
+    expect(await readdir(`${repositoryLocation({ to: destination, password })}/locks`)).toEqual([]);
+    expect(await repository.snapshots(["moved"])).toHaveLength(1);
+    const parent = { time: new Date(Date.now() + 2000).toISOString(), totalBytes: saved.totalBytes };
+    expect(await repository.looksUnchanged?.(`${app}/data`, parent)).toBe(true);
   }, 60_000);
 
   test("restic opens the repository with the quick key, which is added once, and not for a chosen password", async () => {

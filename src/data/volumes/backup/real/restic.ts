@@ -1,6 +1,7 @@
 /** Implements the `Restic` interface by running the restic binary, version 0.14 or later. */
 
 import { execFile } from "node:child_process";
+import { stat } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -14,6 +15,7 @@ import {
   type BackupOptions,
   type BackupSummary,
   type DirectoryBackupOptions,
+  notNeeded,
   oldestResticVersion,
   type Restic,
   ResticError,
@@ -97,6 +99,12 @@ function pathInSnapshot({ root }: Snapshot, path: string): string {
   const segments = path.split("/").filter((segment) => segment !== "" && segment !== ".");
   if (segments.includes("..")) throw new ResticError("NotFound", `the path "${path}" leaves the volume: remove ".."`);
   return ["", root, ...segments].join("/");
+}
+
+/** Identifies what a restic would read that runs in the directory's parent. */
+async function placeOf(directory: string): Promise<string> {
+  const parent = await stat(dirname(directory), { bigint: true }).catch(() => undefined);
+  return `${parent?.dev}:${parent?.ino}:${directory}`;
 }
 
 function parseLine(line: string): unknown {
@@ -272,10 +280,22 @@ class RealResticRepository implements ResticRepository {
     // an empty directory.
     const args = [...excludes, "--", `./${basename(directory)}`];
     const invocation = { cwd: dirname(directory) };
-    if (options.beforeReading === undefined) return this.#backUp(args, invocation, options);
-    return withReadGate(options.beforeReading, (flags, gateSignal) => {
+    const { beforeReading } = options;
+    if (beforeReading === undefined) return this.#backUp(args, invocation, options);
+    const place = await placeOf(directory);
+    let hasMoved = false;
+    const untilReading = async () => {
+      await beforeReading();
+      hasMoved = (await placeOf(await realPodFiles.resolve(requestedPath))) !== place;
+      if (hasMoved) throw notNeeded;
+    };
+    return withReadGate(untilReading, (flags, gateSignal) => {
       const signal = AbortSignal.any([gateSignal, ...(options.signal ? [options.signal] : [])]);
       return this.#backUp([...flags, ...args], invocation, { ...options, signal });
+    }).catch((error: unknown) => {
+      // The waiting restic would have read the old directory.
+      if (hasMoved) return this.backUpDirectory(requestedPath, { ...options, beforeReading: undefined });
+      throw error;
     });
   }
 
@@ -330,7 +350,7 @@ class RealResticRepository implements ResticRepository {
         summary = SummaryMessage.safeParse(message).data ?? summary;
       },
     ).catch((error: unknown) => {
-      this.#hasBackedUp = false;
+      if (signal.reason !== notNeeded) this.#hasBackedUp = false;
       throw error;
     });
     if (summary === undefined) throw new ResticError("Failed", "restic backup did not report a snapshot");
