@@ -100,6 +100,7 @@ export const operations: readonly NodeOperation[] = [
     "image-archive": "Streams an image",
     "build-prepare": "Reports whether the node can build, and cancels older builds with the same key",
     "build-run": "Builds an image",
+    "build-start-early": "Starts a builder for a build that is likely to follow",
     "build-context": "Takes a piece of a build's context",
     "build-copy-image": "Makes a server fetch a built image",
     "build-image-archive": "Streams a built image",

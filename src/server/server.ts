@@ -17,7 +17,7 @@ import { componentIdentity } from "./api/in_process_transport.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
 import { createRequestFilters } from "./api/request_filters.ts";
 import { openApiAddress, startApiAddress } from "./api_address/api_address.ts";
-import { imageBuildRoutes } from "./builds/open_builds.ts";
+import { openBuilds } from "./builds/open_builds.ts";
 import { clusterChecks } from "./checks/cluster_checks.ts";
 import { openRelayChecks } from "./checks/relay/open_relay_checks.ts";
 import { survivalRoute } from "./checks/survival_route.ts";
@@ -137,7 +137,8 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
   const builtInBackups = startBuiltInBackups(api, datastore, rpc.nodeRpc, config, env, lifecycle, backupsUnblocked);
   const serverNames = () => [config.nodeName, ...datastore.servers.otherNames()];
   const relay = openRelay(api, datastore, { nodeRpc: rpc.nodeRpc, serverNames, hasQuorum }, config, env, lifecycle);
-  const gitSources = openSources(api, datastore, rpc, env, lifecycle);
+  const builds = openBuilds(api, datastore, rpc, agents, config, env, lifecycle);
+  const gitSources = openSources(api, datastore, rpc, builds, env, lifecycle);
   const { stopSignal } = lifecycle;
   const drills = openDrills({ env, authorizer: api.core.authorizer, kubelets, stopSignal });
   const checks = clusterChecks({
@@ -164,7 +165,7 @@ async function startComponents(config: Config, env: ServerEnv, lifecycle: Lifecy
         ...gitSources.routes,
         ...relay.routes,
         ...accountRoutes({ ...env, api, config, servers: datastore.servers, nodeRpc: rpc.nodeRpc, stopSignal }),
-        ...imageBuildRoutes(api, datastore, rpc, agents, config, env, lifecycle),
+        ...builds.routes,
         forkRoute(api, env, lifecycle),
         releaseBackupRoute({
           env,

@@ -62,6 +62,26 @@ export const BuildJob = z.object({
 });
 export type BuildJob = z.infer<typeof BuildJob>;
 
+/** The part of a job that its builder is started with. */
+export const BuilderJob = BuildJob.pick({
+  namespaceUid: true,
+  deniedAddresses: true,
+  deniedIpv6Addresses: true,
+  egress: true,
+});
+export type BuilderJob = z.infer<typeof BuilderJob>;
+
+/**
+ * Starts a builder for a build that is likely to follow, if the node is idle. The call lasts until a build takes the
+ * builder or the node removes it. Aborting the call removes it.
+ */
+export const startBuilderEarly = {
+  name: "build-start-early",
+  allowed: "servers",
+  request: BuilderJob,
+  result: Empty,
+} as const;
+
 const Progress = z.discriminatedUnion("type", [
   // `ahead` is the number of builds before this one in the node's queue.
   z.object({ type: z.literal("queued"), ahead: z.int() }),

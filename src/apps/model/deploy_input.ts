@@ -159,8 +159,8 @@ export interface ReadResult {
 /** Parses the input files. Invalid input is reported in `problem`; the reader throws only on an internal failure. */
 export interface Reader {
   (input: DeployInput): Promise<ReadResult>;
-  /** Gets ready for one read, which may come until `signal` is aborted. */
-  prepare?(signal: AbortSignal): void;
+  /** Returns a reader for several reads of one user's files. It stays ready until `signal` is aborted. */
+  reserve?(signal: AbortSignal): Reader;
 }
 
 export const failedRead = (problem: string, consoleProblem?: string): ReadResult => ({

@@ -18,6 +18,7 @@ import {
   removeCaches,
   removeImages,
   runBuild,
+  startBuilderEarly,
   writeContext,
 } from "../../apps/builds/operations.ts";
 import { pieceBytes } from "../../apps/builds/protocol.ts";
@@ -43,6 +44,7 @@ export interface NodeBuilds {
 
 type BuildOperationName = (
   | typeof prepareBuild
+  | typeof startBuilderEarly
   | typeof runBuild
   | typeof writeContext
   | typeof copyImage
@@ -93,6 +95,10 @@ export async function openNodeBuilds(
       "build-prepare": (body) => {
         const { namespace, key } = prepareBuild.request.parse(body);
         return queue.prepare(namespace, key);
+      },
+      "build-start-early": async (body, { signal }) => {
+        await queue.startEarly(startBuilderEarly.request.parse(body), signal);
+        return {};
       },
       "build-run": (body, context) => queue.run(runBuild.request.parse(body), context),
       "build-context": async (body) => {

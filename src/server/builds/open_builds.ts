@@ -1,5 +1,6 @@
 /** A server's HTTP routes for image builds. Their code is loaded when the first build is requested. */
 import { hkdfSync } from "node:crypto";
+import type { SourceContext } from "../../apps/sources/definition/context.ts";
 import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
@@ -9,7 +10,12 @@ import type { Datastore } from "../members/membership.ts";
 import type { Rpc } from "../rpc/open_rpc.ts";
 import type { ServerEnv } from "../server_env.ts";
 
-export function imageBuildRoutes(
+export interface Builds {
+  readonly routes: readonly CallerRoute[];
+  readonly expectBuild: NonNullable<SourceContext["expectBuild"]>;
+}
+
+export function openBuilds(
   api: ApiServer,
   { servers }: Datastore,
   { nodeRpc }: Rpc,
@@ -17,7 +23,7 @@ export function imageBuildRoutes(
   config: Config,
   { clock, random, log, collectTransferGarbage }: ServerEnv,
   { stopSignal }: Lifecycle,
-): CallerRoute[] {
+): Builds {
   const options = {
     client: api.admin,
     authorizer: api.core.authorizer,
@@ -39,7 +45,7 @@ export function imageBuildRoutes(
     ],
   };
   const load = () => import("./build_routes.ts");
-  return [
+  const routes: CallerRoute[] = [
     {
       path: "/wherry/v1/builds/:namespace",
       handle: async (request, { identity }) => (await load()).serveBuild(options, request, identity),
@@ -57,4 +63,9 @@ export function imageBuildRoutes(
       handle: async (request, { identity }) => (await load()).serveCopiedFiles(options, request, identity),
     },
   ];
+  return {
+    routes,
+    expectBuild: async (namespace, name, signal) =>
+      (await import("../../apps/builds/cluster/coordinator.ts")).expectBuild(options, namespace, name, signal),
+  };
 }

@@ -21,6 +21,7 @@ export interface BuildDependencies {
 
 const operationNames = [
   "build-prepare",
+  "build-start-early",
   "build-run",
   "build-context",
   "build-copy-image",

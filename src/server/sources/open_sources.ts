@@ -18,6 +18,7 @@ import type { ApiServer } from "../api/api_server.ts";
 import type { CallerRoute } from "../api/caller_routes.ts";
 import type { IdentityClientFactory } from "../api/identity_client.ts";
 import { componentIdentity, inProcessTransport } from "../api/in_process_transport.ts";
+import type { Builds } from "../builds/open_builds.ts";
 import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
@@ -37,6 +38,7 @@ export function openSources(
   api: ApiServer,
   datastore: Datastore,
   rpc: Rpc,
+  { expectBuild }: Builds,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): Sources {
@@ -64,6 +66,7 @@ export function openSources(
       client: api.admin,
       signingKey: deriveSigningKey(api.ca.privateKeyPem),
       inputReader: env.readDeployInput,
+      expectBuild,
       detachApps,
       isAllowed: (user, permission) => api.core.authorizer.decide({ identity: user, ...permission }).allowed,
       keepRights: (user, namespace) => withKeptRights(api.core.authorizer, clock, user, namespace),

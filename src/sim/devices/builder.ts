@@ -31,6 +31,7 @@ export interface RecordedBuild {
 export class SimBuilderHost implements BuilderHost {
   /** The builds that have started, oldest first. */
   readonly builds: RecordedBuild[] = [];
+  startCount = 0;
   readonly #clock: Clock;
   #builder: SimBuilder | undefined;
 
@@ -49,6 +50,7 @@ export class SimBuilderHost implements BuilderHost {
   }
 
   async start(): Promise<Builder> {
+    this.startCount++;
     await this.#builder?.remove();
     this.#builder = new SimBuilder(this.#clock, (build) => this.builds.push(build));
     return this.#builder;
@@ -99,7 +101,11 @@ class SimBuilder implements Builder {
     await Array.fromAsync(archive);
   }
 
-  async build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined> {
+  async build(
+    spec: BuildSpec,
+    _logins: unknown,
+    onOutput: (bytes: Uint8Array) => void,
+  ): Promise<BuildResult | undefined> {
     this.#onBuild({ spec, files: this.#files });
     const state: BuildState = { inputs: [spec.target], args: {}, ports: [], command: [], environment: {}, volumes: [] };
     const lines = spec.dockerfile.split("\n");

@@ -16,7 +16,16 @@ import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
 import { isNodeReady } from "../../../wherry_api/node/node_ready.ts";
 import { builtImagePrefix, isBuildOf } from "../image_name.ts";
 import { baseImagesToCopy } from "../node/base_images.ts";
-import { type BuildJob, checkImage, copyImage, type NodeBuild, prepareBuild, runBuild } from "../operations.ts";
+import {
+  type BuilderJob,
+  type BuildJob,
+  checkImage,
+  copyImage,
+  type NodeBuild,
+  prepareBuild,
+  runBuild,
+  startBuilderEarly,
+} from "../operations.ts";
 import {
   type BuildEvent,
   BuildFailed,
@@ -77,9 +86,8 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
   let storedImage = "";
   try {
     const [{ items: nodes }, list] = await Promise.all([client.listAll(nodeKind), readImageList(client, namespace)]);
-    const ownNode = nodes.find(({ metadata }) => metadata.name === options.nodeName);
-    const lastNode = list.findLast((one) => one.name === name)?.node;
-    const node = chooseNode(await prepareNodes(options, run, nodes), ownNode && architectureOf(ownNode), lastNode);
+    const candidates = await prepareNodes(options, { namespace, key: spec.key }, nodes, run.signal);
+    const node = chooseNode(candidates, ownArchitecture(options, nodes), lastNodeOf(list, name));
     const builtBases = baseImagesToCopy(spec, namespace).filter((image) => image.startsWith(builtImagePrefix));
     const nodeBuild = await options.imageGrants.during(node.metadata.name, builtBases, () =>
       buildOnNode(options, run, node.metadata.name, nodes, list, (image) => {
@@ -112,6 +120,35 @@ export async function coordinateBuild(options: CoordinatorOptions, run: BuildRun
     const buildError = error instanceof BuildFailed ? error : buildFailedError("BuilderFailed", describeError(error));
     return { failure: buildError.failure };
   }
+}
+
+/**
+ * Starts a builder for the next build of `name`, if that build would go to the node that has its cache. Returns when
+ * the builder has been taken or removed. The caller must have checked that its user may build in the namespace.
+ */
+export async function expectBuild(
+  options: CoordinatorOptions,
+  namespace: string,
+  name: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { client, nodeRpc } = options;
+  const [{ items: nodes }, list] = await Promise.all([client.listAll(nodeKind), readImageList(client, namespace)]);
+  const lastNode = lastNodeOf(list, name);
+  if (lastNode === undefined) return;
+  const { metadata } = await client.get(namespaceKind, { name: namespace });
+  const candidates = await prepareNodes(options, { namespace }, nodes, signal);
+  const node = chooseNode(candidates, ownArchitecture(options, nodes), lastNode);
+  if (node.metadata.name !== lastNode || metadata.deletionTimestamp !== undefined) return;
+  const job = { namespaceUid: metadata.uid, ...(await networkRulesOf(options, namespace, nodes)) };
+  await nodeRpc.call(lastNode, startBuilderEarly, job, { signal });
+}
+
+const lastNodeOf = (list: ImageList, name: string) => list.findLast((one) => one.name === name)?.node;
+
+function ownArchitecture({ nodeName }: CoordinatorOptions, nodes: readonly Observed<Node>[]): string | undefined {
+  const ownNode = nodes.find(({ metadata }) => metadata.name === nodeName);
+  return ownNode && architectureOf(ownNode);
 }
 
 /** Returns the image that was built from these inputs, if the nodes still have it. */
@@ -169,10 +206,10 @@ const namesOf = (nodes: readonly Observed<Node>[]) => nodes.map(({ metadata }) =
  */
 async function prepareNodes(
   { nodeRpc }: CoordinatorOptions,
-  { job, signal }: BuildRun,
+  request: { readonly namespace: string; readonly key?: string | undefined },
   nodes: readonly Observed<Node>[],
+  signal: AbortSignal,
 ): Promise<Candidate[]> {
-  const request = { namespace: job.namespace, key: job.spec.key };
   const limits = { timeoutMs: prepareTimeoutMs, signal };
   const responses = await Array.fromAsync(
     callAll(nodeRpc, namesOf(nodes.filter(isNodeReady)), prepareBuild, request, limits),
@@ -185,34 +222,39 @@ async function prepareNodes(
   });
 }
 
+async function networkRulesOf(
+  { client, networks, clusterDns, apiAddresses }: CoordinatorOptions,
+  namespace: string,
+  nodes: readonly Observed<Node>[],
+): Promise<Omit<BuilderJob, "namespaceUid">> {
+  const { items: services } = await client.listAll(serviceKind);
+  const { items: policies } = await client.listAll(networkPolicyKind, { namespace });
+  const { items: namespaces } = await client.listAll(namespaceKind);
+  const namespaceLabels = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels ?? {}]));
+  return {
+    deniedAddresses: deniedAddresses({ networks, apiAddresses: apiAddresses(), nodes, services }),
+    deniedIpv6Addresses: deniedIpv6Addresses(nodes),
+    egress: egressPolicyOf(policies, clusterDns, namespaceLabels),
+  };
+}
+
 async function buildOnNode(
-  { client, nodeRpc, networks, clusterDns, apiAddresses }: CoordinatorOptions,
+  options: CoordinatorOptions,
   { job, signal, send }: BuildRun,
   node: string,
   nodes: readonly Observed<Node>[],
   list: ImageList,
   onStoring: (image: string) => void,
 ): Promise<NodeBuild> {
-  const { items: services } = await client.listAll(serviceKind);
-  const denied = deniedAddresses({ networks, apiAddresses: apiAddresses(), nodes, services });
-  const { items: policies } = await client.listAll(networkPolicyKind, { namespace: job.namespace });
-  const { items: namespaces } = await client.listAll(namespaceKind);
-  const namespaceLabels = new Map(namespaces.map(({ metadata }) => [metadata.name, metadata.labels ?? {}]));
-  const egress = egressPolicyOf(policies, clusterDns, namespaceLabels);
+  const { client, nodeRpc } = options;
+  const networkRules = await networkRulesOf(options, job.namespace, nodes);
   const registryLogins = await readRegistryLogins(client, job.namespace, job.spec);
   const oldestBuildAtMs = list.length === 0 ? undefined : Math.min(...list.map(({ builtAtMs = 0 }) => builtAtMs));
   const outcome = await nodeRpc
     .call(
       node,
       runBuild,
-      {
-        ...job,
-        deniedAddresses: denied,
-        deniedIpv6Addresses: deniedIpv6Addresses(nodes),
-        egress,
-        registryLogins,
-        oldestBuildAtMs,
-      },
+      { ...job, ...networkRules, registryLogins, oldestBuildAtMs },
       {
         signal,
         onProgress(progress) {

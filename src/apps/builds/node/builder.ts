@@ -26,7 +26,6 @@ export interface BuilderSettings {
   /** The IPv6 addresses of the nodes. If undefined, the builder gets no IPv6. */
   readonly deniedIpv6Addresses?: readonly string[] | undefined;
   readonly egress: EgressPolicy | undefined;
-  readonly registryLogins: readonly RegistryLogin[];
 }
 
 /** Returns an archive of an image without its lowest layers. The caller must verify the archive. */
@@ -56,7 +55,11 @@ export interface Builder {
   removeImage(tag: string): Promise<void>;
   loadImage(archive: AsyncIterable<Uint8Array>): Promise<void>;
   /** Runs BuildKit. Returns undefined if the build fails; the output then has the reason. */
-  build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined>;
+  build(
+    spec: BuildSpec,
+    logins: readonly RegistryLogin[],
+    onOutput: (bytes: Uint8Array) => void,
+  ): Promise<BuildResult | undefined>;
   /** Exports the image of the last `build`. The caller must verify the archive. */
   exportBuiltImage(): Promise<AsyncIterable<Uint8Array>>;
   /**

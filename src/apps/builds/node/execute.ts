@@ -9,7 +9,7 @@ import { type ImageExchange, normalizedTag } from "../../../node/images/exchange
 import { checkedArchive } from "../context/checked_archive.ts";
 import { InputsDigest } from "../context/inputs_digest.ts";
 import { builtImageName, builtImagePrefix } from "../image_name.ts";
-import type { BuildJob, NodeBuild, Progress } from "../operations.ts";
+import type { BuilderJob, BuildJob, NodeBuild, Progress } from "../operations.ts";
 import { BuildFailed, buildFailedError, contextDirectory } from "../protocol.ts";
 import type { BuildSettings } from "../settings.ts";
 import { baseImagesToCopy } from "./base_images.ts";
@@ -22,6 +22,7 @@ import { loginSecretsOf } from "./docker_config.ts";
 import { ResolvedBases } from "./resolved_bases.ts";
 import {
   lowDiskError,
+  type MemoryLimit,
   memoryLimitOf,
   type NodeResources,
   outOfMemoryError,
@@ -55,11 +56,14 @@ export interface BuildHandle {
 /** How often the node's resources are checked and new log output is sent. */
 const watchIntervalMs = 250;
 
-/** Runs the build, and throws BuildFailed if it fails. The builder is always removed before this function finishes. */
-export async function executeBuild(options: ExecuteOptions, build: BuildHandle): Promise<void> {
-  const { nodeName, settings, builderHost, caches, clock } = options;
-  const { job, stop } = build;
-  const { registryLogins = [] } = job;
+export interface StartedBuilder {
+  readonly builder: Builder;
+  readonly memory: MemoryLimit;
+}
+
+/** The caller must remove the builder, or pass it to `executeBuild`. */
+export async function startBuilder(options: ExecuteOptions, job: BuilderJob): Promise<StartedBuilder> {
+  const { settings, builderHost, caches } = options;
   const memory = memoryLimitOf(await options.measureResources(), settings.memoryBytes);
   const builder = await builderHost.start({
     cacheDirectory: await caches.open(job.namespaceUid),
@@ -68,8 +72,19 @@ export async function executeBuild(options: ExecuteOptions, build: BuildHandle):
     deniedAddresses: job.deniedAddresses,
     deniedIpv6Addresses: job.deniedIpv6Addresses,
     egress: job.egress,
-    registryLogins,
   });
+  return { builder, memory };
+}
+
+/** Runs the build, and throws BuildFailed if it fails. The builder is always removed before this function finishes. */
+export async function executeBuild(
+  options: ExecuteOptions,
+  build: BuildHandle,
+  { builder, memory }: StartedBuilder,
+): Promise<void> {
+  const { nodeName, settings, caches, clock } = options;
+  const { job, stop } = build;
+  const { registryLogins = [] } = job;
   const buildLog = new BuildLog([...Object.values(job.spec.secrets), ...loginSecretsOf(registryLogins)]);
   const sendLog = () => {
     const text = buildLog.read();
@@ -176,7 +191,7 @@ async function buildAndStore(
     const archive = await images.archive(name, nodeImage.id, stop.signal);
     if (archive !== undefined) await builder.loadImage(archive);
   }
-  const result = await builder.build(job.spec, (bytes) => {
+  const result = await builder.build(job.spec, job.registryLogins ?? [], (bytes) => {
     buildLog.write(bytes);
     bases.readOutput(bytes);
   });

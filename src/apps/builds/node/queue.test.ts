@@ -8,6 +8,7 @@ import { sleep } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import { tarEnd, tarHeader } from "../../../lib/tar.ts";
 import { VirtualClock } from "../../../sim/clock.ts";
+import type { BuilderJob } from "../operations.ts";
 import { type BuildOutcome, BuildSpec } from "../protocol.ts";
 import type { Builder } from "./builder.ts";
 import { BuildQueue } from "./queue.ts";
@@ -25,6 +26,7 @@ let builders: Set<Builder>;
 /** The function that completes each running build, by the build's name. */
 let buildFinishers: Map<string, () => void>;
 let isCacheDamaged: boolean;
+let startCount: number;
 /** How long it takes to remove a builder. */
 let removalMs: number;
 let pruneMs: number;
@@ -60,11 +62,13 @@ function fakeBuilder(): Builder {
     },
   };
   builders.add(builder);
+  startCount++;
   return builder;
 }
 
 beforeEach(() => {
   clock = new VirtualClock();
+  startCount = 0;
   [removalMs, pruneMs, finishedPrunes] = [0, 0, 0];
   [nodeImages, cachedImages] = [new Map(), new Map()];
   free = { memoryBytes: gibibyte, diskBytes: 10 * gibibyte };
@@ -261,4 +265,90 @@ test("one namespace cannot fill the queue", async () => {
   expect((await queue.prepare("bank", undefined)).problem).toBeUndefined();
   for (const { clientConnection } of builds) clientConnection.abort();
   for (const build of builds) await build.waitForOutcome();
+});
+
+/** Starts a builder for the namespace "shop", and waits until the node has it or has declined. */
+async function startEarly(settings: Partial<BuilderJob> = {}) {
+  const call = new AbortController();
+  const ended = queue.startEarly({ namespaceUid: "shop", deniedAddresses: [], ...settings }, call.signal);
+  await clock.complete(sleep(clock, 100), 1000);
+  return { call, ended };
+}
+
+async function finishBuild(name: string): Promise<void> {
+  await clock.runUntil(() => buildFinishers.has(name), 1000);
+  expect(builders.size).toBe(1);
+  buildFinishers.get(name)?.();
+}
+
+test("a builder that was started early serves one build, which outlasts the early call", async () => {
+  const { call, ended } = await startEarly();
+  const first = start("first");
+  const second = start("second");
+  await clock.complete(ended, 100);
+  call.abort();
+  await clock.complete(sleep(clock, 20_000), 30_000);
+  expect(startCount).toBe(1);
+  await finishBuild("first");
+  await finishBuild("second");
+  expect([await first.waitForOutcome(), await second.waitForOutcome(), startCount]).toEqual(["Built", "Built", 2]);
+});
+
+test.each<[string, Partial<BuilderJob>]>([
+  ["cache", { namespaceUid: "other" }],
+  ["list of denied addresses", { deniedAddresses: ["192.0.2.1"] }],
+  ["list of IPv6 addresses", { deniedIpv6Addresses: [] }],
+  ["egress policy", { egress: { rules: ["return"], dnsProtocols: [] } }],
+])("a build at once replaces an early builder that has another %s", async (_, settings) => {
+  await startEarly(settings);
+  const build = start("web");
+  await finishBuild("web");
+  expect([await build.waitForOutcome(), startCount]).toEqual(["Built", 2]);
+});
+
+test("a build replaces an early builder if it can now get more memory", async () => {
+  free.memoryBytes = gibibyte / 2;
+  await startEarly();
+  free.memoryBytes = 2 * gibibyte;
+  const build = start("web");
+  await finishBuild("web");
+  expect([await build.waitForOutcome(), startCount]).toEqual(["Built", 2]);
+});
+
+test("an early builder does not hide a damaged cache, or a shortage that has come up since its start", async () => {
+  isCacheDamaged = true;
+  await startEarly();
+  expect([await start("web").waitForOutcome(), caches.size]).toEqual(["BuilderFailed", 0]);
+  isCacheDamaged = false;
+  await startEarly();
+  expect(builders.size).toBe(1);
+  free.diskBytes = 0;
+  expect([await start("web").waitForOutcome(), builders.size]).toEqual(["DiskFull", 0]);
+});
+
+test.each<[string, (call: AbortController) => unknown]>([
+  ["its call ends", (call) => call.abort()],
+  ["it has waited for 10 s", () => clock.complete(sleep(clock, 9900), 10_000)],
+  ["the node needs memory", async () => expect(await clock.complete(queue.reclaim("memory"), 100)).toBe(true)],
+  ["the caches are deleted", () => clock.complete(queue.deleteCaches([]), 100)],
+])("an early builder is removed when %s", async (_, act) => {
+  const { call, ended } = await startEarly();
+  expect(builders.size).toBe(1);
+  await act(call);
+  await clock.complete(ended, 100);
+  expect(builders.size).toBe(0);
+});
+
+test("no builder starts early on a node that has little memory, a build or another early builder", async () => {
+  free.memoryBytes = gibibyte / 4;
+  await startEarly();
+  expect(startCount).toBe(0);
+  free.memoryBytes = gibibyte;
+  await startEarly();
+  await startEarly({ namespaceUid: "other" });
+  const build = start("web");
+  await clock.runUntil(() => buildFinishers.has("web"), 1000);
+  await startEarly();
+  await finishBuild("web");
+  expect([await build.waitForOutcome(), startCount]).toEqual(["Built", 1]);
 });

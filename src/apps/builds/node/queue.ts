@@ -3,10 +3,18 @@
 import type { OperationContext } from "../../../cluster/rpc/operation.ts";
 import { describeError } from "../../../env/log.ts";
 import { untilAborted } from "../../../lib/abort.ts";
-import type { BuildJob, NodeBuild, NodeBuildStatus, NodeOutcome, Progress } from "../operations.ts";
+import type { BuilderJob, BuildJob, NodeBuild, NodeBuildStatus, NodeOutcome, Progress } from "../operations.ts";
 import { buildFailedError, type ContextPiece } from "../protocol.ts";
 import { ContextUpload, uploadClosedError } from "./context_upload.ts";
-import { type BuildHandle, type ExecuteOptions, executeBuild, toBuildError } from "./execute.ts";
+import { EarlyBuilder } from "./early_builder.ts";
+import {
+  type BuildHandle,
+  type ExecuteOptions,
+  executeBuild,
+  type StartedBuilder,
+  startBuilder,
+  toBuildError,
+} from "./execute.ts";
 import {
   cannotFitError,
   diskShortageError,
@@ -25,6 +33,7 @@ export class BuildQueue {
   /** The running build and the waiting builds. */
   readonly #builds = new Set<BuildHandle>();
   #running: BuildHandle | undefined;
+  #early: EarlyBuilder | undefined;
   /** Resolves when all work that has been queued is finished. */
   #queueTail: Promise<unknown> = Promise.resolve();
   /** Resolves when the running build has stopped and the caches have been trimmed. */
@@ -51,6 +60,18 @@ export class BuildQueue {
       builds: this.#activeBuilds().length,
       freeMemoryBytes: shortage === undefined ? rankedHeadroomBytes(resources) : 0,
     };
+  }
+
+  /** Starts a builder for the next build, if the node is idle. Returns when it has been taken or removed. */
+  async startEarly(job: BuilderJob, signal: AbortSignal): Promise<void> {
+    if (this.#builds.size > 0 || this.#running !== undefined || this.#early !== undefined || signal.aborted) return;
+    const early = new EarlyBuilder(this.#options, job, this.#queueTail);
+    const discard = () => void early.discard();
+    this.#early = early;
+    signal.addEventListener("abort", discard);
+    await early.ended;
+    signal.removeEventListener("abort", discard);
+    this.#early = undefined;
   }
 
   async run(job: BuildJob, { signal, report }: OperationContext<Progress>): Promise<NodeOutcome> {
@@ -101,6 +122,10 @@ export class BuildQueue {
    */
   async reclaim(resource: "memory" | "disk"): Promise<boolean> {
     const { nodeName } = this.#options;
+    if (this.#early !== undefined) {
+      await this.#early.discard();
+      return true;
+    }
     const build = this.#running;
     // Abort the running build, and wait until it has released its memory and files. For disk space, also wait if builds
     // are queued but none is running, because the caches are being trimmed or are about to be used.
@@ -114,7 +139,9 @@ export class BuildQueue {
 
   /** Deletes the caches of all other namespaces, once the builds that are queued now have finished. */
   deleteCaches(keptNamespaceUids: readonly string[]): Promise<boolean> {
-    const deletion = this.#queueTail.then(() => this.#options.caches.deleteAll(keptNamespaceUids));
+    const deletion = Promise.all([this.#queueTail, this.#early?.discard()]).then(() =>
+      this.#options.caches.deleteAll(keptNamespaceUids),
+    );
     this.#queueTail = deletion.catch(() => undefined);
     return deletion;
   }
@@ -123,7 +150,7 @@ export class BuildQueue {
     const { caches, settings, log } = this.#options;
     build.stop.signal.throwIfAborted();
     this.#running = build;
-    const result = this.#ensureResources().then(() => executeBuild(this.#options, build));
+    const result = this.#builderFor(build.job).then((started) => executeBuild(this.#options, build, started));
     this.#currentBuildDone = result
       .catch(() => undefined)
       .then(() => {
@@ -132,6 +159,13 @@ export class BuildQueue {
       })
       .catch((error: unknown) => log.warn("cannot trim the build cache", { error: describeError(error) }));
     return result;
+  }
+
+  async #builderFor(job: BuildJob): Promise<StartedBuilder> {
+    const taken = await this.#early?.take(job);
+    if (taken !== undefined) return taken;
+    await this.#ensureResources();
+    return startBuilder(this.#options, job);
   }
 
   /** Deletes the caches if disk space is low. Throws BuildFailed if the node still lacks the resources for a build. */

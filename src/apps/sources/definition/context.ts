@@ -43,6 +43,11 @@ export interface SourceContext {
   readonly signingKey: Uint8Array;
   /** Parses a repository's files outside the server's process. */
   readonly inputReader: Reader | undefined;
+  /**
+   * Starts a builder for the image `name`, which waits until `signal` is aborted. It runs with the server's rights, so
+   * the caller must have checked that the user may build.
+   */
+  expectBuild?(namespace: string, name: string, signal: AbortSignal): Promise<void>;
   /** Returns a client that acts as `user`. It sends no requests after `signal` is aborted. */
   clientAs(user: User | KeptUser, signal: AbortSignal): RestClient;
   /**

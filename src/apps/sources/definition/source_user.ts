@@ -73,8 +73,11 @@ export async function authorizeSource(context: SourceContext, source: StoredSour
     );
 }
 
+export const mayBuild = (context: SourceContext, user: User, namespace: string): boolean =>
+  context.isAllowed(user, { verb: "create", group: "wherry", resource: "builds", namespace });
+
 export function requireBuildPermission(context: SourceContext, user: User, namespace: string): void {
-  if (!context.isAllowed(user, { verb: "create", group: "wherry", resource: "builds", namespace }))
+  if (!mayBuild(context, user, namespace))
     throw new SourceError(
       "Forbidden",
       `the commit needs an image build, but ${user.name} cannot create resource "builds" in API group "wherry" in the namespace "${namespace}". Ask an administrator for a Role that allows it`,

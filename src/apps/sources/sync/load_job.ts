@@ -6,6 +6,7 @@ import { rfc3339 } from "../../../env/clock.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { SecretMasker } from "../../../lib/secret_masker.ts";
 import { preview } from "../../check/preview.ts";
+import { repositoryName } from "../../load/builds/build_services.ts";
 import type { Bundle } from "../../model/bundle.ts";
 import { ensureCommitImages } from "../builds/commit_images.ts";
 import { projectSwitchHazards, requireNoProblems } from "../commit/commit_check.ts";
@@ -18,7 +19,7 @@ import {
   withCommit,
 } from "../commit/load_commit.ts";
 import { appendToLog, type BuildLog } from "../definition/build_log.ts";
-import { requireBuildPermission } from "../definition/source_user.ts";
+import { mayBuild, requireBuildPermission } from "../definition/source_user.ts";
 import { type StoredSource, typeToLoad } from "../definition/stored_source.ts";
 import type { Commit, RemoteRef } from "../git/git.ts";
 import type { SyncState } from "./sync_state.ts";
@@ -83,8 +84,9 @@ export class LoadJob {
     const isApplied = this.#state.isApplied(this.source, ref.commitId);
     const draft = { ...definition, type: typeToLoad({ definition, status }, isApplied) };
     const attempt = createAttemptContext(context, definition, this.#stop.signal);
-    context.inputReader?.prepare?.(attempt.signal);
-    this.result = await withCommit(context, attempt, { name, draft, ref }, (openCommit) =>
+    const inputReader = context.inputReader?.reserve?.(attempt.signal) ?? context.inputReader;
+    this.#startBuilderEarly(ref, attempt.signal);
+    this.result = await withCommit({ ...context, inputReader }, attempt, { name, draft, ref }, (openCommit) =>
       this.#load(attempt, openCommit),
     ).then(
       (loaded) => ({ loaded }),
@@ -92,6 +94,18 @@ export class LoadJob {
     );
     if (this.build?.services.length && !attempt.signal.aborted) context.triggerPoll(this.source);
     this.#stop.abort();
+  }
+
+  /** If the applied commit has a built image, a new commit probably needs a build too. */
+  #startBuilderEarly({ commitId }: RemoteRef, signal: AbortSignal): void {
+    const { context, appliedCommit } = this.#state;
+    if (appliedCommit === undefined || appliedCommit.commit.id === commitId) return;
+    const { bundle, images } = appliedCommit;
+    const [service] = Object.keys(images);
+    if (service === undefined || !mayBuild(context, this.source.definition.user, bundle.namespace)) return;
+    context.expectBuild?.(bundle.namespace, repositoryName(bundle, service), signal).catch(() => {
+      // The build starts its own builder, and reports any problem with the nodes.
+    });
   }
 
   /**
@@ -126,8 +140,6 @@ export class LoadJob {
         // fetches.
         openCommit.fetched.releaseSlot?.();
         this.#building.resolve();
-        // The files are read again with the built images.
-        state.context.inputReader?.prepare?.(attempt.signal);
       },
       log: (lines) => {
         if (this.build) this.build.log = appendToLog(this.build.log, this.build.masker.mask(lines));

@@ -64,6 +64,32 @@ scenario(
   },
 );
 
+scenario(
+  "a builder starts during the fetch only while the source builds, and is removed if unused",
+  async (shop, cluster) => {
+    const { builder } = cluster.node;
+    const push = (web: object, level: number, notes: string) =>
+      cluster.push("shop", {
+        "web/Dockerfile": dockerfile(level),
+        "notes.md": notes,
+        ...composeFile(service("web", web)),
+      });
+    const countsAfter = async (...commit: Parameters<typeof push>) => {
+      await push(...commit);
+      await shop.mustRun("source sync shop");
+      await cluster.sleep(3000);
+      expect(builder.hasBuilder).toBe(false);
+      return { builders: builder.startCount, builds: builder.builds.length };
+    };
+    const built = { image: undefined, build: "web" };
+    await shop.mustRun(`source add ${await push(built, 1, "")}`);
+    expect(await countsAfter(built, 2, "")).toEqual({ builders: 2, builds: 2 });
+    expect(await countsAfter(built, 2, "outside the context")).toEqual({ builders: 3, builds: 2 });
+    const { builders } = await countsAfter({}, 2, "");
+    expect(await countsAfter({}, 3, "")).toEqual({ builders, builds: 2 });
+  },
+);
+
 scenario("a sync rebuilds an image that was deleted from the node", async (shop, cluster) => {
   await shop.mustRun(`source add ${await pushApp(shop, 1)}`);
   const image = await shop.mustRun("get deployment web -n shop -o jsonpath={.spec.template.spec.containers[0].image}");
@@ -231,6 +257,7 @@ scenario(
     await shop.mustRun("delete rolebinding ann-builds -n shop");
     await pushApp(shop, 2);
     await cluster.sleep(30_000);
+    expect(cluster.node.builder.startCount).toBe(1);
     expect([(await shop.gitSource("shop")).status.error?.reason, builtImageNames(shop).length]).toEqual([
       "Forbidden",
       1,

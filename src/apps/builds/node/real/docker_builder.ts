@@ -20,6 +20,7 @@ import { CreateResponse, InspectedContainer, InspectedImage } from "../../../../
 import { jsonLines } from "../../../../node/docker/streams.ts";
 import { readClosedToIpv6 } from "../../../../node/network/real/host_ipv6.ts";
 import { connectBuilder, isPodIpv6On } from "../../../../node/network/real/pod_ipv6.ts";
+import type { RegistryLogin } from "../../operations.ts";
 import type { BuildSpec } from "../../protocol.ts";
 import type { Builder, BuilderHost, BuilderSettings, BuildResult } from "../builder.ts";
 import {
@@ -103,7 +104,6 @@ class DockerBuilder implements Builder {
   #id = "";
   #pid = 0;
   #cacheDirectory = "";
-  #registryLogins: BuilderSettings["registryLogins"] = [];
   #attachStream: RuntimeStream | undefined;
   #builderConnection: DockerConnection | undefined;
   #hasExited = false;
@@ -120,7 +120,6 @@ class DockerBuilder implements Builder {
   }
 
   async start(requestedSettings: BuilderSettings): Promise<Builder> {
-    this.#registryLogins = requestedSettings.registryLogins;
     this.#cacheDirectory = requestedSettings.cacheDirectory;
     try {
       const images = new DockerImages(this.#hostDaemon);
@@ -252,9 +251,13 @@ class DockerBuilder implements Builder {
     return new DockerImages(this.#builderDaemon).load(archive, this.#removalController.signal);
   }
 
-  async build(spec: BuildSpec, onOutput: (bytes: Uint8Array) => void): Promise<BuildResult | undefined> {
+  async build(
+    spec: BuildSpec,
+    logins: readonly RegistryLogin[],
+    onOutput: (bytes: Uint8Array) => void,
+  ): Promise<BuildResult | undefined> {
     const command = [...unpackCommand(inputsRoot), ...buildCommand(spec)];
-    if (!(await this.#run(command, inputsArchive(spec, this.#registryLogins), onOutput))) return undefined;
+    if (!(await this.#run(command, inputsArchive(spec, logins), onOutput))) return undefined;
     const image = InspectedImage.parse(await this.#builderDaemon.request("GET", `/images/${resultTag}/json`));
     const config = await readCachedConfig(this.#cacheDirectory, image.Id);
     return {

@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from "bun:test";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { realClock } from "../../../../env/real/clock.ts";
+import type { Reader } from "../../../model/deploy_input.ts";
 import { readInput } from "../read.ts";
 import { isolatedReader } from "./isolated_reader.ts";
 
@@ -48,40 +48,52 @@ test("the child process is killed at the time limit, and a failed read does not 
   expect(results.map(({ status }) => status)).toEqual(["rejected", "rejected"]);
 });
 
-/** A reader whose children print their PID, and list it in a file at their start. */
-function countingReader() {
-  const directory = mkdtempSync(join(tmpdir(), "wherry-reader-"));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
-  const file = join(directory, "started");
-  const args = ["-c", `echo $$ >>${file}; read -r _; echo $$`];
-  const reader = isolatedReader({ ...readerOptions, executable: "/bin/sh", args });
-  const prepare = async (signal: AbortSignal) => {
-    writeFileSync(file, "");
-    reader.prepare?.(signal);
-    reader.prepare?.(signal);
-    while (readFileSync(file, "utf8") === "") await Bun.sleep(5);
-    return Number(readFileSync(file, "utf8"));
-  };
-  return { prepare, read: async () => Number(await reader(inputWithFiles({}))) };
+test("a reserved child reads one input after another, of any size", async () => {
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  const read = isolatedReader(readerOptions).reserve?.(stop.signal);
+  const projects = [
+    inputWithFiles({ "compose.yaml": "services: {a: {image: nginx, environment: [A=$A]}}", ".env": "A=first" }),
+    inputWithFiles({ "a.conf": "line\n".repeat(100_000), "compose.yaml": "services: {b: {image: redis}}" }),
+    inputWithFiles({}),
+    inputWithFiles({ "compose.yaml": "services: {a: {image: nginx, environment: [A=$A]}}" }),
+  ];
+  for (const project of projects) expect(await read?.(project)).toEqual(await readInput(project));
+}, 120_000);
+
+/** Its children answer each input with their PID. */
+const pidReader = () =>
+  isolatedReader({ ...readerOptions, executable: "/bin/sh", args: ["-c", "while read -r _; do echo $$; done"] });
+const pidOf = async (read: Reader | undefined) => Number(await read?.(inputWithFiles({})));
+
+async function untilGone(pid: number): Promise<void> {
+  while (existsSync(`/proc/${pid}`)) await Bun.sleep(5);
 }
 
-test("a child that was started early serves one read", async () => {
-  const { prepare, read } = countingReader();
+test("one child serves all reads of a reservation, and no other caller's", async () => {
+  const reader = pidReader();
   const stop = new AbortController();
-  const pid = await prepare(stop.signal);
-  expect(await read()).toBe(pid);
-  const later = read();
+  const reserved = reader.reserve?.(stop.signal);
+  const pid = await pidOf(reserved);
+  const others = [await pidOf(reader), await pidOf(reader.reserve?.(stop.signal))];
+  expect(new Set([pid, ...others]).size).toBe(3);
+  for (const other of others) await untilGone(other);
+  expect(await pidOf(reserved)).toBe(pid);
   stop.abort();
-  expect(await later).toBeGreaterThan(0);
-  expect(await later).not.toBe(pid);
+  const next = new AbortController();
+  const reservedNext = reader.reserve?.(next.signal);
+  expect(await pidOf(reservedNext)).toBe(await pidOf(reservedNext));
+  next.abort();
 });
 
-test.each(["is not needed", "is killed"])("an early child that %s ends, and the next read works", async (fate) => {
-  const { prepare, read } = countingReader();
+test.each(["is released", "is killed"])("a reserved child that %s ends, and the next read works", async (fate) => {
   const stop = new AbortController();
-  const pid = await prepare(stop.signal);
+  const reserved = pidReader().reserve?.(stop.signal);
+  const pid = await pidOf(reserved);
   if (fate === "is killed") process.kill(pid, "SIGKILL");
   else stop.abort();
-  while (existsSync(`/proc/${pid}`)) await Bun.sleep(5);
-  expect(await read()).not.toBe(pid);
+  await untilGone(pid);
+  const nextPid = await pidOf(reserved);
+  expect(nextPid).toBeGreaterThan(0);
+  await untilGone(nextPid);
 });
