@@ -12,8 +12,8 @@ const DockerEvent = z.object({
 
 /** Each step ends at the next event that matches, as "TYPE NAME ACTION". */
 const steps: readonly (readonly [string, RegExp])[] = [
-  ["webhook, fetch, read and check", /^container wherry-builder\S+ create/],
-  ["start the builder", /^container wherry-builder\S+ exec_start.*docker-buildx/],
+  ["webhook and look at the branch", /^container wherry-builder\S+ create/],
+  ["fetch, check and start the builder", /^container wherry-builder\S+ exec_start.*docker-buildx/],
   ["build", /^container wherry-builder\S+ exec_die/],
   ["copy the new layers", /^image \S* (load|tag)/],
   ["read again, plan and apply", /^container k8s_POD_web\S+ create/],
