@@ -28,9 +28,10 @@ import {
   removeCaches,
   removeImages,
   runBuild,
+  startBuilderEarly,
 } from "../operations.ts";
 import { type BuildOutcome, BuildSpec } from "../protocol.ts";
-import { coordinateBuild, findImage } from "./coordinator.ts";
+import { coordinateBuild, expectBuild, findImage } from "./coordinator.ts";
 import { buildNodeLabel } from "./placement.ts";
 import { removeUnneeded } from "./retention.ts";
 
@@ -397,4 +398,24 @@ test("the node that builds may download the base images that the same namespace 
   const foreign = builtImageName("blog", "web", "0".repeat(32));
   await build(2, { args: { own: imageOf(1), foreign, local: "private:1" } });
   expect(lastGrant).toEqual({ nodeName: "agent1", images: [imageOf(1)] });
+});
+
+test("a builder starts early only on the node that has the cache, with the settings of the build", async () => {
+  const started: [node: string, job: object][] = [];
+  const expectWeb = () => clock.complete(expectBuild(options(), "shop", "web", new AbortController().signal), 60_000);
+  const add = async (name: string, nodeOptions?: NodeOptions) => {
+    await addNode(name, nodeOptions);
+    nodes.node(name).handle(startBuilderEarly, async (job) => started.push([name, job]) && {});
+  };
+  await add("server1");
+  await expectWeb();
+  expect(started).toEqual([]);
+  await build();
+  await expectWeb();
+  const { uid } = (await client.get(namespaceKind, { name: "shop" })).metadata;
+  const { deniedAddresses, deniedIpv6Addresses, egress } = lastJob ?? {};
+  expect(started).toEqual([["server1", { namespaceUid: uid, deniedAddresses, deniedIpv6Addresses, egress }]]);
+  await add("server2", { labels: { [buildNodeLabel]: "" } });
+  await expectWeb();
+  expect(started).toHaveLength(1);
 });

@@ -11,7 +11,7 @@ const waitLimitMs = 10_000;
 /** How long an unneeded builder's daemon may finish its start, because killing it then could damage the cache. */
 const startGraceMs = 2000;
 /** What the node must have to spare without swap, so that a builder that may go unused takes no scarce memory. */
-const minSpareBytes = 384 * 2 ** 20;
+const minSpareBytes = { toStart: 384 * 2 ** 20, onceStarted: 256 * 2 ** 20 };
 
 const settingsOf = ({ namespaceUid, deniedAddresses, deniedIpv6Addresses, egress }: BuilderJob) => [
   namespaceUid,
@@ -41,7 +41,7 @@ export class EarlyBuilder {
         options.log.debug("cannot start a builder early", { error: describeError(error) });
         return undefined;
       });
-    void this.#starting.then((started) => started ?? this.discard());
+    void this.#starting.then((started) => (started === undefined ? this.discard() : undefined));
   }
 
   /** Resolves when a build has taken the builder, or when it has been removed. */
@@ -75,13 +75,13 @@ export class EarlyBuilder {
   }
 
   async #start(): Promise<StartedBuilder | undefined> {
-    const hasRoom = this.#hasRoom(await this.#options.measureResources());
+    const hasRoom = this.#hasRoom(await this.#options.measureResources(), minSpareBytes.toStart);
     return hasRoom && this.#isWaiting ? startBuilder(this.#options, this.#job) : undefined;
   }
 
-  #hasRoom(resources: NodeResources): boolean {
+  #hasRoom(resources: NodeResources, spareBytes: number): boolean {
     const hasDiskSpace = diskShortageError(this.#options.nodeName, resources) === undefined;
-    return hasDiskSpace && rankedHeadroomBytes(resources) >= minSpareBytes;
+    return hasDiskSpace && rankedHeadroomBytes(resources) >= spareBytes;
   }
 
   /** A failure is left to a new builder, whose build can tell a damaged cache or a shortage from other causes. */
@@ -95,7 +95,7 @@ export class EarlyBuilder {
     const limitNow = memoryLimitOf(resources, settings.memoryBytes);
     const hasLowerLimit =
       memory.bytes < limitNow.bytes || memory.bytes + memory.swapBytes < limitNow.bytes + limitNow.swapBytes;
-    return isReady && this.#hasRoom(resources) && !hasLowerLimit;
+    return isReady && this.#hasRoom(resources, minSpareBytes.onceStarted) && !hasLowerLimit;
   }
 
   async #remove(): Promise<void> {
