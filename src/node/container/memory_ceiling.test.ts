@@ -154,3 +154,35 @@ test("neither page cache nor growth under the ceiling makes a service exempt", a
   await host.node.clock.advance(30_000);
   expect(await host.annotation(exemptAnnotation)).toBeUndefined();
 });
+
+test("a growing service is throttled while memory is short, and never after Wherry has stopped", async () => {
+  await using host = startHost();
+  const { node } = host;
+  const disk = { totalBytes: 3 * total, freeBytes: 2 * total };
+  node.kernelFiles.contentsByPath.set("/proc/sys/vm/swappiness", "60\n");
+  await host.run("web-1");
+  await host.run("limited-1", ofApp, { limits: { memory: "1Gi" } });
+  const pods = ["web-1", "limited-1"];
+  let swapBytes = 0;
+  const throttledAfterGrowth = async (availableBytes: number) => {
+    node.kernelFiles.setHostMemory({ totalBytes: total, availableBytes, disk });
+    await node.clock.advance(11_000);
+    swapBytes += total / 10;
+    for (const pod of pods) node.kernelFiles.setUsage(pod, { cores: 0, memoryBytes: total / 10, swapBytes });
+    await node.clock.advance(11_000);
+    return pods.filter((pod) => host.running(pod)?.throttleBytes !== undefined);
+  };
+  expect(await throttledAfterGrowth(total / 10), "while the service starts").toEqual([]);
+  await node.clock.advance(120_000);
+  expect(await throttledAfterGrowth(total * 0.6), "while memory is plentiful").toEqual([]);
+  expect(await throttledAfterGrowth(total / 10)).toEqual(["web-1"]);
+  await node.stop();
+  expect(host.running("web-1")?.throttleBytes).toBeUndefined();
+
+  // A crash leaves a throttle behind, and the swap may have been removed since.
+  Object.assign(host.running("web-1") ?? {}, { throttleBytes: total / 5 });
+  node.kernelFiles.setHostMemory({ totalBytes: total, availableBytes: total });
+  node.start();
+  await node.clock.advance(11_000);
+  expect(host.running("web-1")?.throttleBytes).toBeUndefined();
+});

@@ -48,6 +48,7 @@ export interface SimContainer {
   resources: ContainerResources;
   ceilingBytes?: number;
   wasSqueezed?: boolean;
+  throttleBytes?: number | undefined;
   readonly createdAtMs: number;
   process: SimProcess | undefined;
   state: "created" | "running" | "exited";
@@ -280,6 +281,10 @@ export class SimRuntime implements ContainerRuntime {
 
   async enforceMemoryCeiling(containerId: string): Promise<void> {
     this.#container(containerId).wasSqueezed = true;
+  }
+
+  async throttleMemory(containerId: string, bytes: number | undefined): Promise<void> {
+    this.#container(containerId).throttleBytes = bytes;
   }
 
   async list(

@@ -51,6 +51,7 @@ import {
   setPodLimits,
   setSwapLimit,
   squeezeCgroup,
+  throttleCgroup,
 } from "./pod_cgroups.ts";
 import { isMountedByAnyProcess } from "./process_mounts.ts";
 import { DockerProcesses } from "./processes.ts";
@@ -521,6 +522,11 @@ class DockerRuntime implements ContainerRuntime {
   async enforceMemoryCeiling(containerId: string): Promise<void> {
     const pid = (await this.#containerList.inspect(containerId))?.State.Pid;
     if (pid) await squeezeCgroup(await containerCgroupDir(containerId, pid));
+  }
+
+  async throttleMemory(containerId: string, bytes: number | undefined): Promise<void> {
+    const pid = (await this.#containerList.inspect(containerId))?.State.Pid;
+    if (pid) await throttleCgroup(await containerCgroupDir(containerId, pid), bytes);
   }
 
   /**
