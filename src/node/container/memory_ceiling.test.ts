@@ -175,6 +175,12 @@ test("a growing service is throttled while memory is short, and never after Wher
   expect(await throttledAfterGrowth(total / 10), "while the service starts").toEqual([]);
   await node.clock.advance(120_000);
   expect(await throttledAfterGrowth(total * 0.6), "while memory is plentiful").toEqual([]);
+  const cgroup = `/sys/fs/cgroup/docker/${host.running("web-1")?.id}`;
+  for (const [file, text] of Object.entries({ "memory.swap.max": "", "memory.stat": "unevictable 4096\n" })) {
+    node.kernelFiles.contentsByPath.set(`${cgroup}/${file}`, text);
+    expect(await throttledAfterGrowth(total / 10), `if ${file} shows that it cannot swap`).toEqual([]);
+    node.kernelFiles.contentsByPath.delete(`${cgroup}/${file}`);
+  }
   expect(await throttledAfterGrowth(total / 10)).toEqual(["web-1"]);
   await node.stop();
   expect(host.running("web-1")?.throttleBytes).toBeUndefined();

@@ -105,12 +105,14 @@ export class MemoryThrottle {
     const stats = parseFlatKeyed(this.#read(id, "memory.stat"));
     const swappiness =
       cgroups.version === 2 ? kernelFiles.read("/proc/sys/vm/swappiness") : this.#read(id, "memory.swappiness");
+    const swapLimit = this.#read(id, cgroups.version === 2 ? "memory.swap.max" : "memory.memsw.limit_in_bytes");
+    const lockedBytes = stats.total_unevictable ?? stats.unevictable ?? 0;
     const swapBytes = cgroups.swapBytes(id);
     return {
       residentBytes: Math.max(0, cgroups.memoryAndSwapBytes(id) - swapBytes),
       swapBytes,
       zswapBytes: stats.zswap ?? 0,
-      canSwap: Number(swappiness) > 0 && !(stats.total_unevictable ?? stats.unevictable),
+      canSwap: Number(swappiness) > 0 && Number(swapLimit) > 0 && lockedBytes === 0,
     };
   }
 

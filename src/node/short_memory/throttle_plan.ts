@@ -13,7 +13,7 @@ export interface ServiceMemory {
   readonly swapBytes: number;
   /** The part of `residentBytes` that holds its compressed pages. */
   readonly zswapBytes: number;
-  /** False if it locks memory, or if swappiness is 0. */
+  /** False if it locks memory, if swappiness is 0, or if the kernel does not count its swap. */
   readonly canSwap: boolean;
 }
 
