@@ -16,6 +16,8 @@ function change(script: string, page: string, word: string): Attempt {
   };
 }
 
+/** A new container must stay ready for this long before the old one stops. */
+const minReadySeconds = 3;
 const up = "docker-compose up --detach";
 const composeUp = { title: "`compose up`", waitSeconds: watchSeconds };
 const shopPage = pageOf("shop");
@@ -61,7 +63,11 @@ export const changes: readonly Operation[] = [
     name: "restart",
     title: "`restart APP`",
     ...change("wherry restart shop", shopPage, ""),
-    floor: { title: "`compose restart`", ...change("cd plain; docker-compose restart", plainPage, "") },
+    floor: {
+      title: "`compose restart`",
+      waitSeconds: minReadySeconds,
+      ...change("cd plain; docker-compose restart", plainPage, ""),
+    },
   },
   {
     name: "stop",

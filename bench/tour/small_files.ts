@@ -5,7 +5,9 @@ import { expectOutput, type Operation, watchSeconds } from "./operation.ts";
 import type { TourServer } from "./server.ts";
 
 const Listing = z.object({
-  sets: z.array(z.object({ state: z.string(), files: z.array(z.object({ digest: z.string().optional() })) })),
+  sets: z.array(
+    z.object({ state: z.string(), files: z.array(z.object({ path: z.string(), digest: z.string().optional() })) }),
+  ),
 });
 
 function writeProject(server: TourServer, volumes: readonly string[]): void {
@@ -37,7 +39,7 @@ async function fillContainer(server: TourServer): Promise<void> {
 async function savedCount(server: TourServer): Promise<number> {
   const { sets } = Listing.parse(JSON.parse(await server.shell("wherry files gallery -o json")));
   const saved = sets.filter(({ state }) => state === "saved").flatMap(({ files }) => files);
-  return saved.filter(({ digest }) => digest !== undefined).length;
+  return saved.filter(({ path, digest }) => path.startsWith("/uploads/") && digest !== undefined).length;
 }
 
 /** `stop` may return before the files are saved. */
@@ -73,8 +75,11 @@ export const smallFiles: readonly Operation[] = [
     title: "`files APP --restore`",
     needs: "files-save",
     async prepare(server) {
+      // Without --fresh, the deploy itself would put the files into the new volume.
+      await server.shell("wherry start gallery; wherry restart gallery --fresh");
       writeProject(server, ["uploads:/uploads"]);
-      await server.shell("wherry deploy gallery --allow data:web:/uploads || wherry deploy gallery");
+      await server.shell("wherry deploy gallery");
+      expectOutput(await server.shell("wherry exec gallery -- find /uploads -type f | wc -l"), /^0\n/);
       await server.sync();
     },
     run: (server) => server.shell("wherry files gallery --restore --yes"),

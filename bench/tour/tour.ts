@@ -34,24 +34,39 @@ export interface CaseOptions {
   readonly compose: string;
 }
 
+/** Rejects at a signal, so that the server is removed before the process ends. */
+function interruption(cleanup: AsyncDisposableStack): Promise<never> {
+  return new Promise((_, reject) => {
+    for (const signal of ["SIGINT", "SIGTERM"]) {
+      const interrupt = () => reject(new Error(`the tour was interrupted by ${signal}`));
+      process.once(signal, interrupt);
+      cleanup.defer(() => void process.off(signal, interrupt));
+    }
+  });
+}
+
 /** A failed operation does not end the pass. Progress goes to standard error. */
 export async function runCase({ sizes, operations, runs, compose }: CaseOptions): Promise<CaseResult> {
   const outcomes: Record<string, Outcome> = {};
   const startedMs = performance.now();
   const report = (text: string) =>
     console.error(`${sizes.apps} apps, after ${((performance.now() - startedMs) / 1000).toFixed(0)} s: ${text}`);
-  await withWherryNode(false, async ({ title, host }) => {
-    const server = new TourServer(host, sizes, compose);
-    await using _ = server.cleanup;
-    report(`deploying the apps with ${title}, in ${host.directory}`);
+  async function visit(server: TourServer): Promise<void> {
     await deployApps(server);
     for (const operation of operations) {
       const outcome = await measure(server, operation, runs).catch((error) => ({ error: describeError(error) }));
+      if (server.cleanup.disposed) return;
       outcomes[operation.name] = outcome;
       const [seconds, floor, ratio] = cellsOf(outcome);
       const result = "error" in outcome ? `failed: ${outcome.error}` : `${seconds} s, floor ${floor} s, ratio ${ratio}`;
       report(`${operation.name} ${result}`);
     }
+  }
+  await withWherryNode(false, async ({ title, host }) => {
+    const server = new TourServer(host, sizes, compose);
+    await using _ = server.cleanup;
+    report(`deploying the apps with ${title}, in ${host.directory}`);
+    await Promise.race([visit(server), interruption(server.cleanup)]);
   });
   return { sizes, outcomes };
 }
