@@ -16,7 +16,7 @@ import { hasAccessControl } from "./namespace_limits.ts";
 
 /**
  * An "openAddition" is a new Ingress without access control, or the leader's record of new hosts, which repeats what
- * each node has worked out itself. It removes and restricts nothing, so it can wait.
+ * each node has worked out itself. Until it is applied, visitors get what they got before, so it can wait.
  */
 export type RouteChange = "openAddition" | "other";
 

@@ -87,6 +87,8 @@ export class EarlyRestics {
   readonly #waiting = new Map<GroupJob, WaitingRestic>();
   /** Resolves when every restic that has been told to stop has exited. */
   #stopped: Promise<unknown> = Promise.resolve();
+  /** Set while `backUp` runs a new restic, which would stall if the lock of a waiting one vanished during its start. */
+  #expiredMeanwhile: GroupJob[] | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -131,8 +133,16 @@ export class EarlyRestics {
       this.#waiting.delete(group);
       return waiting.claim({ ...passOptions, ...options });
     }
-    await this.stop([group]);
-    return repository.backUpDirectory(directory, { ...passOptions, ...options });
+    const expired: GroupJob[] = [];
+    this.#expiredMeanwhile = expired;
+    try {
+      await this.stop([group]);
+      return await repository.backUpDirectory(directory, { ...passOptions, ...options });
+    } finally {
+      this.#expiredMeanwhile = undefined;
+      // This is not awaited, because the group's pods may still be frozen.
+      void this.stop(expired);
+    }
   }
 
   /** Stops the waiting restics of the groups (default: all), and resolves when they have removed their locks. */
@@ -149,7 +159,10 @@ export class EarlyRestics {
   #startOne(repository: ResticRepository, group: GroupJob, pass: Pass): Promise<boolean> {
     const restic = new WaitingRestic(repository, pass);
     this.#waiting.set(group, restic);
-    const expiry = this.#clock.schedule(waitLimitMs, () => void this.stop([group]));
+    const expiry = this.#clock.schedule(waitLimitMs, () => {
+      if (this.#expiredMeanwhile === undefined) void this.stop([group]);
+      else this.#expiredMeanwhile.push(group);
+    });
     const exited = restic.exited.then(() => {
       expiry.cancel();
       if (this.#waiting.get(group) === restic) this.#waiting.delete(group);

@@ -428,6 +428,23 @@ scenario("waiting restics are stopped after 30 s, and their groups start new one
   expect(counts).toEqual([5, 1]);
 });
 
+scenario("no waiting restic is stopped while a new one runs, which could stall on its lock", async (cluster) => {
+  await addUnchangedVolumes(cluster);
+  const counts: number[] = [];
+  cluster.onResticPass = async (consistency) => {
+    // The restic that waits for c is then of no use.
+    if (cluster.steps.at(-1) === "frozen /data/b") cluster.unchangedDirectories = ["/data/d", "/data/e"];
+    if (consistency !== "inconsistent") return;
+    counts.push(cluster.activeResticRuns);
+    const untilMs = cluster.clock.now() + 30_000;
+    await cluster.advanceUntil(() => cluster.clock.now() >= untilMs);
+    counts.push(cluster.activeResticRuns);
+  };
+  expect(overallResultOf(await cluster.backUp())).not.toBe("failed");
+  expect(counts).toEqual([3, 3]);
+  expect(cluster.steps.join(", ")).toContain(`${frozenAlone("c")}, start, start, ${frozenAlone("d")}`);
+});
+
 scenario("if a restic fails to start ahead, the rest of the backup starts one at a time", async (cluster) => {
   await addUnchangedVolumes(cluster);
   cluster.onResticStart = async () => {
