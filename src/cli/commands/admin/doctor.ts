@@ -1,9 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { unfinishedRollbackFindings } from "../../../apps/judge/trial/findings.ts";
 import { passwordChangeFindings } from "../../../apps/model/passwords/unfinished.ts";
-import { recordLabel } from "../../../apps/model/record/keys.ts";
-import { readList } from "../../../client/rest/object.ts";
-import { readRelayReport } from "../../../client/rest/relay_checks.ts";
 import { findLocalNode } from "../../../cluster/installation/local_node.ts";
 import { nodeService, readServiceSettings, witnessService } from "../../../cluster/installation/service.ts";
 import { containsNode } from "../../../cluster/installation/service_setup.ts";
@@ -29,22 +26,19 @@ import { memoryWaitFindings } from "../../../health/diagnosis/findings/memory_fi
 import { nodeCheckFindings } from "../../../health/diagnosis/findings/node_check_findings.ts";
 import { plainHttpFindings } from "../../../health/diagnosis/findings/plain_http_findings.ts";
 import { firewallFindings, preflightFindings, rangeFindings } from "../../../health/diagnosis/findings/preflight.ts";
-import { relayFindings } from "../../../health/diagnosis/findings/relay_findings.ts";
 import { sourceFindings } from "../../../health/diagnosis/findings/source_findings.ts";
 import { outsideForks } from "../../../health/diagnosis/outside_forks.ts";
 import { drillFindings } from "../../../health/diagnosis/storage/drill_findings.ts";
 import { walFindings } from "../../../health/diagnosis/storage/wal_findings.ts";
-import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { invitedApps } from "../../access/own_role.ts";
 import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";
-import { readAlertSetupFindings } from "../../doctor/alert_setup.ts";
 import { applyFixes, questionsOnTerminal } from "../../doctor/auto_fix.ts";
 import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
-import { readDefinitionFindings } from "../../doctor/definition_findings.ts";
+import { noEvidence, readEvidence } from "../../doctor/evidence.ts";
 import { findingText } from "../../doctor/findings_text.ts";
-import { nodeReportLines, readNodeChecks, readSettledNodeChecks } from "../../doctor/node_checks.ts";
+import { nodeReportLines, readSettledNodeChecks } from "../../doctor/node_checks.ts";
 import { addSwap, offerSwap } from "../../doctor/swap_offer.ts";
 import { tokenFindings } from "../../doctor/token_findings.ts";
 import { checkWireguard } from "../../doctor/wireguard_check.ts";
@@ -52,11 +46,8 @@ import { writeBundle } from "../../doctor/write_bundle.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { textWidth, wrapText } from "../../output/word_wrap.ts";
 import { absolutePath } from "../../path.ts";
-import { listSourcesOrEmpty } from "../../sources/source_api.ts";
 import { inspectAgentIfNoKubeconfig } from "../../status/agents.ts";
-import { noAppFindings, readApps, readNodeForecasts } from "../../status/apps.ts";
-import { readManifestsReports } from "../../status/manifests.ts";
-import { readClosedRoutes } from "../../why/closed_routes.ts";
+import { noAppFindings } from "../../status/apps.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -109,28 +100,17 @@ export function define(cli: Cli) {
         return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes, bundle, output });
       if ((await invitedApps(cli.session())).length > 0)
         throw new Error("only an admin can check the servers. To check your apps, run: wherry status");
-      const hostInfo = await inspectHostIfInstalled(cli, dataDir, flags.dockerHost);
-      const clusterOrError = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
+      const [hostInfo, clusterOrError] = await Promise.all([
+        inspectHostIfInstalled(cli, dataDir, flags.dockerHost),
+        readClusterInfo(cli).catch((error: unknown) => formatError(error)),
+      ]);
       const canListObjects = typeof clusterOrError !== "string" && clusterOrError.servers?.hasQuorum !== false;
       // `agent` is set if this host is an agent (a worker node) and has no kubeconfig. Only local checks are possible
       // then.
       const agent = await inspectAgentIfNoKubeconfig(cli, dataDir);
-      // A route is "closed" if the ingress proxy refuses to serve it, for example because it cannot enforce the route's
-      // access control.
-      const closedRoutes = canListObjects ? await readClosedRoutes(cli) : [];
       const namespaces = canListObjects ? clusterOrError.backupObjects?.namespaces : undefined;
-      const [appsResult, forecasts] = canListObjects
-        ? await Promise.all([readApps(cli, { ...clusterOrError, closedRoutes, namespaces }), readNodeForecasts(cli)])
-        : [undefined, []];
-      const sources = canListObjects ? await listSourcesOrEmpty(cli) : [];
-      const manifestsReports = canListObjects
-        ? await readManifestsReports((await cli.session()).api, clusterOrError.servers?.members)
-        : [];
-      const records = canListObjects
-        ? await readList((await cli.session()).api, configMapKind, undefined, { labelSelector: recordLabel }).catch(
-            () => [],
-          )
-        : [];
+      const evidence = canListObjects ? await readEvidence(cli, clusterOrError) : noEvidence;
+      const { appsResult, closedRoutes, forecasts, records } = evidence;
       const appsReport = appsResult instanceof StatusError ? undefined : appsResult;
       const podsToCheck = appsReport?.apps.flatMap(({ status }) => status.failingPods);
       const unread: Finding[] = [];
@@ -147,7 +127,6 @@ export function define(cli: Cli) {
       // A node reports a broken pod network itself, once that has lasted for a minute.
       const isReported = ({ id, about }: Finding) =>
         [...cluster.nodes, ...cluster.publicPairs].some((other) => other.id === id && other.about === about);
-      const nodeFindings = canListObjects ? nodeCheckFindings(await readNodeChecks(cli, clusterOrError)) : [];
       const found: FindingsFor<"doctor"> = {
         unread,
         ...cluster,
@@ -160,7 +139,7 @@ export function define(cli: Cli) {
           ...(dataDir ? await tokenFindings(cli.env.disk, dataDir) : []),
           ...buildxFindings(hostInfo?.hasBuildx),
         ],
-        nodeChecks: nodeFindings.filter((finding) => !isReported(finding)),
+        nodeChecks: evidence.nodeFindings.filter((finding) => !isReported(finding)),
         ...(appsReport?.found ?? noAppFindings),
         // If the host was inspected, its checks already report the current disk usage. In that case, keep only the
         // forecasts that a disk will fill up ("DiskFills").
@@ -169,13 +148,13 @@ export function define(cli: Cli) {
         passwordChanges: outsideForks(passwordChangeFindings(records), namespaces),
         unfinishedRollbacks: outsideForks(unfinishedRollbackFindings(records), namespaces),
         closedRoutes: outsideForks(closedRouteFindings(closedRoutes), namespaces),
-        savedFiles: outsideForks(await readDefinitionFindings(cli, records), namespaces),
-        alertSetup: canListObjects ? await readAlertSetupFindings((await cli.session()).api) : [],
+        savedFiles: outsideForks(evidence.definitionFindings, namespaces),
+        alertSetup: evidence.alertSetupFindings,
         linkLocal: canListObjects ? linkLocalFindings(namespaces ?? [], clusterOrError.pods) : [],
-        relay: canListObjects ? relayFindings(await readRelayReport((await cli.session()).api, true)) : [],
+        relay: evidence.relayFindings,
         plainHttp: plainHttpFindings(appsReport?.ingresses ?? []),
-        manifests: manifestFindings(manifestsReports),
-        sources: sourceFindings(sources, agent === undefined ? hostInfo?.hasGit : undefined),
+        manifests: manifestFindings(evidence.manifestsReports),
+        sources: sourceFindings(evidence.sources, agent === undefined ? hostInfo?.hasGit : undefined),
       };
       const unfilteredFindings = sortBySeverity(findingsShownIn("doctor", found));
       // If an app is down, its finding already covers its failing pods, so the text output omits the per-pod findings.

@@ -1,5 +1,5 @@
-import { existsSync } from "node:fs";
-import { readdir, readFile, readlink } from "node:fs/promises";
+import { existsSync, readlinkSync } from "node:fs";
+import { readdir, readFile } from "node:fs/promises";
 import { request } from "node:http";
 import { hostname } from "node:os";
 import type {
@@ -16,6 +16,7 @@ import { realDiskStats } from "../fs/disk_stats.ts";
 import { mountPoints } from "../fs/mounts.ts";
 import { parseRoutes } from "../net/route_table.ts";
 import { findBuildx, findProgram } from "./find_program.ts";
+import { realKernelFiles } from "./kernel_files.ts";
 import { run } from "./run_tool.ts";
 import { runInShell } from "./shell.ts";
 import { withTotalMemory } from "./total_memory.ts";
@@ -166,6 +167,16 @@ function inspectUnits(): HostDiagnostics["units"] {
   return { wherry: state("wherry"), docker: state("docker") };
 }
 
+/** It is synchronous, because a host has thousands of open files, and the kernel names each from memory. */
+function openFileOf(pid: string, descriptor: string): string {
+  try {
+    return readlinkSync(`/proc/${pid}/fd/${descriptor}`);
+  } catch {
+    // The file has been closed.
+    return "";
+  }
+}
+
 /**
  * Scans the open files of all processes. Returns the listening ports with their programs, and the number of inotify
  * instances of the user who has the most.
@@ -177,10 +188,10 @@ async function inspectListenersAndInotify(): Promise<Pick<HostDiagnostics, "list
     if (!/^\d+$/.test(pid)) continue;
     const files = await readdir(`/proc/${pid}/fd`).catch(() => []);
     if (files.length === 0) continue;
-    const program = (await readTextOrEmpty(`/proc/${pid}/comm`)).trim();
-    const uid = /^Uid:\s+(\d+)/m.exec(await readTextOrEmpty(`/proc/${pid}/status`))?.[1] ?? "";
+    const program = realKernelFiles.read(`/proc/${pid}/comm`)?.trim() ?? "";
+    const uid = /^Uid:\s+(\d+)/m.exec(realKernelFiles.read(`/proc/${pid}/status`) ?? "")?.[1] ?? "";
     for (const file of files) {
-      const target = await readlink(`/proc/${pid}/fd/${file}`).catch(() => "");
+      const target = openFileOf(pid, file);
       const inode = /^socket:\[(\d+)\]$/.exec(target)?.[1];
       if (inode !== undefined) programBySocketInode.set(inode, program);
       else if (target === "anon_inode:inotify") inotifyCountByUid.set(uid, (inotifyCountByUid.get(uid) ?? 0) + 1);
