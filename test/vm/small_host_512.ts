@@ -165,7 +165,7 @@ export function refuseBuild(site: Site): Promise<void> {
   return underTraffic(site, "a build was refused", async () => {
     mkdirSync(join(site.directory, "built"), { recursive: true });
     writeFileSync(join(site.directory, "built/Dockerfile"), "FROM nginx:1.27\nLABEL built=1\nEXPOSE 80\n");
-    const { code, stdout, stderr } = await attempt(site, "deploy", "built", "--name", "site", "--yes", ...timeout);
+    const { code, stdout, stderr } = await attempt(site, "deploy", "built", "--name", "site", ...timeout);
     notEqual(code, 0);
     match(stdout + stderr, /the build does not fit in the memory of boat.*wherry\s+push/s);
     ok(!(stdout + stderr).includes("Building on boat"), "the builder started");
