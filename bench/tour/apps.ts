@@ -40,7 +40,9 @@ export function composeFile(web: object = {}): string {
 
 async function deployLedger(server: TourServer): Promise<void> {
   await loadImages(server.host, { [postgresImage]: "postgres:17" });
-  await server.shell(`wherry deploy --name ledger --image ${image} --start-command 'httpd -f -p 8080' --port 8080 \
+  // As the first process, httpd would ignore SIGTERM, and each stop would take 10 s.
+  const serve = "trap exit TERM; httpd -f -p 8080 & wait";
+  await server.shell(`wherry deploy --name ledger --image ${image} --start-command '${serve}' --port 8080 \
     --with postgres ${deployFlags("ledger")}`);
   const hashes = [1, 2, 3, 4].map((part) => `sha512(int8send(id * 4::int8 + ${part}))`).join(" || ");
   const rows = `select id, encode(${hashes}, 'hex')::varchar(490) as body from generate_series(1, ${rowCount(server.sizes)}) id`;

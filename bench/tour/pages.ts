@@ -55,7 +55,7 @@ const consolePage = (name: string, title: string, path: string, text: (server: T
 });
 
 export const pages: readonly Operation[] = [
-  consolePage("overview", "overview", "", () => /ledger/),
+  consolePage("overview", "overview", "", () => /app1\.home\.arpa|ledger\.home\.arpa/),
   consolePage("apps", "apps", "apps", () => /ledger\.home\.arpa/),
   consolePage("app", "an app", "project/shop/shop", () => /shop is running/),
   consolePage("logs", "an app's logs", "project/shop/shop/logs", ({ sizes }) =>

@@ -116,8 +116,8 @@ export async function swapIn(
   const app = { type: "compose", name: target.app, namespace: target.namespace } as const;
   const engine = database.engine(signal);
   const loaded = loadedName(id);
-  const facts = await inspectExisting(engine, target);
-  if (!(await engine.isLoaded(loaded)))
+  const [facts, isLoaded] = await Promise.all([inspectExisting(engine, target), engine.isLoaded(loaded)]);
+  if (!isLoaded)
     throw new Error("the loaded dump is gone: it has been swapped in already, or another import has dropped it");
   const record = await readRecord(api, app);
   // A check that cannot be made must not prevent the import.

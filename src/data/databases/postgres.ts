@@ -79,7 +79,7 @@ export class Postgres implements DatabaseEngine {
   }
 
   async inspect(): Promise<DatabaseFacts> {
-    const json = await this.#query(`SELECT json_strip_nulls(json_build_object(
+    const summary = this.#query(`SELECT json_strip_nulls(json_build_object(
       'engine', 'postgres', 'version', split_part(current_setting('server_version'), ' ', 1), 'database', :'own',
       'databases', coalesce(json_agg(datname ORDER BY datname), '[]'), 'totalBytes', coalesce(sum(bytes), 0),
       'bytes', coalesce(sum(bytes) FILTER (WHERE datname = :'own'), 0),
@@ -87,15 +87,16 @@ export class Postgres implements DatabaseEngine {
       'ownArchiver', (SELECT max(nullif(setting, '')) FROM (SELECT DISTINCT ON (lower(name)) setting FROM pg_file_settings
         WHERE lower(name) IN ('archive_command', 'archive_library') ORDER BY lower(name), seqno DESC) last)))
       FROM pg_database, pg_database_size(oid) bytes WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2;`);
-    const extensions = await textOf(this.#run("extensions", [loadedPattern])).then(
+    const listing = textOf(this.#run("extensions", [loadedPattern])).then(
       (lines) => lines.match(/^\{.*/gm)?.map((line): unknown => JSON.parse(line)) ?? [],
       () => undefined,
     );
-    const facts = DatabaseFacts.parse({ ...JSON.parse(json), extensions });
+    const own = DatabaseFacts.parse(JSON.parse(await summary));
+    const hasTables = own.databases.includes(own.database) && (await this.#hasTables(own.database));
+    const facts = DatabaseFacts.parse({ ...own, hasTables, extensions: await listing });
     const withTimescale = facts.extensions?.find(({ name }) => name === timescale);
     return {
       ...facts,
-      hasTables: facts.databases.includes(facts.database) && (await this.#hasTables(facts.database)),
       importProblem: withTimescale && timescaleImportProblem(`the database ${withTimescale.database}`),
     };
   }
@@ -113,9 +114,12 @@ export class Postgres implements DatabaseEngine {
       'isBusy', EXISTS (SELECT FROM pg_stat_activity WHERE datname ~ '${loadedPattern}' AND usename IS NOT NULL));`);
     const server = Server.parse(JSON.parse(json));
     if (server.isBusy) throw busyError();
+    const [extensionsSql, appRole] = await Promise.all([
+      this.#query(extensionsQuery, database),
+      this.#query(appRoleQuery, database),
+    ]);
     await this.#query(discardSql(loadedPattern) + createSql(loaded, database));
-    const rules = postgresRules({ ...server, extensionsSql: await this.#query(extensionsQuery, database) });
-    const appRole = await this.#query(appRoleQuery, database);
+    const rules = postgresRules({ ...server, extensionsSql });
     const filter = new SqlFilter(rules);
     // DISCARD ALL fails in a transaction that the dump has left open, which psql would roll back without a word.
     const sql = filter.apply(await this.#asSql(dump), `DISCARD ALL; ANALYZE; SELECT '${loaded}';\n`);
@@ -123,13 +127,16 @@ export class Postgres implements DatabaseEngine {
     const role = server.roles[appRole] ? appRole.replace(/[\\ ]/g, "\\$&") : loaded;
     const lastOutput = await endOf(this.#run("load", [loaded, `-c role=${role}`], sql)).catch(explainLoadError);
     if (!lastOutput.includes(loaded)) throw new Error("psql did not get the whole dump");
-    if (!(await this.#hasTables(loaded))) throw noTablesError();
-    const before = await this.#readers(database);
-    const after = await this.#readers(loaded);
+    const [hasTables, before, after, mayCreate] = await Promise.all([
+      this.#hasTables(loaded),
+      this.#readers(database),
+      this.#readers(loaded),
+      this.#query(`SELECT ${mayCreateIn(appRole)} FROM ${publicSchema};`, database).then((answer) => answer === "t"),
+    ]);
+    if (!hasTables) throw noTablesError();
     // A dump that names both says what the app may do. As an owner, the app would bypass its grants and row policies.
     const [superuser] = role === loaded && rules.namedRoles.has(appRole) ? rules.owningSuperusers : [];
     const owner = superuser ?? appRole;
-    const mayCreate = (await this.#query(`SELECT ${mayCreateIn(appRole)} FROM ${publicSchema};`, database)) === "t";
     await this.#query((mayCreate ? allowCreateSql(appRole) : "") + finishSql(loaded, database, owner), loaded);
     const missing = [...rules.missingRoles].join(", ");
     const dropped = [...rules.droppedSettings].join(", ");

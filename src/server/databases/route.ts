@@ -183,10 +183,10 @@ export function databaseHandler(options: DatabaseRouteOptions): CallerRoute["han
     return respond(swaps.findOrStart(user, id, () => start(database)));
   };
 
-  const inspect = answer(async ({ engine, roomBytes }, signal) => ({
-    ...(await engine(signal).inspect()),
-    roomBytes: await roomBytes(),
-  }));
+  const inspect = answer(async (database, signal) => {
+    const [facts, roomBytes] = await Promise.all([database.engine(signal).inspect(), database.roomBytes()]);
+    return { ...facts, roomBytes };
+  });
   const catalog = answer(({ exec, engineName }, signal) => readCatalog(exec(signal), engineName), catalogLimitMs);
   const login = answer(async ({ exec, engineName, address }, signal, request) => {
     const { logins } = await readJson(request, z.unknown().pipe(LoginRequest));

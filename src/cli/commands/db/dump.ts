@@ -37,9 +37,9 @@ export function define(cli: Cli) {
       if (to !== undefined) await checkDestination(cli, to, path);
       const { target } = await selectDatabase(cli, argument, database);
       const { api } = await cli.session();
-      // The dump itself reports any failure.
+      // This runs beside the dump, which reports any failure itself.
       const inspection = database === undefined ? api.json(databaseRequest("inspect", target)) : undefined;
-      const facts = await inspection?.then(DatabaseFacts.parse).catch(() => undefined);
+      const readingFacts = inspection?.then(DatabaseFacts.parse).catch(() => undefined);
       const frames = await api.stream(databaseRequest("dump", target, { format })).catch(rethrowPlainly);
       const dump = downloadedData(frames, (error) => {
         const cause = error === undefined ? "the connection was lost" : deserializeError(error).message;
@@ -52,6 +52,7 @@ export function define(cli: Cli) {
       } else
         for await (const bytes of terminal.outputIsTerminal ? dump : withProgress(cli, "Dumping", undefined, dump))
           await terminal.write(bytes);
+      const facts = await readingFacts;
       const undumped = facts && describeUndumped(target.service, facts);
       if (undumped) await cli.warn(printableLines(`warning: ${undumped}. To dump another one, add --database NAME`));
     });
