@@ -9,6 +9,18 @@ const oneRequest: Floor = {
   ...command("wherry get --raw /api/v1/namespaces/shop", '"Active"'),
 };
 
+/** The floor of the commands that report every app's health, because they ask each app first. */
+const everyDomain: Floor = {
+  title: "One API request, and one to each domain",
+  run(server) {
+    const copies = Array.from({ length: server.sizes.apps - 2 }, (_, index) => `app${index + 1}`);
+    const urls = ["shop", "ledger", ...copies].map((app) => `https://${app}.home.arpa/`).join(" ");
+    return server.shell(`wherry get --raw /api/v1/namespaces/shop
+      curl -sSk --parallel --parallel-immediate --connect-to ::192.0.2.10: ${urls}`);
+  },
+  check: async (_, output) => expectOutput(output, /"Active".*first/s),
+};
+
 const read = (name: string, title: string, attempt: Attempt, floor = oneRequest): Operation => ({
   ...attempt,
   name,
@@ -34,15 +46,17 @@ async function callStatusTool({ host, environment }: TourServer): Promise<string
   }
 }
 
+const status: Attempt = {
+  ...command("wherry status"),
+  check: async ({ sizes }, output) => expectOutput(output, `${sizes.apps} healthy`),
+};
+
 export const reads: readonly Operation[] = [
-  read("status", "`status`", {
-    ...command("wherry status"),
-    check: async ({ sizes }, output) => expectOutput(output, `${sizes.apps} healthy`),
-  }),
+  read("status", "`status`", status, everyDomain),
   read("status-app", "`status APP`", command("wherry status shop", "healthy")),
-  read("apps", "`apps`", command("wherry apps", /^shop +healthy/m)),
+  read("apps", "`apps`", command("wherry apps", /^shop +healthy/m), everyDomain),
   // It exits with 1 if it has a finding, as it may on any host.
-  read("doctor", "`doctor`", command("wherry doctor || [ $? = 1 ]", "Checked the cluster and this host")),
+  read("doctor", "`doctor`", command("wherry doctor || [ $? = 1 ]", "Checked the cluster and this host"), everyDomain),
   read("why", "`why APP`", command("wherry why shop", "shop: healthy")),
   read("releases", "`releases APP`", command("wherry releases shop", /^1 +deployed/m)),
   read("env", "`env APP`", command("wherry env ledger", "PASSWORD")),
