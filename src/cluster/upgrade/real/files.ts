@@ -4,11 +4,12 @@
  * (`DATA-DIR/installation.json`).
  */
 import { createHash } from "node:crypto";
-import { createReadStream, existsSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, rename, rm, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { z } from "zod";
 import { realDisk } from "../../../env/real/fs/disk.ts";
+import { readInPlace } from "../../../env/real/fs/read_in_place.ts";
 import { syncPath } from "../../../env/real/fs/sync_path.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { type EarlierVersion, readInstallationRecord, updateInstallationRecord } from "../../installation/record.ts";
@@ -117,7 +118,7 @@ export class UpgradeFiles {
   async #unpack({ sha256 }: ArchiveInfo): Promise<void> {
     const archive = join(this.#archiveDirectory, sha256);
     const hash = createHash("sha256");
-    for await (const chunk of createReadStream(archive)) hash.update(chunk);
+    for await (const chunk of readInPlace(archive)) hash.update(chunk);
     const actual = hash.digest("hex");
     if (actual !== sha256)
       throw new Error(`the archive is damaged: its SHA-256 checksum is ${actual}, not ${sha256}; upload it again`);

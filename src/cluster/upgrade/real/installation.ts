@@ -4,12 +4,13 @@
  * back. DESIGN.md lists the phases.
  */
 
-import { createReadStream } from "node:fs";
 import { realpath, stat } from "node:fs/promises";
 import { processArchitecture } from "../../../env/architecture.ts";
 import type { Clock } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { realDisk } from "../../../env/real/fs/disk.ts";
+import { readInPlace } from "../../../env/real/fs/read_in_place.ts";
+import { transferGarbageCollector } from "../../../env/real/host/transfer_garbage.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { findDeclaration } from "../../../lib/peers/declaration.ts";
 import { findOldestPeer } from "../../../lib/peers/oldest_peer.ts";
@@ -48,6 +49,7 @@ export interface InstallationOptions {
 const shutdownDelayMs = 200;
 
 export class NodeInstallation implements NodeUpgradeHandler {
+  readonly #countGarbage = transferGarbageCollector();
   readonly #options: InstallationOptions;
   readonly #files: UpgradeFiles;
   readonly #probation: Probation;
@@ -206,8 +208,7 @@ export class NodeInstallation implements NodeUpgradeHandler {
       const data = await pendingResult;
       const status = { ...(await this.#status()), ...(data === undefined ? {} : { data }) };
       if (request.type !== "stage") return status;
-      const staged = createReadStream(this.#files.stagedPath, { highWaterMark: 1 << 20 });
-      const protocol = await findDeclaration(staged, relayProtocolPattern);
+      const protocol = await findDeclaration(readInPlace(this.#files.stagedPath), relayProtocolPattern);
       return protocol === undefined ? status : { ...status, stagedRelayProtocol: Number(protocol) };
     } catch (error) {
       throw new StatusError(422, "UpgradeRejected", describeError(error));
@@ -248,9 +249,10 @@ export class NodeInstallation implements NodeUpgradeHandler {
     try {
       if (request.type === "stage") {
         await this.#stage(request);
-        return await findOldestPeer(createReadStream(files.stagedPath, { highWaterMark: 1 << 20 }));
+        return await findOldestPeer(readInPlace(files.stagedPath));
       }
       await files.writeChunk(request);
+      this.#countGarbage(request.data.length);
     } catch (error) {
       await files.discardStaged();
       throw error;
