@@ -25,6 +25,7 @@ interface CgroupLayout {
 
 const defaultLayouts: readonly CgroupLayout[] = [
   { prefix: "/docker/", suffix: "" },
+  { prefix: "/wherry_containers.slice/docker-", suffix: ".scope" },
   { prefix: "/system.slice/docker-", suffix: ".scope" },
 ];
 

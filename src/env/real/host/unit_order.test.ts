@@ -19,6 +19,7 @@ test.each([
   expect(shutdownDropIns(cgroups, ["wg0.conf", "private.key", "not an interface.conf"])).toMatchObject({
     [`${unit}.d`]: "[Unit]\nAfter=tailscaled.service wg-quick@wg0.service\n",
     "wherry-.scope.d": `[Unit]\nBefore=${unit}\n`,
+    "wherry_containers.slice.d": "[Unit]\nDefaultDependencies=no\n",
   });
 });
 

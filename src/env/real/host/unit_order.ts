@@ -3,6 +3,8 @@ import { readdir, readFile } from "node:fs/promises";
 import { run } from "./run_tool.ts";
 import { removeRuntimeDropIns, writeRuntimeDropIns } from "./runtime_drop_ins.ts";
 
+/** It has no hyphen, so it is not below `wherry.slice`, which has the limits of the node's reservations. */
+export const containersSlice = "wherry_containers.slice";
 const fileName = "50-wherry-shutdown.conf";
 
 /** Asks again if there is no answer, because the SIGTERM that stops a unit also kills a child that has just started. */
@@ -27,6 +29,7 @@ export function shutdownDropIns(cgroups: string, wireGuardFiles: readonly string
     "wherry-.scope.d": `[Unit]\nBefore=${unit}\n`,
     "wherry.slice.d": slice,
     "wherry-.slice.d": slice,
+    [`${containersSlice}.d`]: slice,
   };
 }
 

@@ -10,6 +10,7 @@ import { existsSync } from "node:fs";
 import { mkdir, readFile, rmdir, writeFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { promisify } from "node:util";
+import { containersSlice } from "../../../env/real/host/unit_order.ts";
 import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
 import { parseFlatKeyed } from "../../metrics/cgroups.ts";
 
@@ -25,6 +26,13 @@ export const hasCgroupsV2 = (): boolean => existsSync(`${cgroupRoot}/cgroup.cont
 export function podCgroup(driver: RuntimeVersion["cgroupDriver"], podUid: string): string {
   return driver === "systemd" ? `wherry-pod${podUid.replaceAll("-", "_")}.slice` : `/wherry/pod${podUid}`;
 }
+
+/**
+ * The `CgroupParent` of a container whose pod has no cgroup. systemd's default is the slice of the host's services,
+ * where each has a hundred times the CPU weight of a container without a request. Docker's own parent has no services.
+ */
+export const sharedCgroup = (driver: string | undefined): string | undefined =>
+  driver === "systemd" ? containersSlice : undefined;
 
 /** The directory of a process's cgroup, given the text of /proc/PID/cgroup. */
 function processCgroupDir(procCgroupText: string): string {

@@ -50,6 +50,7 @@ import {
   setAllPodsLimits,
   setPodLimits,
   setSwapLimit,
+  sharedCgroup,
   squeezeCgroup,
   throttleCgroup,
 } from "./pod_cgroups.ts";
@@ -385,9 +386,10 @@ class DockerRuntime implements ContainerRuntime {
         : profile === "unconfined"
           ? profile
           : await this.#seccompFile(profile.localhost);
+    const cgroupParent = sandboxSettings.cgroupParent ?? sharedCgroup(await this.#cgroupDriver());
     const body = containerBody(
       sandboxId,
-      sandboxSettings,
+      { ...sandboxSettings, ...(cgroupParent === undefined ? {} : { cgroupParent }) },
       config,
       this.#options.clusterUid,
       await this.#hostRestrictionsFor(config),

@@ -2,6 +2,7 @@
  * Runs the builder, a temporary container with its own Docker daemon, on the host's Docker. The host's binaries are
  * mounted into the container.
  */
+
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { z } from "zod";
@@ -15,6 +16,7 @@ import { dockerError, statusOf } from "../../../../node/docker/errors.ts";
 import { pauseImage } from "../../../../node/docker/pause_image.ts";
 import { DockerConnection, slowRequestTimeoutMs } from "../../../../node/docker/real/connection.ts";
 import { DockerImages } from "../../../../node/docker/real/images.ts";
+import { sharedCgroup } from "../../../../node/docker/real/pod_cgroups.ts";
 import { DockerProcesses } from "../../../../node/docker/real/processes.ts";
 import { CreateResponse, InspectedContainer, InspectedImage } from "../../../../node/docker/responses.ts";
 import { jsonLines } from "../../../../node/docker/streams.ts";
@@ -63,6 +65,7 @@ const exportTimeoutMs = 3_600_000;
 const maxErrorLength = 2000;
 
 const DaemonInfo = z.object({
+  CgroupDriver: z.string().optional(),
   RegistryConfig: z
     .object({
       Mirrors: z.array(z.string()).nullish(),
@@ -392,6 +395,7 @@ function createContainerRequest(
       MemorySwap: memoryBytes + swapBytes,
       OomScoreAdj: 1000,
       CpuShares: 2,
+      CgroupParent: sharedCgroup(info.CgroupDriver),
       PidsLimit: maxProcesses,
       ...ioWeight,
       Tmpfs: { "/run": "exec", "/var/run": "exec", "/tmp": "exec" },
