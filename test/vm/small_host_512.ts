@@ -135,6 +135,8 @@ export async function deployApps(site: Site): Promise<void> {
     await wherry(site, "deploy", app, ...domain(app, "web:80="));
   }
   for (const app of apps) await until(`${app} to serve`, async () => (await visit(site, app)).problem === undefined);
+  const cgroups = await site.vm.run("for pid in $(pgrep -x nginx); do cat /proc/$pid/cgroup; done");
+  ok(cgroups !== "" && !cgroups.includes("/system.slice/"), `the apps compete with the host's services: ${cgroups}`);
   await inNotes(site, "head -c 30M /dev/urandom | split -b 100K && sha256sum x* >/root/notes.sha256");
   await underTraffic(site, "five apps and PostgreSQL serve", () => delay(30_000));
 }
