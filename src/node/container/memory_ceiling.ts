@@ -17,15 +17,14 @@ import type { HostInfo } from "../host.ts";
 import type { Cgroups } from "../metrics/cgroups.ts";
 import { hostSwap } from "../metrics/host_stats.ts";
 import type { KernelFiles } from "../metrics/kernel_files.ts";
-import { MemoryThrottle } from "../short_memory/throttle.ts";
 import type { ContainerRuntime, ObservedContainer } from "./runtime.ts";
 
 export interface MemoryCeilingOptions {
   readonly client: Pick<Client, "patch">;
   /** May list all Nodes, because an exemption follows its service to another node. */
   readonly networkClient: Pick<Client, "list">;
-  readonly runtime: Pick<ContainerRuntime, "setMemoryCeiling" | "enforceMemoryCeiling" | "throttleMemory">;
-  readonly cgroups: Pick<Cgroups, "version" | "readContainerFile" | "memoryAndSwapBytes" | "swapBytes">;
+  readonly runtime: Pick<ContainerRuntime, "setMemoryCeiling" | "enforceMemoryCeiling">;
+  readonly cgroups: Pick<Cgroups, "version" | "readContainerFile" | "memoryAndSwapBytes">;
   readonly kernelFiles: KernelFiles;
   readonly hostInfo: Pick<HostInfo, "memoryBytes">;
   readonly clock: Clock;
@@ -40,7 +39,6 @@ interface ServiceContainer {
   /** NAMESPACE/SERVICE */
   readonly key: string;
   readonly hasLimit: boolean;
-  readonly startedAtMs: number | undefined;
 }
 
 const intervalMs = 10_000;
@@ -49,7 +47,6 @@ const enforceTimeoutMs = 30_000;
 
 export class MemoryCeiling {
   readonly #options: MemoryCeilingOptions;
-  readonly #throttle: MemoryThrottle;
   /** The last list, which serves while the API does not. */
   #nodes: readonly Observed<Node>[] | undefined;
   /** Changes to this node's exemptions that its Node does not show yet. False ends one. */
@@ -59,7 +56,6 @@ export class MemoryCeiling {
 
   constructor(options: MemoryCeilingOptions) {
     this.#options = options;
-    this.#throttle = new MemoryThrottle(options);
   }
 
   /** Starts a pass now, because a container may have started. */
@@ -84,7 +80,6 @@ export class MemoryCeiling {
       });
       await sleepUntilNextTick(clock, intervalMs, this.#wake.signal);
     }
-    await this.#throttle.liftAll();
   }
 
   get #ownNode(): Observed<Node> | undefined {
@@ -95,11 +90,9 @@ export class MemoryCeiling {
     const { kernelFiles, hostInfo, networkClient, cgroups, clock } = this.#options;
     const { disk, zram } = hostSwap(kernelFiles);
     const ceiling = disk.totalBytes + zram.totalBytes > 0 ? hostInfo.memoryBytes : undefined;
-    const services = this.#serviceContainers().filter(({ hasLimit }) => !hasLimit);
-    const unbounded = ceiling === undefined ? [] : services.filter(({ id }) => this.#isUnbounded(id));
-    const hasCeiling = (one: ServiceContainer) => ceiling !== undefined && !unbounded.includes(one);
-    if (cgroups.version === 2) await this.#enforce(services.filter(hasCeiling));
-    await this.#throttle.reconcile(services.map((one) => ({ ...one, hasCeiling: hasCeiling(one) })));
+    const services = ceiling === undefined ? [] : this.#serviceContainers();
+    const unbounded = services.filter(({ id, hasLimit }) => !hasLimit && this.#isUnbounded(id));
+    if (cgroups.version === 2) await this.#enforce(services.filter((one) => !one.hasLimit && !unbounded.includes(one)));
     const ownExemptions = exemptServicesOf(this.#ownNode);
     for (const { id, key } of unbounded)
       if (cgroups.memoryAndSwapBytes(id) > hostInfo.memoryBytes && !ownExemptions.includes(key))
@@ -144,10 +137,10 @@ export class MemoryCeiling {
   }
 
   #serviceContainers(): ServiceContainer[] {
-    return this.#options.containers().flatMap(({ id, name, state, startedAtMs, pod: { uid } }) => {
+    return this.#options.containers().flatMap(({ id, name, state, pod: { uid } }) => {
       const pod = state === "running" ? this.#options.pod(uid) : undefined;
       const key = pod && serviceKeyOf(pod, name);
-      return pod && key ? [{ id, key, startedAtMs, hasLimit: hasMemoryLimit(pod, name) }] : [];
+      return pod && key ? [{ id, key, hasLimit: hasMemoryLimit(pod, name) }] : [];
     });
   }
 

@@ -50,8 +50,6 @@ export interface ContainerRuntime {
   setMemoryCeiling(containerId: string, bytes: number): Promise<void>;
   /** Has the kernel kill a running container's largest process for lack of memory. Needs cgroups v2. */
   enforceMemoryCeiling(containerId: string): Promise<void>;
-  /** Makes a running container with a ceiling swap out its memory above `bytes`. Undefined lifts the throttle. */
-  throttleMemory(containerId: string, bytes: number | undefined): Promise<void>;
 
   /** Lists this cluster's sandboxes and containers, running or not. `podUids` restricts the list to those pods. */
   list(podUids?: readonly string[]): Promise<{

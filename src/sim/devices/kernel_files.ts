@@ -69,7 +69,6 @@ export class SimKernelFiles implements KernelFiles {
     const [, id = "", file] = cgroupPathPattern.exec(path) ?? [];
     if (this.#docker.containers.get(id)?.state !== "running") return undefined;
     if (file === "memory.swap.max") return `${this.#docker.containers.get(id)?.ceilingBytes ?? "max"}\n`;
-    if (file === "memory.high") return `${this.#docker.containers.get(id)?.throttleBytes ?? "max"}\n`;
     if (file === "cpu.stat") return `usage_usec ${Math.round(this.#updateCpuCounter(id).cpuMicros)}\n`;
     if (file === "memory.current") return `${this.#usageOf(id).memoryBytes}\n`;
     if (file === "memory.swap.current") return `${this.#usageOf(id).swapBytes ?? 0}\n`;

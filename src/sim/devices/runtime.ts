@@ -48,7 +48,6 @@ export interface SimContainer {
   resources: ContainerResources;
   ceilingBytes?: number;
   wasSqueezed?: boolean;
-  throttleBytes?: number | undefined;
   readonly createdAtMs: number;
   process: SimProcess | undefined;
   state: "created" | "running" | "exited";
@@ -281,10 +280,6 @@ export class SimRuntime implements ContainerRuntime {
 
   async enforceMemoryCeiling(containerId: string): Promise<void> {
     this.#container(containerId).wasSqueezed = true;
-  }
-
-  async throttleMemory(containerId: string, bytes: number | undefined): Promise<void> {
-    this.#container(containerId).throttleBytes = bytes;
   }
 
   async list(

@@ -4,7 +4,6 @@ import {
   cannotFitError,
   memoryLimitOf,
   type NodeResources,
-  pageCacheAllowanceBytes,
   rankedHeadroomBytes,
   resourceShortageError,
 } from "./resources.ts";
@@ -57,15 +56,4 @@ test.each<[totalMb: number, availableMib: number, swapMib: number, isRefused: bo
 test("a node with free memory ranks above one with only swap, which can still build", () => {
   expect(rankedHeadroomBytes(nodeWith(50, 8000))).toBe(128 * mebibyte);
   expect(rankedHeadroomBytes(nodeWith(632, 0))).toBe(500 * mebibyte);
-});
-
-test("a build's page cache is limited only while less than half of the memory is available", () => {
-  const allowanceMib = (availableMib: number) => {
-    const bytes = pageCacheAllowanceBytes({
-      memoryBytes: 2048 * mebibyte,
-      availableMemoryBytes: availableMib * mebibyte,
-    });
-    return bytes && bytes / mebibyte;
-  };
-  expect([1024, 1023].map(allowanceMib)).toEqual([undefined, 64]);
 });

@@ -133,13 +133,3 @@ export function diskShortageError(nodeName: string, node: NodeResources, pending
 export function resourceShortageError(nodeName: string, node: NodeResources): BuildFailed | undefined {
   return diskShortageError(nodeName, node) ?? (memoryHeadroomBytes(node) < 0 ? lowMemoryError(nodeName) : undefined);
 }
-
-/**
- * The inactive page cache that a build may keep, or undefined while memory is plentiful. That cache is part of the
- * available memory, so the threshold is high enough for a build not to hide a shortage with it.
- */
-export function pageCacheAllowanceBytes(
-  node: Pick<NodeResources, "memoryBytes" | "availableMemoryBytes">,
-): number | undefined {
-  return node.availableMemoryBytes < node.memoryBytes / 2 ? Math.floor(node.memoryBytes / 32) : undefined;
-}

@@ -138,22 +138,11 @@ export async function setSwapLimit(id: string, pid: number, bytes: number, tells
   await writeFile(`${directory}/memory.swap.max`, String(bytes));
 }
 
-/** The directory of a container's memory cgroup. Its process `pid` may be in a cgroup below that. */
+/** The directory of a container's cgroup in cgroups v2. Its process `pid` may be in a cgroup below that. */
 export async function containerCgroupDir(id: string, pid: number): Promise<string> {
-  const ofProcess = processCgroupDir(await readFile(`/proc/${pid}/cgroup`, "utf8"));
-  const directory = new RegExp(`^.*${id}[^/]*`).exec(ofProcess)?.[0];
-  if (directory === undefined) throw new Error(`its process ${pid} is in another cgroup`);
-  return directory;
-}
-
-/**
- * Limits a cgroup's memory but not its swap, or lifts that limit if `bytes` is undefined. Resolves when the kernel has
- * reclaimed the excess. If it cannot, cgroups v1 refuses the limit, and neither version kills a process.
- */
-export async function throttleCgroup(directory: string, bytes: number | undefined): Promise<void> {
-  if (hasCgroupsV2()) return writeFile(`${directory}/memory.high`, String(bytes ?? "max"));
-  const limit = bytes ?? (await readFile(`${directory}/memory.memsw.limit_in_bytes`, "utf8"));
-  await writeFile(`${directory}/memory.limit_in_bytes`, String(limit));
+  const path = new RegExp(`^0::(.*${id}[^/\\n]*)`, "m").exec(await readFile(`/proc/${pid}/cgroup`, "utf8"))?.[1];
+  if (path === undefined) throw new Error(`its process ${pid} is in another cgroup`);
+  return cgroupRoot + path;
 }
 
 /** Below this, the kernel's own memory could exceed the limit, and every process would be killed. */

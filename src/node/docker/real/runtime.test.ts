@@ -276,7 +276,7 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       expect([HostConfig.Memory, HostConfig.MemorySwap]).toEqual([200_000_000, 200_000_000]);
     });
 
-    test("a running container gets a memory ceiling, which outlasts an update and a throttle", async () => {
+    test("a running container gets a memory ceiling, which outlasts an update of its other resources", async () => {
       const { runtime, pod, sandboxId } = await startSandbox("ceiling");
       const id = await runtime.createContainer(sandboxId, shellContainer(pod, "main", "exec sleep 4711"));
       await runtime.startContainer(id);
@@ -285,14 +285,6 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       const cgroups = new Cgroups(realKernelFiles, () => performance.now());
       const file = cgroups.version === 2 ? "memory.swap.max" : "memory.memsw.limit_in_bytes";
       expect(Number(cgroups.readContainerFile(id, "memory", file))).toBe(2 ** 30);
-
-      const throttleFile = cgroups.version === 2 ? "memory.high" : "memory.limit_in_bytes";
-      const limits = () => [throttleFile, file].map((name) => cgroups.readContainerFile(id, "memory", name)?.trim());
-      const unthrottled = limits();
-      await runtime.throttleMemory(id, 2 ** 28);
-      expect(limits().map(Number)).toEqual([2 ** 28, 2 ** 30]);
-      await runtime.throttleMemory(id, undefined);
-      expect(limits()).toEqual(unthrottled);
     });
 
     test("a new sandbox has the pod's hostname and sysctls, only a loopback interface, and IPv6 disabled", async () => {

@@ -52,7 +52,6 @@ import {
   setSwapLimit,
   sharedCgroup,
   squeezeCgroup,
-  throttleCgroup,
 } from "./pod_cgroups.ts";
 import { isMountedByAnyProcess } from "./process_mounts.ts";
 import { DockerProcesses } from "./processes.ts";
@@ -524,11 +523,6 @@ class DockerRuntime implements ContainerRuntime {
   async enforceMemoryCeiling(containerId: string): Promise<void> {
     const pid = (await this.#containerList.inspect(containerId))?.State.Pid;
     if (pid) await squeezeCgroup(await containerCgroupDir(containerId, pid));
-  }
-
-  async throttleMemory(containerId: string, bytes: number | undefined): Promise<void> {
-    const pid = (await this.#containerList.inspect(containerId))?.State.Pid;
-    if (pid) await throttleCgroup(await containerCgroupDir(containerId, pid), bytes);
   }
 
   /**

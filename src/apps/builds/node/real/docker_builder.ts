@@ -41,7 +41,6 @@ import {
 } from "../builder_commands.ts";
 import { factsOfConfig } from "../image_config.ts";
 import { cachedImageArchive, readCachedConfig } from "./cached_image.ts";
-import { trimPageCache } from "./page_cache.ts";
 
 export interface DockerBuilderOptions {
   readonly dockerHost: string;
@@ -153,7 +152,6 @@ class DockerBuilder implements Builder {
           // If the builder has exited, `ready` reports why.
           if (existsSync(`/proc/${this.#pid}/ns/net`)) throw error;
         });
-      void trimPageCache(this.#id, this.#pid, this.#clock, this.#removalController.signal);
       return this;
     } catch (error) {
       await this.remove().catch(() => undefined);
