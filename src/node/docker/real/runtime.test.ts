@@ -412,6 +412,7 @@ test.each([
 ])("with the driver %s, a container whose pod has the cgroup %j runs in %j", async (driver, podCgroup, expected) => {
   const socket = join(tmpdir(), `wherry-${uid()}.sock`);
   const created: { HostConfig: { CgroupParent?: string } }[] = [];
+  const host = { DockerRootDir: "/docker", OperatingSystem: "Debian", KernelVersion: "6.12", ServerVersion: "28" };
   const state = { Status: "running", Pid: 1, ExitCode: 0, StartedAt: "", FinishedAt: "" };
   const sandbox = {
     Id: "s",
@@ -426,7 +427,7 @@ test.each([
     async fetch(request) {
       const { pathname } = new URL(request.url);
       if (pathname.endsWith("/version")) return Response.json({ Version: "28", ApiVersion: "1.47", Arch: "amd64" });
-      if (pathname.endsWith("/info")) return Response.json({ CgroupDriver: driver, DockerRootDir: "/docker" });
+      if (pathname.endsWith("/info")) return Response.json({ ...host, CgroupDriver: driver });
       if (pathname.endsWith("/create")) created.push(await request.json());
       return Response.json({ ...sandbox, HostConfig: { CgroupParent: podCgroup } });
     },
