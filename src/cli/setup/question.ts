@@ -62,6 +62,8 @@ export async function confirmPlan(cli: Cli, plan: Plan, context: StepContext, an
   if (answers.yes === true && !needsReplace) return true;
   if (cli.env.terminal.inputIsTerminal) return askForConfirmation(cli);
   const flags = needsReplace ? ["--yes", "--replace"] : ["--yes"];
-  const message = `cannot ask for confirmation because standard input is not a terminal: use ${flags.join(" ")}`;
+  const offersSwap = steps.some((step) => step.kind === "addSwap" && !step.isRequired);
+  const advice = `use ${flags.join(" ")}${offersSwap ? ", and --swap if you want the swap file" : ""}`;
+  const message = `cannot ask for confirmation because standard input is not a terminal: ${advice}`;
   throw withFailure(new UsageError(message), { ...needsYes, flags });
 }

@@ -151,6 +151,7 @@ test("a bare host is installed, started and logged in to, over one connection an
 test.each([
   ["--from /dist", { terminal: true, input: "no\n" }, "Nothing was changed"],
   ["--from /dist", {}, "not a terminal: use --yes"],
+  ["--from /dist", { facts: ["memoryKib=468000"] }, "use --yes, and --swap if you want the swap file"],
   ["--from /dist -y", { files: release("0.7.0", "damaged") }, "is incomplete or was altered"],
   ["--from /empty -y", {}, "/empty/SHA256SUMS does not exist"],
   ["--from /dist -y --name c", {}, 'a different cluster named "c"'],
