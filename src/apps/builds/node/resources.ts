@@ -75,7 +75,7 @@ export function memoryLimitOf(node: NodeResources, configuredBytes: number | und
 }
 
 const lowMemoryAdvice =
-  'To build on your own computer, run "docker build -t IMAGE ." and "wherry push IMAGE" there, and deploy that image. For the steps, and for adding a node that builds, see: wherry manual images';
+  'Build the image on your own computer, send it with "wherry push IMAGE", and deploy it with --image IMAGE. For the steps, and for adding a node that builds, see: wherry manual images';
 
 /** Returns the failure with which a build is refused, if the node cannot spare the memory to start it. */
 export function cannotFitError(nodeName: string, node: NodeResources): BuildFailed | undefined {
