@@ -87,10 +87,9 @@ export class Postgres implements DatabaseEngine {
       'ownArchiver', (SELECT max(nullif(setting, '')) FROM (SELECT DISTINCT ON (lower(name)) setting FROM pg_file_settings
         WHERE lower(name) IN ('archive_command', 'archive_library') ORDER BY lower(name), seqno DESC) last)))
       FROM pg_database, pg_database_size(oid) bytes WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2;`);
-    const listing = textOf(this.#run("extensions", [loadedPattern])).then(
-      (lines) => lines.match(/^\{.*/gm)?.map((line): unknown => JSON.parse(line)) ?? [],
-      () => undefined,
-    );
+    const listing = textOf(this.#run("extensions", [loadedPattern]))
+      .then((lines) => lines.match(/^\{.*/gm)?.map((line): unknown => JSON.parse(line)) ?? [])
+      .catch(() => undefined);
     const own = DatabaseFacts.parse(JSON.parse(await summary));
     const hasTables = own.databases.includes(own.database) && (await this.#hasTables(own.database));
     const facts = DatabaseFacts.parse({ ...own, hasTables, extensions: await listing });
