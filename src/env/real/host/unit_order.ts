@@ -1,11 +1,12 @@
 /** Detects a shutdown of the host, and keeps what the drain needs running during it. See server/shutdown/DESIGN.md. */
 import { readdir, readFile } from "node:fs/promises";
 import { run } from "./run_tool.ts";
-import { removeRuntimeDropIns, writeRuntimeDropIns } from "./runtime_drop_ins.ts";
+import { removeRuntimeDropIns, runtimeUnits, writeRuntimeDropIns } from "./runtime_drop_ins.ts";
 
 /** It has no hyphen, so it is not below `wherry.slice`, which has the limits of the node's reservations. */
 export const containersSlice = "wherry_containers.slice";
 const fileName = "50-wherry-shutdown.conf";
+export const containersSliceDropIn = `${runtimeUnits}/${containersSlice}.d/${fileName}`;
 
 /** Asks again if there is no answer, because the SIGTERM that stops a unit also kills a child that has just started. */
 export async function isHostShuttingDown(): Promise<boolean> {

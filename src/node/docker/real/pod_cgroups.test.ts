@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { sharedCgroup } from "./pod_cgroups.ts";
 
 test.each([
   ["systemctl", ""],
@@ -20,4 +21,14 @@ test.each([
   } finally {
     rmSync(bin, { recursive: true });
   }
+});
+
+const dropIn = "/wherry_containers.slice.d/50-wherry-shutdown.conf";
+test.each([
+  [[dropIn, "/system.slice/docker-s.scope"], "wherry_containers.slice"],
+  [[dropIn, "/limited.slice/docker-s.scope"], undefined],
+  [[dropIn, "/docker/s"], undefined],
+  [["/system.slice/docker-s.scope"], undefined],
+])("on a host with %j, the containers of the sandbox s run in %p", (paths, expected) => {
+  expect(sharedCgroup("s", (path) => paths.some((end) => path.endsWith(end)))).toBe(expected);
 });

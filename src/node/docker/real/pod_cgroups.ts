@@ -10,7 +10,7 @@ import { existsSync } from "node:fs";
 import { mkdir, readFile, rmdir, writeFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { promisify } from "node:util";
-import { containersSlice } from "../../../env/real/host/unit_order.ts";
+import { containersSlice, containersSliceDropIn } from "../../../env/real/host/unit_order.ts";
 import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
 import { parseFlatKeyed } from "../../metrics/cgroups.ts";
 
@@ -27,12 +27,22 @@ export function podCgroup(driver: RuntimeVersion["cgroupDriver"], podUid: string
   return driver === "systemd" ? `wherry-pod${podUid.replaceAll("-", "_")}.slice` : `/wherry/pod${podUid}`;
 }
 
+/** Where systemd keeps its units' cgroups. */
+const unitsRoot = () => (hasCgroupsV2() ? cgroupRoot : `${cgroupRoot}/systemd`);
+
 /**
- * The `CgroupParent` of a container whose pod has no cgroup. systemd's default is the slice of the host's services,
- * where each has a hundred times the CPU weight of a container without a request. Docker's own parent has no services.
+ * The `CgroupParent` of a container whose pod has no cgroup, or undefined for Docker's own choice. That choice is
+ * replaced only if it is the slice of the host's services, where each has a hundred times the CPU weight of a container
+ * without a request. Without its drop-in, the slice would stop its containers at once in a shutdown.
  */
-export const sharedCgroup = (driver: string | undefined): string | undefined =>
-  driver === "systemd" ? containersSlice : undefined;
+export const sharedCgroup = (sandboxId: string, exists: (path: string) => boolean = existsSync): string | undefined =>
+  exists(containersSliceDropIn) && exists(`${unitsRoot()}/system.slice/docker-${sandboxId}.scope`)
+    ? containersSlice
+    : undefined;
+
+/** The `CgroupParent` of a builder, whose low weight counts only beside the apps' containers. */
+export const builderCgroup = (driver: string | undefined): string | undefined =>
+  driver === "systemd" && existsSync(`${unitsRoot()}/${containersSlice}`) ? containersSlice : undefined;
 
 /** The directory of a process's cgroup, given the text of /proc/PID/cgroup. */
 function processCgroupDir(procCgroupText: string): string {

@@ -2,7 +2,6 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { spawnSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import Docker from "dockerode";
@@ -403,36 +402,4 @@ describe.skipIf(!isDockerAvailable)("a real runtime (needs Docker)", () => {
       await runtime.removePodSandbox(sandboxId);
     });
   });
-});
-
-test.each([
-  ["systemd", "", "wherry_containers.slice"],
-  ["systemd", "wherry-pod1.slice", "wherry-pod1.slice"],
-  ["cgroupfs", "", undefined],
-])("with the driver %s, a container whose pod has the cgroup %j runs in %j", async (driver, podCgroup, expected) => {
-  const socket = join(tmpdir(), `wherry-${uid()}.sock`);
-  const created: { HostConfig: { CgroupParent?: string } }[] = [];
-  const host = { DockerRootDir: "/docker", OperatingSystem: "Debian", KernelVersion: "6.12", ServerVersion: "28" };
-  const state = { Status: "running", Pid: 1, ExitCode: 0, StartedAt: "", FinishedAt: "" };
-  const sandbox = {
-    Id: "s",
-    Created: "",
-    Image: "",
-    Name: "/s",
-    State: state,
-    Config: { Image: "", Tty: false, Labels: {} },
-  };
-  await using _daemon = Bun.serve({
-    unix: socket,
-    async fetch(request) {
-      const { pathname } = new URL(request.url);
-      if (pathname.endsWith("/version")) return Response.json({ Version: "28", ApiVersion: "1.47", Arch: "amd64" });
-      if (pathname.endsWith("/info")) return Response.json({ ...host, CgroupDriver: driver });
-      if (pathname.endsWith("/create")) created.push(await request.json());
-      return Response.json({ ...sandbox, HostConfig: { CgroupParent: podCgroup } });
-    },
-  });
-  const container = shellContainer({ namespace: "shop", name: "web", uid: "1" }, "web", "true");
-  await runtimeOf("cluster", `unix://${socket}`).createContainer("s", container);
-  expect(created.map(({ HostConfig }) => HostConfig.CgroupParent)).toEqual([expected]);
 });

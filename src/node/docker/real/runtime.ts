@@ -385,7 +385,7 @@ class DockerRuntime implements ContainerRuntime {
         : profile === "unconfined"
           ? profile
           : await this.#seccompFile(profile.localhost);
-    const cgroupParent = sandboxSettings.cgroupParent ?? sharedCgroup(await this.#cgroupDriver());
+    const cgroupParent = sandboxSettings.cgroupParent ?? sharedCgroup(sandboxId);
     const body = containerBody(
       sandboxId,
       { ...sandboxSettings, ...(cgroupParent === undefined ? {} : { cgroupParent }) },

@@ -16,7 +16,7 @@ import { dockerError, statusOf } from "../../../../node/docker/errors.ts";
 import { pauseImage } from "../../../../node/docker/pause_image.ts";
 import { DockerConnection, slowRequestTimeoutMs } from "../../../../node/docker/real/connection.ts";
 import { DockerImages } from "../../../../node/docker/real/images.ts";
-import { sharedCgroup } from "../../../../node/docker/real/pod_cgroups.ts";
+import { builderCgroup } from "../../../../node/docker/real/pod_cgroups.ts";
 import { DockerProcesses } from "../../../../node/docker/real/processes.ts";
 import { CreateResponse, InspectedContainer, InspectedImage } from "../../../../node/docker/responses.ts";
 import { jsonLines } from "../../../../node/docker/streams.ts";
@@ -393,7 +393,7 @@ function createContainerRequest(
       MemorySwap: memoryBytes + swapBytes,
       OomScoreAdj: 1000,
       CpuShares: 2,
-      CgroupParent: sharedCgroup(info.CgroupDriver),
+      CgroupParent: builderCgroup(info.CgroupDriver),
       PidsLimit: maxProcesses,
       ...ioWeight,
       Tmpfs: { "/run": "exec", "/var/run": "exec", "/tmp": "exec" },
