@@ -7,7 +7,13 @@ const megabyte = 2 ** 20;
 /** Simulates a process. `run` advances the clock while the process uses the fraction `load` of a CPU core. */
 function startProcess() {
   const clock = new VirtualClock();
-  const state = { load: 0, heapBytes: 20 * megabyte, shrinkCount: 0, isJitDelayed: false };
+  const state = {
+    load: 0,
+    heapBytes: 20 * megabyte,
+    availableBytes: 500 * megabyte,
+    shrinkCount: 0,
+    isJitDelayed: false,
+  };
   let cpuMs = 900;
   let lastSampleMs = 0;
   releaseMemoryWhenIdle(clock, {
@@ -17,6 +23,7 @@ function startProcess() {
       return cpuMs;
     },
     heapBytes: () => state.heapBytes,
+    availableBytes: () => state.availableBytes,
     setJitDelayed: (isDelayed) => {
       state.isJitDelayed = isDelayed;
     },
@@ -96,4 +103,17 @@ test("the JIT compiler is held back at rest, and only then", async () => {
   expect(state.isJitDelayed).toBe(false);
   await run(0.004, 10);
   expect(state.isJitDelayed).toBe(true);
+});
+
+test("on a host that runs out of memory, a busy process releases memory every minute, and an idle one does not", async () => {
+  const { state, run } = startProcess();
+  await run(0.5, 120);
+  expect(state.shrinkCount).toBe(0);
+  state.availableBytes = 70 * megabyte;
+  await run(0.5, 180);
+  expect(state.shrinkCount).toBe(3);
+  await run(0, 3600);
+  const { shrinkCount } = state;
+  await run(0, 3600);
+  expect(state.shrinkCount).toBe(shrinkCount);
 });

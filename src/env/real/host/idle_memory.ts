@@ -1,5 +1,6 @@
 import { type Clock, untilNextTickMs } from "../../clock.ts";
 import { setJitDelayed } from "./jit_delay.ts";
+import { realKernelFiles } from "./kernel_files.ts";
 
 /** Reports this process's resource use, and releases memory that it no longer needs. */
 export interface ProcessMemory {
@@ -7,6 +8,8 @@ export interface ProcessMemory {
   cpuMs(): number;
   /** The size of the JavaScript heap. */
   heapBytes(): number;
+  /** The host's available memory. */
+  availableBytes(): number;
   /** Collects garbage and discards compiled code, which is recompiled on demand. Blocks the event loop. */
   shrink(): void;
   setJitDelayed(isDelayed: boolean): void;
@@ -51,6 +54,12 @@ export const maxHeapBytesForForcedGc = 192 * 2 ** 20;
 const heavyWorkMs = 5000;
 const extraShrinks = 5;
 const idleChecksPerExtraShrink = 30;
+/**
+ * Below this, a process that works shrinks every minute. The host then rereads programs from its disk, which keeps the
+ * process from ever becoming idle, and costs more than the recompilation.
+ */
+const scarceBytes = 128 * 2 ** 20;
+const scarceShrinkIntervalMs = 60_000;
 
 /**
  * Releases unused memory when the process is idle. The first release needs only a few idle seconds after startup, and
@@ -69,6 +78,10 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
   let extraShrinksLeft = 0;
   let allowanceMs = 0;
   let previousCpuMs = memory.cpuMs();
+  let scarceShrinkAtMs = 0;
+  const shrink = () => {
+    if (memory.heapBytes() <= maxHeapBytesForForcedGc) memory.shrink();
+  };
   const check = () => {
     const cpuMs = memory.cpuMs();
     const usedCpuMs = cpuMs - previousCpuMs;
@@ -78,6 +91,10 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
       allowanceMs = 0;
       workedMs += usedCpuMs;
       idleChecks = 0;
+      if (clock.monotonicMs() >= scarceShrinkAtMs && memory.availableBytes() < scarceBytes) {
+        scarceShrinkAtMs = clock.monotonicMs() + scarceShrinkIntervalMs;
+        shrink();
+      }
     } else if (
       ++idleChecks >= requiredIdleChecks &&
       (workedMs >= minWorkMs || (extraShrinksLeft > 0 && idleChecks >= idleChecksPerExtraShrink))
@@ -86,7 +103,7 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
       workedMs = 0;
       idleChecks = 0;
       requiredIdleChecks = idleChecksAfterWork;
-      if (memory.heapBytes() <= maxHeapBytesForForcedGc) memory.shrink();
+      shrink();
     }
     // At rest, compiling the periodic work again after each release costs more than it saves.
     memory.setJitDelayed(allowanceMs > 0);
@@ -108,6 +125,8 @@ const processMemory: ProcessMemory | undefined =
           return (user + system) / 1000;
         },
         heapBytes: () => process.memoryUsage().heapUsed,
+        availableBytes: () =>
+          1024 * Number(/^MemAvailable: +(\d+)/m.exec(realKernelFiles.read("/proc/meminfo") ?? "")?.[1]),
         shrink: () => Bun.shrink(),
         setJitDelayed,
       };
