@@ -1,6 +1,6 @@
+import { freemem } from "node:os";
 import { type Clock, untilNextTickMs } from "../../clock.ts";
 import { setJitDelayed } from "./jit_delay.ts";
-import { realKernelFiles } from "./kernel_files.ts";
 
 /** Reports this process's resource use, and releases memory that it no longer needs. */
 export interface ProcessMemory {
@@ -125,8 +125,7 @@ const processMemory: ProcessMemory | undefined =
           return (user + system) / 1000;
         },
         heapBytes: () => process.memoryUsage().heapUsed,
-        availableBytes: () =>
-          1024 * Number(/^MemAvailable: +(\d+)/m.exec(realKernelFiles.read("/proc/meminfo") ?? "")?.[1]),
+        availableBytes: freemem,
         shrink: () => Bun.shrink(),
         setJitDelayed,
       };
