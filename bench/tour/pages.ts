@@ -14,7 +14,7 @@ const tabs = new WeakMap<TourServer, Tab>();
 async function tabOf(server: TourServer): Promise<Tab> {
   const existing = tabs.get(server);
   if (existing !== undefined) return existing;
-  // Unlike Playwright's own option, this flag leaves the browser's cache working.
+  // Chromium caches nothing from a server whose certificate it does not trust, so each load is like a first one.
   const launched = await browserOn(server.host.name, ["--ignore-certificate-errors", "--no-proxy-server"]);
   const browser = server.cleanup.adopt(launched, (resource) => resource.close());
   const page = await browser.newPage({ viewport: { width: 1280, height: 900 } });

@@ -158,6 +158,15 @@ test("signing in requires a valid token and a same-origin request", async () => 
   expect(await signInStatus(origin, "text")).toBe(400);
 });
 
+test("a browser keeps the parts, whose names change with their contents, and asks again for the rest", async () => {
+  const instance = createServer();
+  const cacheControl = async (name: string) =>
+    (await instance.send("GET", `/console/${name}`)).headers.get("cache-control") ?? "";
+  expect(await cacheControl("part-1.js")).toContain("immutable");
+  for (const name of ["", "app.js", "app.css"]) expect(await cacheControl(name)).toBe("no-cache");
+  expect(await cacheControl("part-2.js")).not.toContain("max-age");
+});
+
 test("the page has a strict content security policy, and other paths go to the API", async () => {
   const instance = createServer();
   const page = await instance.send("GET", "/console/");

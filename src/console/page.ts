@@ -20,6 +20,11 @@ const prefetchScript = () => `globalThis.earlyRequests = new Map(${JSON.stringif
   return [path, { response, controller }];
 }))`;
 
+/** An inline script that preloads the chunks if the URL names another page than the overview or the list of apps. */
+const preloadScript = (chunkNames: readonly string[]) => `if (/^#\\/(?!apps$)./.test(location.hash))
+  for (const name of ${JSON.stringify(chunkNames)})
+    document.head.append(Object.assign(document.createElement("link"), { rel: "modulepreload", href: "/console/" + name }))`;
+
 export interface PageOptions {
   /** The content security policy's nonce, which is unique for each response. */
   readonly nonce: string;
@@ -29,6 +34,8 @@ export interface PageOptions {
   readonly hasSession: boolean;
   /** The chunks that app.js imports. The browser preloads them while it downloads app.js. */
   readonly chunkNames: readonly string[];
+  /** The chunks of app/views/pages.ts. */
+  readonly otherPagesChunkNames: readonly string[];
   /** The stylesheet. It is inlined, so that the browser can paint before it has loaded anything else. */
   readonly style: string;
 }
@@ -38,7 +45,14 @@ const favicon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24"><re
 /** The placeholder layout that is displayed until the app has loaded. */
 const placeholderLayout = `<header class="sidebar"><b class="brand">${strings.product}</b></header><main><p class="loading">${strings.home.checkingTitle}</p></main>`;
 
-export const renderPage = ({ nonce, issuerHost, hasSession, chunkNames, style }: PageOptions) => `<!doctype html>
+export const renderPage = ({
+  nonce,
+  issuerHost,
+  hasSession,
+  chunkNames,
+  otherPagesChunkNames,
+  style,
+}: PageOptions) => `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
@@ -51,6 +65,7 @@ export const renderPage = ({ nonce, issuerHost, hasSession, chunkNames, style }:
 <script nonce="${nonce}">${reloadScript}</script>
 <script type="module" src="/console/app.js" nonce="${nonce}"></script>
 ${chunkNames.map((chunkName) => `<link rel="modulepreload" href="/console/${chunkName}">`).join("\n")}
+${hasSession ? `<script nonce="${nonce}">${preloadScript(otherPagesChunkNames)}</script>` : ""}
 ${hasSession ? `<script nonce="${nonce}">${prefetchScript()}</script>` : ""}
 <style nonce="${nonce}">${style}</style>
 </head>

@@ -7,10 +7,16 @@ import { type PageOptions, pageHeaders } from "./page.ts";
 
 const compress = promisify(gzip);
 
+/** A part's name has the hash of its contents, so a browser need not ask again. */
+const immutable = { "cache-control": "private, max-age=31536000, immutable" };
+
 interface CachedFile {
   readonly etag: string;
   readonly compressed: Uint8Array<ArrayBuffer>;
 }
+
+const importsOf = (script = ""): string[] =>
+  [...script.matchAll(/(?:from|import)"\.\/(part-[\w-]+\.js)"/g)].map(([, name = ""]) => name);
 
 export class ServedFiles {
   readonly #loadAppFiles: () => Promise<AppFiles>;
@@ -22,13 +28,17 @@ export class ServedFiles {
   }
 
   /**
-   * Returns the stylesheet and the names of the chunks that app.js imports. If bundling fails, both are empty, and the
-   * error is reported later, when the browser requests app.js.
+   * Returns the stylesheet and the names of the chunks to preload. If bundling fails, they are empty, and the error is
+   * reported later, when the browser requests app.js.
    */
-  async pageAssets(): Promise<Pick<PageOptions, "chunkNames" | "style">> {
-    const files = await this.#loadAppFiles().catch(() => undefined);
-    const imports = (files?.["app.js"] ?? "").matchAll(/(?:from|import)"\.\/(part-\w+\.js)"/g);
-    return { chunkNames: [...imports].map(([, name = ""]) => name), style: files?.["app.css"] ?? "" };
+  async pageAssets(): Promise<Pick<PageOptions, "chunkNames" | "otherPagesChunkNames" | "style">> {
+    const files = await this.#loadAppFiles().catch((): AppFiles => ({}));
+    const otherPages = Object.keys(files).filter((name) => name.startsWith("part-pages-"));
+    return {
+      chunkNames: importsOf(files["app.js"]),
+      otherPagesChunkNames: otherPages.flatMap((name) => [name, ...importsOf(files[name])]),
+      style: files["app.css"] ?? "",
+    };
   }
 
   /** Returns the response for a file, or undefined if there is no such file. Throws if the app cannot be bundled. */
@@ -39,7 +49,7 @@ export class ServedFiles {
     this.#cache.set(name, cached);
     const { etag, compressed } = await cached;
     const type = name.endsWith(".js") ? "text/javascript; charset=utf-8" : "text/css; charset=utf-8";
-    const headers = { ...pageHeaders(type), etag, vary: "accept-encoding" };
+    const headers = { ...pageHeaders(type), ...(name.startsWith("part-") && immutable), etag, vary: "accept-encoding" };
     if (requestHeaders.get("if-none-match") === etag) return new Response(null, { status: 304, headers });
     return textResponse(text, headers, requestHeaders, compressed);
   }

@@ -14,7 +14,7 @@ import { oidcFailure, SignIn } from "./views/sign_in.tsx";
 const signInFragment = /^#(code|key|failed)=(\w+)$/;
 const invitationFragment = /^#invite=(.*)$/;
 
-const InvitationPage = lazyView(async () => (await import("./views/people/pages.ts")).InvitationPage);
+const InvitationPage = lazyView(async () => (await import("./views/people/people_pages.ts")).InvitationPage);
 
 function Console() {
   // `user` is the user's name, or one of these values:

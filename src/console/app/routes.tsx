@@ -22,7 +22,7 @@ export interface Route {
 }
 
 const importPages = () => import("./views/pages.ts");
-const importPeoplePages = () => import("./views/people/pages.ts");
+const importPeoplePages = () => import("./views/people/people_pages.ts");
 const importYamlPages = () => import("./views/yaml_pages.ts");
 
 const AppPage = lazyView(async () => (await importPages()).AppPage);

@@ -17,3 +17,11 @@ test("the gzipped console bundle stays within its size limits", async () => {
   const { chunkNames } = await new ServedFiles(async () => files).pageAssets();
   expect(gzippedKilobytes(["app.js", "app.css", ...chunkNames].map((name) => files[name] ?? ""))).toBeLessThan(100);
 }, 120_000);
+
+test("the page can preload everything that the other pages import", async () => {
+  const files = await bundleConsole();
+  const { otherPagesChunkNames } = await new ServedFiles(async () => files).pageAssets();
+  expect(otherPagesChunkNames.filter((name) => name.startsWith("part-pages-"))).toHaveLength(1);
+  // This text is in a page's code, which the entry point only imports.
+  expect(otherPagesChunkNames.filter((name) => files[name]?.includes("Discard your changes?"))).toHaveLength(1);
+});

@@ -31,7 +31,7 @@ export async function bundleConsole(): Promise<AppFiles> {
     // A tiny file compresses badly, and the preload lists would only name files that are mostly loaded already.
     minChunkSize: 16_384,
     modulePreload: false,
-    naming: { chunk: "part-[hash].[ext]" },
+    naming: { chunk: "part-[name]-[hash].[ext]" },
     jsx: { runtime: "classic", factory: "createElement", fragment: "JsxFragment", development: false },
     plugins: [classicJsx],
   });
