@@ -179,20 +179,15 @@ export async function checkNamespaceIsFree(cli: Cli, target: TargetWithFiles): P
   const { name, namespace } = target;
   const { api } = await cli.session();
   const namespaceObject = await readNamespace(cli, namespace);
-  if (
-    typeof namespaceObject === "object" &&
-    cli.flags.namespace === undefined &&
-    namespace !== "default" &&
-    !(await projectExists(cli, target))
-  ) {
-    const { labels, annotations } = namespaceObject.metadata ?? {};
-    const owner = projectOfNamespace({ labels: labels ?? {}, annotations: annotations ?? {} });
-    const belongsToProject = owner !== undefined && objectName(owner) === objectName(name);
-    if (!belongsToProject && (owner !== undefined || (await readList(api, podKind, namespace)).length > 0))
-      throw new Error(
-        `the namespace ${namespace} is in use, and was not created for the project ${name}, so nothing was changed. Choose another project name with -p (--name for wherry deploy), or share the namespace with -n ${namespace}`,
-      );
-  }
+  if (typeof namespaceObject !== "object" || cli.flags.namespace !== undefined || namespace === "default") return;
+  const { labels, annotations } = namespaceObject.metadata ?? {};
+  const owner = projectOfNamespace({ labels: labels ?? {}, annotations: annotations ?? {} });
+  const belongsToProject = owner !== undefined && objectName(owner) === objectName(name);
+  if (belongsToProject || (await projectExists(cli, target))) return;
+  if (owner !== undefined || (await readList(api, podKind, namespace)).length > 0)
+    throw new Error(
+      `the namespace ${namespace} is in use, and was not created for the project ${name}, so nothing was changed. Choose another project name with -p (--name for wherry deploy), or share the namespace with -n ${namespace}`,
+    );
 }
 
 /** Previews the deployment without changing anything. Throws if the project cannot be applied. */

@@ -55,9 +55,11 @@ export async function findProject(
 ): Promise<TargetWithFiles> {
   const { api } = await cli.session();
   const target = await resolveTarget(cli, await readWithoutSettings(cli, request, detectedWithoutSettings));
-  const fork = await findFork(api, target.namespace);
-  const deployed = await readSettings(api, target);
-  const failed = await findPendingSettings(api, target);
+  const [fork, deployed, failed] = await Promise.all([
+    findFork(api, target.namespace),
+    readSettings(api, target),
+    findPendingSettings(api, target),
+  ]);
   const pending = failed?.isOwn && !request.dropsFailedFlags ? failed : undefined;
   if (request.dropsFailedFlags && failed === undefined)
     await showNotices(

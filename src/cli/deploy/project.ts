@@ -20,6 +20,7 @@ import { deployContext } from "../client/deploy_context.ts";
 import { buildInCluster } from "../compose/builds/cluster.ts";
 import { recordBuilds } from "../compose/builds/history.ts";
 import { selectProjectFiles } from "../compose/builds/untracked_files.ts";
+import { serviceSpec } from "../compose/canonical_form.ts";
 import {
   type ComposeDeployment,
   checkDataNotInUseOnHost,
@@ -98,7 +99,8 @@ export async function deployProject(
       buildInCluster(cli, preBuildPlan, builds, selection, { noCache: request.noCache, pull: request.pull, onEvent }),
     );
     images = built.images;
-    const deployment = { ...(await planWithImages(cli, target, images)), buildLog: built.log || undefined };
+    const converted = builds.length === 0 ? preBuildPlan : await planWithImages(cli, target, images);
+    const deployment = { ...converted, buildLog: built.log || undefined };
     await pullWithDocker(cli, deployment);
     return deployment;
   };
@@ -119,11 +121,12 @@ export async function deployProject(
   return { name: target.name, result, variables: target.definition.settings?.variables };
 }
 
-/** Pulls images as `compose up` does, so that the user's `docker login` applies. */
+/** Pulls the images with `pull_policy: always` as `compose up` does, so that the user's `docker login` applies. */
 async function pullWithDocker(cli: Cli, deployment: ComposeDeployment): Promise<void> {
-  const { services, images } = deployment;
-  const pulledServices = services.filter((service) => images[service] === undefined);
-  const hosts = pulledServices.length > 0 ? await dockerHostsIfAllReachable(cli) : [];
+  const { project, services, images } = deployment;
+  const isPulled = (service: string) =>
+    images[service] === undefined && serviceSpec(project, service).pull_policy === "always";
+  const hosts = services.some(isPulled) ? await dockerHostsIfAllReachable(cli) : [];
   if (hosts.length === 0) return;
   const { pulls } = await planImages(cli, hosts, deployment, { build: true });
   await prepareImages(cli, deployment, { pulls, builds: [] }, {});

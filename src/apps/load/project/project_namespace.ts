@@ -31,22 +31,17 @@ async function listProjectObjects(
 }
 
 /**
- * Returns the project's name as the user wrote it, or undefined if that spelling is not known. The project label cannot
- * provide it, because label values are normalized: both `my_app` and `my-app` become `my-app`.
- */
-async function exactProjectName(api: RestClient, namespace: string, name: string, objects: readonly AnyObject[]) {
-  const record = await readRecord(api, { type: "compose", name, namespace });
-  if (record !== undefined) return record.id.name;
-  const namespaceObject = await findNamespace(api, namespace);
-  return findOriginalProjectName(objectName(name), [...objects, { ...namespaceObject, kind: "Namespace" }]);
-}
-
-/**
- * Finds the project in `namespace` whose label matches `name`, and returns its name as the user wrote it. Returns
- * undefined if that spelling is not known.
+ * Finds the project in `namespace` whose label matches `name`, and returns its name as the user wrote it, or undefined
+ * if that spelling is not known. The label cannot provide it, because both `my_app` and `my-app` become `my-app`.
  */
 export async function projectNameIn(api: RestClient, namespace: string, name: string): Promise<string | undefined> {
-  return exactProjectName(api, namespace, name, await listProjectObjects(api, namespace, name));
+  const record = await readRecord(api, { type: "compose", name, namespace });
+  if (record !== undefined) return record.id.name;
+  const [objects, namespaceObject] = await Promise.all([
+    listProjectObjects(api, namespace, name),
+    findNamespace(api, namespace),
+  ]);
+  return findOriginalProjectName(objectName(name), [...objects, { ...namespaceObject, kind: "Namespace" }]);
 }
 
 /**
@@ -74,11 +69,11 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
   const ownNamespace = projectNamespace(project);
   const labelled = await listProjectObjects(api, undefined, project);
   const usedNamespaces = new Set<string>();
-  for (const [namespace, objects] of Map.groupBy(labelled, ({ metadata }) => metadata?.namespace ?? "")) {
+  for (const namespace of new Set(labelled.map(({ metadata }) => metadata?.namespace ?? ""))) {
     const isElsewhere = namespace !== ownNamespace && namespace !== "default";
     if (isElsewhere && isMarkedAsCopy(await findNamespace(api, namespace))) continue;
     // Compare the exact names, because my_app and my-app have the same label.
-    const name = await exactProjectName(api, namespace, project, objects);
+    const name = await projectNameIn(api, namespace, project);
     if (name === undefined || !areDifferentProjects(name, project)) usedNamespaces.add(namespace);
   }
   if (usedNamespaces.size === 0 && (await findNamespaceWithRecord(api, project)) === "default") return "default";
