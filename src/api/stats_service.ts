@@ -24,5 +24,5 @@ export interface StatsService {
    * Returns the Ingresses that have failed closed: they respond with 503 because Wherry cannot enforce the access
    * control that they configure. Calls `authorizeRead` before each read of API objects.
    */
-  closedRoutes(authorizeRead: ReadCheck): Promise<ClosedRoute[]>;
+  closedRoutes(authorizeRead: ReadCheck, namespace: string | undefined): Promise<ClosedRoute[]>;
 }

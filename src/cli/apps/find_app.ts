@@ -2,7 +2,7 @@
 
 import { objectName } from "../../apps/compose/project/names.ts";
 import { projectNamespace } from "../../apps/compose/project/namespace.ts";
-import { findFork } from "../../apps/model/record/find_fork.ts";
+import { forksAmong } from "../../apps/model/record/find_fork.ts";
 import type { DeploymentId, DeploymentRecord } from "../../apps/model/record/record.ts";
 import { ignoreForbiddenOrNotFound, listRecords, readRecord } from "../../apps/model/record/store.ts";
 import { settingsPath } from "../../apps/model/settings/saved.ts";
@@ -30,13 +30,18 @@ export const sourceNameOf = ({ record }: App) => (record?.owner.type === "source
 
 const ownNamespaceOf = (name: string) => (/^[a-z0-9][a-z0-9_-]*$/.test(name) ? projectNamespace(name) : undefined);
 
-/** Returns undefined if the user may list nothing there. */
-async function appsIn(api: RestClient, namespace: string | undefined): Promise<App[] | undefined> {
+/** Selects the workloads that can belong to an app of that name. For "", those are all projects' workloads. */
+function workloadSelector(name: string): string {
+  const project = name.replace(/^compose\//, "");
+  return /[a-z\d]/i.test(project) ? `${composeProjectLabel}=${objectName(project)}` : composeProjectLabel;
+}
+
+/** With a `name`, other apps without a record are left out. Returns undefined if the user may list nothing there. */
+async function appsIn(api: RestClient, namespace: string | undefined, name: string): Promise<App[] | undefined> {
+  const labelSelector = workloadSelector(name);
   const [records, workloads] = await Promise.all([
     listRecords(api, namespace),
-    readAnyList(api, deploymentKind, namespace, { labelSelector: composeProjectLabel }).catch(
-      ignoreForbiddenOrNotFound,
-    ),
+    readAnyList(api, deploymentKind, namespace, { labelSelector }).catch(ignoreForbiddenOrNotFound),
   ]);
   if (workloads === undefined && records.length === 0) return undefined;
   const unlisted = new Map<string, DeploymentId>();
@@ -55,19 +60,18 @@ async function appsIn(api: RestClient, namespace: string | undefined): Promise<A
 
 async function visibleApps(cli: Cli, name = ""): Promise<App[]> {
   const { api, namespace } = await cli.session();
-  const apps = await appsIn(api, cli.flags.namespace);
+  const apps = await appsIn(api, cli.flags.namespace, name);
   if (apps !== undefined || cli.flags.namespace !== undefined) return apps ?? [];
   const namespaces = new Set([namespace, ownNamespaceOf(name) ?? namespace]);
-  return (await Promise.all([...namespaces].map((one) => appsIn(api, one)))).flatMap((found) => found ?? []);
+  return (await Promise.all([...namespaces].map((one) => appsIn(api, one, name)))).flatMap((found) => found ?? []);
 }
 
 /** A fork has its original's names. It counts only if it was chosen, as a preview is by the name of its source. */
 async function withoutForks(cli: Cli, apps: readonly App[], name?: string): Promise<App[]> {
   const { api, namespace } = await cli.session();
-  const forks = await Promise.all(
-    apps.map(({ id }) => ([namespace, name].includes(id.namespace) ? undefined : findFork(api, id.namespace))),
-  );
-  return apps.filter((_, at) => forks[at] === undefined);
+  const unchosen = new Set(apps.map(({ id }) => id.namespace)).difference(new Set([namespace, name]));
+  const forks = await forksAmong(api, [...unchosen]);
+  return apps.filter(({ id }) => !forks.includes(id.namespace));
 }
 
 /** Lists the apps by name. Without -n, those of all namespaces but forks. */

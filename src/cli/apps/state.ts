@@ -1,9 +1,10 @@
 /** Reads the health, the addresses and the release of apps. The verdicts are those of `wherry status`. */
 
 import { objectName } from "../../apps/compose/project/names.ts";
-import { ignoreForbiddenOrNotFound } from "../../apps/model/record/store.ts";
+import { releasesKey } from "../../apps/model/record/keys.ts";
+import { ignoreForbiddenOrNotFound, recordName } from "../../apps/model/record/store.ts";
 import { readReleases } from "../../apps/model/releases/ledger.ts";
-import { appliedReleases, type Release, withShownOutcome } from "../../apps/model/releases/release.ts";
+import { appliedReleases, parseReleases, type Release, withShownOutcome } from "../../apps/model/releases/release.ts";
 import { urlsOfIngresses } from "../../apps/model/urls.ts";
 import { appStateOf } from "../../health/diagnosis/app_state.ts";
 import type { ClusterApp } from "../../health/diagnosis/apps.ts";
@@ -53,6 +54,16 @@ async function readReports(cli: ClusterReader, apps: readonly App[], options: Ch
   );
 }
 
+/** The reports lack the app's record if the user may not list the records. */
+async function releasesOf(cli: ClusterReader, { id }: App, reports: readonly Report[]): Promise<Release[]> {
+  const name = recordName(id);
+  const listed = reports
+    .flatMap(({ records }) => records)
+    .find(({ metadata }) => metadata.namespace === id.namespace && metadata.name === name);
+  if (listed !== undefined) return parseReleases(listed.data?.[releasesKey]);
+  return (await readReleases((await cli.session()).api, id).catch(ignoreForbiddenOrNotFound)) ?? [];
+}
+
 async function stateOf(
   cli: ClusterReader,
   app: App & Partial<Selection>,
@@ -61,7 +72,7 @@ async function stateOf(
   const { id, record, service } = app;
   const all = reports.flatMap(({ health }) => health.apps).filter((one) => belongsTo(app, one));
   const workloads = all.filter(({ name }) => name === (service?.workload.name ?? name));
-  const releases = (await readReleases((await cli.session()).api, id).catch(ignoreForbiddenOrNotFound)) ?? [];
+  const releases = await releasesOf(cli, app, reports);
   const keysOf = (parts: readonly { readonly namespace?: string | undefined; readonly name: string }[]) =>
     parts.map(({ namespace, name }) => `${namespace}/${name}`);
   const subjects = [

@@ -43,9 +43,12 @@ export async function printAppStatus(
   ]);
   const healthy = state.workloads.length > 0 && !state.findings.some(({ severity }) => severity === "high");
   const namespaces = state.workloads.map((one) => one.namespace);
-  const [promise, usageOf] = await Promise.all([readPromise(cli, state), readUsage(cli, namespaces)]);
+  const [promise, usageOf, relay] = await Promise.all([
+    readPromise(cli, state),
+    readUsage(cli, namespaces),
+    readRelayStanding(cli, { namespace, app: objectName(app) }, state.urls),
+  ]);
   const memory = memoryOf(state, usageOf);
-  const relay = await readRelayStanding(cli, { namespace, app: objectName(app) }, state.urls);
   const relayed = [...state.urls.filter((url) => isPublic(url, relay)), ...(relay?.publicAddresses ?? [])];
   const report = {
     healthy,
@@ -124,7 +127,13 @@ async function statusText(
 ): Promise<string> {
   const nowMs = cli.env.clock.now();
   const source = sourceNameOf(state);
-  const isPaused = source && (await listSourcesOrEmpty(cli)).some((one) => one.name === source && one.pausedBy);
+  const [sources, quarantine, backups] = await Promise.all([
+    source ? listSourcesOrEmpty(cli) : [],
+    quarantineLines((await cli.session()).api, state.id.namespace),
+    // An app's own users may not read the state of the backups.
+    readBackupLines(cli, state).catch(() => []),
+  ]);
+  const isPaused = sources.some((one) => one.name === source && one.pausedBy);
   const pause = isPaused ? `, paused. To deploy new commits again, run: wherry source resume ${source}` : "";
   const { id, health, urls, workloads, findings, record } = state;
   const whyUnprotected = promise === "unprotected" ? ". For the cause, run: wherry status" : "";
@@ -145,7 +154,7 @@ async function statusText(
       "Health",
       [pauseText(state) ?? (health === "stopped" ? `stopped. To start it, run: ${appCommand("start", id)}` : health)],
     ],
-    ["Quarantine", await quarantineLines((await cli.session()).api, id.namespace)],
+    ["Quarantine", quarantine],
     ["URL", urls.map((url) => withRelayMark(url, relay))],
     [
       "Ports",
@@ -170,8 +179,7 @@ async function statusText(
     ["Services", serviceLines],
     ["Memory", memory ? [usageText(memory) + (parts.length > 1 ? ` (${parts.join(", ")})` : "")] : []],
     ["Failover", promise === undefined ? [] : [promiseTexts[promise] + whyUnprotected]],
-    // An app's own users may not read the state of the backups.
-    ["Backups", await readBackupLines(cli, state).catch(() => [])],
+    ["Backups", backups],
     ["Recovery", state.continuousBackups.map((one) => `${one.service} ${recoveryText(one)}`)],
     [
       "Gaps",

@@ -64,17 +64,18 @@ export async function readNamespaceHealth(
   checkOptions: { readonly isFresh: boolean },
 ) {
   const { api } = await cli.session();
-  const [pods, services, closedRoutes] = await Promise.all([
+  const [pods, services, closedRoutes, namespaces, own, records, sources] = await Promise.all([
     readList(api, podKind, namespace),
     readList(api, serviceKind, namespace),
     readClosedRoutes(cli, namespace),
+    // A report on one namespace shows its apps even if it is a fork.
+    namespace === undefined ? readList(api, namespaceKind, undefined).catch(() => []) : [],
+    namespace && readObject(api, namespaceKind, undefined, namespace).catch(() => undefined),
+    readList(api, configMapKind, namespace, { labelSelector: recordLabel }).catch(() => []),
+    listSourcesOrEmpty(cli),
   ]);
-  // A report on one namespace shows its apps even if it is a fork.
-  const namespaces = namespace === undefined ? await readList(api, namespaceKind, undefined).catch(() => []) : [];
   const health = await readApps(cli, { pods, services, closedRoutes, namespaces }, checkOptions, namespace);
   if (health instanceof StatusError) throw health;
-  const records = await readList(api, configMapKind, namespace, { labelSelector: recordLabel }).catch(() => []);
-  const own = namespace && (await readObject(api, namespaceKind, undefined, namespace).catch(() => undefined));
   const shown = own ? [own] : namespaces;
   const continuousBackups = shown.flatMap(walStatusesOf);
   const updates = updateReports(shown, records, cli.env.clock.now());
@@ -83,10 +84,10 @@ export async function readNamespaceHealth(
     passwordChanges: outsideForks(passwordChangeFindings(records), namespaces),
     releases: releaseFindings(records, namespaces, cli.env.clock.now()),
     updates: updates.flatMap(({ problems }) => problems),
-    sources: sourceFindings(await listSourcesOrEmpty(cli)),
+    sources: sourceFindings(sources),
     continuousBackups: walFindings(shown),
   };
-  return { health, found, findings: findingsShownIn("appStatus", found), updates, continuousBackups };
+  return { health, found, findings: findingsShownIn("appStatus", found), updates, continuousBackups, records };
 }
 
 function reportOf(

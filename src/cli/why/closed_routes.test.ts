@@ -1,7 +1,11 @@
 import { expect, test } from "bun:test";
 import type { Diagnosis } from "../../health/diagnosis/diagnosis.ts";
 import type { Finding } from "../../health/diagnosis/finding.ts";
-import { type Responder, wherry } from "../cluster.test_support.ts";
+import { findClosedRoutes, type ObjectReader } from "../../ingress/closed_routes.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { closedRoutesPath } from "../../wherry_api/networking/closed_route.ts";
+import { nowMs, type Responder, wherry } from "../cluster.test_support.ts";
 
 const metadata = (name: string, annotations = {}) => ({
   name,
@@ -29,16 +33,24 @@ const ingresses = [
   ingress("no-secret", basicAuth("missing")),
 ];
 
-function fakeCluster(nodeConditions = [{ type: "IngressReady", status: "True" }]): Responder {
+const users = { metadata: metadata("users"), data: { auth: btoa("ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=") } };
+
+/** As a server does, it finds the closed routes among its objects. */
+async function fakeCluster(nodeConditions = [{ type: "IngressReady", status: "True" }]): Promise<Responder> {
   const lists: Readonly<Record<string, readonly object[]>> = {
     ingresses,
     services: ingresses.map(({ metadata }) => service(metadata.name)),
     nodes: [{ metadata: metadata("a"), spec: {}, status: { conditions: nodeConditions } }],
   };
+  const reader = {
+    list: async (kind: AnyKind) => lists[kind.plural] ?? [],
+    get: async (_kind: AnyKind, _namespace: string, name: string) =>
+      name === "users" ? users : Promise.reject(new StatusError(404, "NotFound", "not found")),
+  };
+  const closedRoutes = await findClosedRoutes(reader as unknown as ObjectReader, undefined, nowMs);
   return ({ path }) => {
     if (path === "/version") return { gitVersion: "v1.35.0" };
-    if (path.endsWith("/secrets/users"))
-      return { metadata: metadata("users"), data: { auth: btoa("ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=") } };
+    if (path.startsWith(closedRoutesPath)) return { items: closedRoutes };
     const [, name] = /\/services\/([a-z]+)$/.exec(path) ?? [];
     if (name !== undefined) return service(name);
     const [, plural] = /\/([a-z]+)\?/.exec(path) ?? [];
@@ -53,7 +65,7 @@ async function routeClosedFindings(respond: Responder): Promise<Finding[]> {
 }
 
 test("doctor lists the Ingresses whose access control cannot be enforced, with the cause and a fix", async () => {
-  expect(await routeClosedFindings(fakeCluster())).toMatchObject([
+  expect(await routeClosedFindings(await fakeCluster())).toMatchObject([
     { about: "default/jwt", finding: expect.stringContaining("wherry.io/serve-without=nginx.com/jwt-key") },
     { about: "default/no-secret", finding: expect.stringContaining("missing") },
   ]);
@@ -61,12 +73,12 @@ test("doctor lists the Ingresses whose access control cannot be enforced, with t
 
 test("doctor does not report unenforceable access control if the ingress proxy is disabled", async () => {
   // A node without the IngressReady condition does not run the ingress proxy.
-  expect(await routeClosedFindings(fakeCluster([]))).toEqual([]);
+  expect(await routeClosedFindings(await fakeCluster([]))).toEqual([]);
 });
 
 test("`wherry why` reports that a Service's Ingress is not served because its access control cannot be enforced", async () => {
   const causes = async (name: string) => {
-    const { out } = await wherry(["why", `service/${name}`, "-o", "json"], { respond: fakeCluster() });
+    const { out } = await wherry(["why", `service/${name}`, "-o", "json"], { respond: await fakeCluster() });
     const diagnosis: Diagnosis = JSON.parse(out);
     return diagnosis.causes.map(({ id }) => id);
   };

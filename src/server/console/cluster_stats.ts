@@ -104,7 +104,8 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
     appSeries: (query) =>
       readAppSeries({ ...options, apps: appDates(options) }, { ...query, app: query.app && objectName(query.app) }),
     // "Closed routes" are Ingresses that return 503 because their access control cannot be enforced.
-    closedRoutes: (check) => findClosedRoutes(authorizingReader(options.client, check), undefined, options.clock.now()),
+    closedRoutes: (check, namespace) =>
+      findClosedRoutes(authorizingReader(options.client, check), namespace, options.clock.now()),
   };
 }
 

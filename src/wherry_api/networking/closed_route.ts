@@ -1,4 +1,4 @@
-/** GET returns `{ items: ClosedRoute[] }` for all namespaces. */
+/** GET returns `{ items: ClosedRoute[] }` for all namespaces, or for the one in `?namespace=`. */
 export const closedRoutesPath = "/wherry/v1/closed-routes";
 
 /** An Ingress that fails closed: it returns 503 because Wherry cannot enforce its access control. */

@@ -100,7 +100,7 @@ export function addWherryRoutes(
   // A "closed route" is an Ingress that responds with 503 because its access control cannot be enforced.
   app.get(
     closedRoutesPath,
-    authenticated((_, identity) => serveClosedRoutes(options, identity)),
+    authenticated(({ env }, identity) => serveClosedRoutes(options, identity, env.url)),
   );
   app.get(
     domainChecksPath,

@@ -23,8 +23,8 @@ function optionsAllowing(...permissions: readonly string[]): HttpOptions {
     // The real forecast predicts problems such as certificate expiry. This fake returns the visible namespaces.
     forecast: async (isVisible: (namespace: string) => boolean) => ["shop", "bank"].filter(isVisible),
     timeSeries: async (query: unknown) => query,
-    closedRoutes: async (check: ReadCheck) => {
-      check({ verb: "list", group: "networking.k8s.io", resource: "ingresses" });
+    closedRoutes: async (check: ReadCheck, namespace: string | undefined) => {
+      check({ verb: "list", group: "networking.k8s.io", resource: "ingresses", ...(namespace && { namespace }) });
       return [];
     },
   };
@@ -50,7 +50,11 @@ test("a namespace's time series requires permission to list its pods", async () 
     await expect(get(invalidQuery)).rejects.toMatchObject({ code: 400 });
 });
 
-test("listing closed routes (Ingresses that are blocked with a 503) requires cluster-wide permission to list Ingresses", async () => {
-  await expect(serveClosedRoutes(optionsAllowing("ingresses/shop"), identity)).rejects.toMatchObject({ code: 403 });
-  expect(await (await serveClosedRoutes(optionsAllowing("ingresses/"), identity)).json()).toEqual({ items: [] });
+test("listing closed routes requires permission to list Ingresses, in the whole cluster or in the named namespace", async () => {
+  const get = (permission: string, query = "") =>
+    serveClosedRoutes(optionsAllowing(permission), identity, new URL(`https://n1/?${query}`));
+  await expect(get("ingresses/shop")).rejects.toMatchObject({ code: 403 });
+  await expect(get("ingresses/shop", "namespace=bank")).rejects.toMatchObject({ code: 403 });
+  expect(await (await get("ingresses/shop", "namespace=shop")).json()).toEqual({ items: [] });
+  expect(await (await get("ingresses/")).json()).toEqual({ items: [] });
 });

@@ -23,10 +23,15 @@ export async function serveForecast({ stats, authorizer }: HttpOptions, identity
  * Lists the "closed routes": Ingresses that respond with 503 because their access control cannot be enforced. As with
  * `wherry doctor`, the user must be allowed to read every object from which the list is computed.
  */
-export async function serveClosedRoutes({ stats, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
+export async function serveClosedRoutes(
+  { stats, authorizer }: HttpOptions,
+  identity: Identity,
+  url: URL,
+): Promise<Response> {
   if (stats === undefined) return pathNotFound();
+  const namespace = url.searchParams.get("namespace") || undefined;
   return jsonResponse(200, {
-    items: await stats.closedRoutes((attributes) => authorize(authorizer, { identity, ...attributes })),
+    items: await stats.closedRoutes((attributes) => authorize(authorizer, { identity, ...attributes }), namespace),
   });
 }
 
