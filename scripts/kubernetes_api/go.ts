@@ -7,8 +7,8 @@ import { z } from "zod";
 import { cacheDirectory } from "../cache_directory.ts";
 import { zipEntries } from "../zip.ts";
 
-/** The Go release that the modules of the pinned Kubernetes release need. */
-const oldestMinor = 26;
+/** The Go release that the conformance suites need. */
+const oldestMinor = 27;
 const ownPrefix = join(cacheDirectory, "go");
 
 /** The path of a `go` that is new enough: from PATH, from the directory of Go's installer, or from `ensureGo`. */

@@ -1,6 +1,6 @@
 /**
  * Runs the Gateway API's conformance suite against dist/wherry, on one node in its own network namespace. It needs
- * root, Docker and Go, and is run by hand: `bun run gateway-conformance [FLAGS]`. FLAGS go to the suite, for example
+ * root, Docker and Go 1.27, and is run by hand: `bun run gateway-conformance [FLAGS]`. FLAGS go to the suite, for example
  * `-run-test TCPRouteWeightedRouting`. The suite is built once for each version. Its binary, log and report are in
  * $GATEWAY_SUITE_DIR.
  */
@@ -9,9 +9,8 @@ import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { capture, must } from "../e2e/support/command.ts";
+import { must } from "../e2e/support/command.ts";
 import { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
-import { spellOutEmbeddedFields } from "./go_embedded_fields.ts";
 
 const modules = {
   api: "sigs.k8s.io/gateway-api@v1.7.1",
@@ -29,27 +28,15 @@ const [suite, echo] = [join(directory, "conformance.test"), join(directory, "ech
 const goOptions = { timeoutMs: 3_600_000, env: { CGO_ENABLED: "0" } };
 
 async function build(): Promise<void> {
-  const goVersion = /\d+\.\d+/.exec(await must("go", ["env", "GOVERSION"]))?.[0];
   const cache = (await must("go", ["env", "GOMODCACHE"])).trim();
   for (const name of Object.keys(modules)) rmSync(join(directory, name), { recursive: true, force: true });
   for (const [name, module] of Object.entries(modules)) {
-    // An older Go downloads the module but then fails on its `go` directive, so check the directory, not the exit code.
-    const { stderr } = await capture("go", ["-C", directory, "mod", "download", module], goOptions);
-    if (!existsSync(join(cache, module))) throw new Error(`Cannot download ${module}: ${stderr}`);
+    await must("go", ["-C", directory, "mod", "download", module], goOptions);
     const copy = join(directory, name);
     cpSync(join(cache, module), copy, { recursive: true });
     rmSync(join(copy, "go.work"), { force: true });
-    const goMod = join(copy, "go.mod");
-    writeFileSync(goMod, readFileSync(goMod, "utf8").replace(/^go .*$/m, `go ${goVersion}.0`));
   }
-  const source = join(directory, "api/conformance");
-  // `-e` reports all errors of a package.
-  const compile = ["-C", source, "test", "-mod=mod", "-gcflags=./tests/...=-e", "-c", "-o", suite, "."];
-  for (;;) {
-    const { code, stderr } = await capture("go", compile, goOptions);
-    if (code === 0) break;
-    if (!spellOutEmbeddedFields(source, stderr)) throw new Error(`Cannot compile the suite: ${stderr}`);
-  }
+  await must("go", ["-C", join(directory, "api/conformance"), "test", "-mod=mod", "-c", "-o", suite, "."], goOptions);
   await must("go", ["-C", join(directory, "images"), "build", "-o", echo, "./echo-basic"], goOptions);
 }
 
