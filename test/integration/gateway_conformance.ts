@@ -1,8 +1,8 @@
 /**
  * Runs the Gateway API's conformance suite against dist/wherry, on one node in its own network namespace. It needs
- * root, Docker and Go 1.27, and is run by hand: `bun run gateway-conformance [FLAGS]`. FLAGS go to the suite, for example
- * `-run-test TCPRouteWeightedRouting`. The suite is built once for each version. Its binary, log and report are in
- * $GATEWAY_SUITE_DIR.
+ * root, Docker and Go 1.27, and is run by hand: `bun run gateway-conformance [FLAGS]`. FLAGS go to the suite, for
+ * example `-run-test TCPRouteWeightedRouting`. The suite is built once for each version. Its binary, log and report are
+ * in $GATEWAY_SUITE_DIR.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
