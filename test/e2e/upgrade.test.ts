@@ -163,10 +163,23 @@ async function deployShop(): Promise<void> {
   await wherry("exec", "-n", "shop", "deploy/web", "--", "sh", "-c", "echo kept >/data/rows");
 }
 
-async function expectBackupRestored(name: string): Promise<void> {
+/** Restores the last upgrade's backup with `program`, the release before that upgrade, and starts a server on it. */
+async function expectBackupRestored(program: string): Promise<void> {
   const { path = "", passphraseFile = "" } = (await lastUpgrade()).backup ?? {};
-  const restored = ["--passphrase-file", passphraseFile, "--data-dir", join(directory, name)];
-  expect(await wherry("restore", path, ...restored)).toContain("Restored the backup");
+  const spare = await DockerInNamespace.create("wherry-up6");
+  try {
+    const restored = ["--passphrase-file", passphraseFile, "--data-dir", join(spare.directory, "data")];
+    expect(await mustRun(program, "restore", path, ...restored)).toContain("Restored the backup");
+    const flags = ["--disable", "kubelet,proxy,controllers,scheduler"];
+    await spare.startNode({ program: [program], flags, timeoutMs });
+    const get = ["get", "secret/web", "ingress/web", "-o", "jsonpath={.items[*]['metadata.uid','data','spec']}"];
+    const { stdout } = await spare.kubectl(get);
+    expect(stdout).toContain("tls.key");
+    expect(stdout).toContain(hostname);
+    expect(stdout).toBe((await hostOf(first).kubectl(get)).stdout);
+  } finally {
+    await spare.destroy();
+  }
 }
 
 describe.skipIf(!hasHistory)(`three servers of ${previousRelease} (needs the git history)`, () => {
@@ -219,7 +232,7 @@ describe.skipIf(!hasHistory)(`three servers of ${previousRelease} (needs the git
   test("no request fails and no container restarts during the upgrade to this build", async () => {
     await startLoad();
     expect(await mustRun(earlier, "upgrade", currentArchive, "--soak", "2s")).toEndWith("The upgrade is complete.\n");
-    await expectBackupRestored("restored-earlier");
+    await expectBackupRestored(earlier);
     await expectVersion(current);
     await expectUndisturbed();
   });
@@ -231,6 +244,7 @@ describe.skipIf(!hasHistory)(`three servers of ${previousRelease} (needs the git
       await expectVersion(await versionOf(earlier));
       await expectUndisturbed();
       expect(await wherry("upgrade", currentArchive, "--soak", "2s")).toEndWith("The upgrade is complete.\n");
+      await expectBackupRestored(earlier);
       await expectVersion(current);
       await expectUndisturbed();
     },
@@ -277,7 +291,7 @@ describe.skipIf(!hasHistory)(`three servers of ${previousRelease} (needs the git
       expect(await wherry("get", "nodes")).toContain("v1.37.0+wherry.9.9.9.g0123abcd");
       expect(servers.map(({ isRunning }) => isRunning)).toEqual([true, true, true]);
       await expectUndisturbed();
-      await expectBackupRestored("restored-current");
+      await expectBackupRestored(executable);
     });
 
     test("a rollback and an older executable are rejected if the cluster uses a newer format", async () => {
