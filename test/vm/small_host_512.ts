@@ -48,7 +48,11 @@ const projects = {
         restart: "always",
         environment: { PGDATA: "/tmp/pg", POSTGRES_USER: "shop", POSTGRES_PASSWORD: "secret" },
         volumes: ["data:/tmp"],
-        labels: { "wherry.io/backup-dump-command": "pg_dump postgresql://shop:secret@127.0.0.1/postgres" },
+        labels: {
+          "wherry.io/backup-dump-command": "pg_dump postgresql://shop:secret@127.0.0.1/postgres",
+          // Emulated, restic needs over 10 s even for a small volume that has not changed.
+          "wherry.io/backup-freeze-limit": "50s",
+        },
       },
     },
     volumes: { data: {} },
@@ -156,7 +160,7 @@ export function backUp(site: Site): Promise<void> {
 export function restoreNotes(site: Site): Promise<void> {
   const restore = async () => {
     await inNotes(site, "rm x*");
-    await wherry(site, "restore", "-n", "notes", "--in-place", ...timeout);
+    await wherry(site, "restore", "-n", "notes", "--in-place");
     await inNotes(site, "sha256sum --quiet --check /root/notes.sha256");
   };
   const others = apps.filter((app) => app !== "notes");
