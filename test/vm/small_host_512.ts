@@ -87,6 +87,9 @@ async function visit({ httpsPort }: Site, app: string): Promise<{ problem: strin
   return { problem, seconds: Number.parseFloat(stdout) };
 }
 
+const untilServing = (site: Site, app: string) =>
+  until(`${app} to serve`, async () => (await visit(site, app)).problem === undefined);
+
 /** Runs `work` while each app in `visited` gets a request every five seconds. No request may fail. */
 export async function underTraffic(site: Site, step: string, work: () => Promise<unknown>, visited = apps) {
   const { vm } = site;
@@ -138,7 +141,7 @@ export async function deployApps(site: Site): Promise<void> {
     writeFileSync(join(site.directory, app, "compose.yaml"), JSON.stringify(project));
     await wherry(site, "deploy", app, ...domain(app, "web:80="));
   }
-  for (const app of apps) await until(`${app} to serve`, async () => (await visit(site, app)).problem === undefined);
+  for (const app of apps) await untilServing(site, app);
   const cgroups = await site.vm.run("for pid in $(pgrep -x nginx); do cat /proc/$pid/cgroup; done");
   ok(cgroups !== "" && !cgroups.includes("/system.slice/"), `the apps compete with the host's services: ${cgroups}`);
   await inNotes(site, "head -c 30M /dev/urandom | split -b 100K && sha256sum x* >/root/notes.sha256");
@@ -162,6 +165,8 @@ export function restoreNotes(site: Site): Promise<void> {
     await inNotes(site, "rm x*");
     await wherry(site, "restore", "-n", "notes", "--in-place");
     await inNotes(site, "sha256sum --quiet --check /root/notes.sha256");
+    // The command returns when the data is in place, and the app then starts.
+    await untilServing(site, "notes");
   };
   const others = apps.filter((app) => app !== "notes");
   return underTraffic(site, "another app was restored in place", restore, others);
