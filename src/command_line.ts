@@ -34,8 +34,9 @@ export async function createTextLog(level: LogLevel): Promise<Log> {
 
 /** Runs the command in the process's arguments. Without `host`, this is the client. */
 export async function runCli(host?: NodeHost): Promise<number> {
-  const { runCommandLine } = await import("./cli/program/run.ts");
   const { realClock } = await import("./env/real/clock.ts");
+  (await import("./env/real/host/jit_delay.ts")).delayJitDuringStartup(realClock);
+  const { runCommandLine } = await import("./cli/program/run.ts");
   const { realDisk } = await import("./env/real/fs/disk.ts");
   const { realLocalFiles } = await import("./env/real/fs/local_files.ts");
   const { realHttpClient } = await import("./env/real/http/client.ts");

@@ -15,8 +15,8 @@ export const setJitDelayed = (isDelayed: boolean): void =>
   globalThis.Bun?.unsafe.setJITPolicy(isDelayed ? jitThresholdFactor : 1);
 
 /**
- * Delays JIT compilation for the first seconds of a long-running process. Startup code runs only a few times, so
- * compiling it costs more time and memory than it saves. Only Bun supports this.
+ * Delays JIT compilation for the first seconds of a process. Startup code, and most of a command's, runs only a few
+ * times, so compiling it costs more time and memory than it saves. Only Bun supports this.
  */
 export function delayJitDuringStartup(clock: Clock): void {
   setJitDelayed(true);
