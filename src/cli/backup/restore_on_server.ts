@@ -38,6 +38,10 @@ async function post<Result>(cli: Cli, route: string, body: object): Promise<Resu
 }
 
 function rejectUnsupportedFlags(flags: RestoreFlags, to: string): void {
+  if (flags.timeout)
+    throw new UsageError(
+      `--timeout has no effect: this host cannot read ${to}, so a server restores, and does not wait for the app. Leave it out, and run wherry status afterwards`,
+    );
   const [flag] =
     Object.entries({
       "--dump": flags.dump !== undefined,
@@ -46,7 +50,6 @@ function rejectUnsupportedFlags(flags: RestoreFlags, to: string): void {
       "--allow-empty": flags.allowEmpty,
       "--recover-key": flags.recoverKey,
       "--no-volumes": !flags.volumes,
-      "--timeout": Boolean(flags.timeout),
       "--volume with a bind mount's path": flags.volume?.startsWith("/"),
     }).find(([, isSet]) => isSet) ?? [];
   if (flag !== undefined)

@@ -16,6 +16,10 @@ builtInScenario("a laptop lists the backups, and has the server restore an app f
     code: 2,
     stderr: expect.stringContaining("on a server"),
   });
+  expect(await shop.run("restore -n shop --in-place --timeout 1m")).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining("does not wait for the app"),
+  });
   expect(await shop.run("restore -n shop --in-place --at 2d")).toMatchObject({
     code: 1,
     stderr: expect.stringContaining("has no backup of shop from"),
