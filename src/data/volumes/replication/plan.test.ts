@@ -224,6 +224,19 @@ test("does not fail over to a copy that is missing more than maxLoss of writes",
   }
 });
 
+test.each([
+  ["the leader's estimate", 40_000, 45_000, 40_000],
+  ["the last round, if the leader knows only an old heartbeat", 250_000, 42_000, 42_000],
+  ["the start of fencing, if rounds have gone on", 40_000, 1000, 30_000],
+])("a failover dates the loss by %s", (_, sinceFailureMs, ageMs, expectedMs) => {
+  const { at, lostAt } = nextRecord(
+    { state: "Fencing", copiedAt },
+    { a: { ...lostNode, sinceFailureMs } },
+    { status: { ...standbyStatus, ageMs }, unchangedForMs: 30_000 },
+  ).promotion;
+  expect(Date.parse(at) - Date.parse(lostAt)).toBe(expectedMs);
+});
+
 test("if a deleted holder's failure time is unknown, the expected data loss is the copy's full age", () => {
   const nodes = [{ name: "b", ...healthyNode }];
   const stateAt = (ageMs: number) =>

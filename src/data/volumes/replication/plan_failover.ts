@@ -213,7 +213,10 @@ function planFailover(
   // A group must be promoted from the snapshots of one round. For a single volume, name no snapshot, so that the
   // standby uses whichever copy is newest when it takes over.
   const snapshots = holderVolumes.length > 1 ? round.snapshots : [];
-  const lostAt = formatTime(nowMs - Math.max(sinceFailureMs, nodeOf(observation, holder)?.dockerDownForMs ?? 0));
+  // A new leader's estimate can be minutes too long, but the holder still ran at its last round. If it can reach only
+  // the standby, its rounds may go on while it is fenced.
+  const lostForMs = Math.min(sinceFailureMs, Math.max(round.ageMs, fencingMs));
+  const lostAt = formatTime(nowMs - Math.max(lostForMs, nodeOf(observation, holder)?.dockerDownForMs ?? 0));
   return {
     action: "write",
     changes: promotionRecords(holderVolumes, standby, { kind: "automatic", nowMs, snapshots, lostAt }),
