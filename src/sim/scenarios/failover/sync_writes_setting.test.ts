@@ -80,7 +80,9 @@ test("status says when an app is unprotected, and that a failover in sync has lo
     expect(await site.mustRun("backup now --to /mnt/backups")).not.toContain("NOT SAVED");
     await site.powerOn();
     await site.until("the promise", async () => (await statusOf(site, "shop")).includes("no confirmed write"));
-    await site.until("the kept data", async () => /has returned with writes.*--kept/s.test(await statusOf(site)));
+    const copies = () => site.mustRun("volume copies data -n shop");
+    await site.until("the kept data", async () => (await copies()).includes("kept-epoch"));
+    expect(await statusOf(site)).not.toContain("has returned with writes");
   }));
 
 test("a write to an image's VOLUME is on the standby when it is confirmed (slow)", () =>
