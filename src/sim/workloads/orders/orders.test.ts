@@ -147,7 +147,8 @@ const waitsAfterOrderlyStops: Scenario = async (shop, { holder, standby, third }
 const marksThroughStandby: Scenario = async (shop, { holder, standby, third }) => {
   shop.keepsStored = true;
   shop.cut(third);
-  holder.sharedNetwork.network.setLatency(holder.name, standby.name, [60_000, 60_000]);
+  // Delayed messages make the holder seem alive to the standby. Beyond `maxLoss`, that alone would prevent the failover.
+  holder.sharedNetwork.network.setLatency(holder.name, standby.name, [20_000, 20_000]);
   await holder.stop();
   await shop.write(third);
   await holder.pool.sync();
