@@ -38,6 +38,8 @@ chmod +x cgi-bin/index.cgi
 until ${query("create table if not exists orders as select n, md5(n::text) from generate_series(1, 100000) n")}; do sleep 10; done
 exec httpd -f -p 80`;
 const nginx = { image: "nginx:1.27", expose: ["80"], restart: "always" };
+/** Emulated, restic needs over 10 s even for a small volume that has not changed. */
+const longFreeze = { "wherry.io/backup-freeze-limit": "50s" };
 const projects = {
   shop: {
     services: {
@@ -50,14 +52,13 @@ const projects = {
         volumes: ["data:/tmp"],
         labels: {
           "wherry.io/backup-dump-command": "pg_dump postgresql://shop:secret@127.0.0.1/postgres",
-          // Emulated, restic needs over 10 s even for a small volume that has not changed.
-          "wherry.io/backup-freeze-limit": "50s",
+          ...longFreeze,
         },
       },
     },
     volumes: { data: {} },
   },
-  notes: { services: { web: { ...nginx, volumes: ["data:/data"] } }, volumes: { data: {} } },
+  notes: { services: { web: { ...nginx, volumes: ["data:/data"], labels: longFreeze } }, volumes: { data: {} } },
   blog: { services: { web: nginx } },
   wiki: { services: { web: nginx } },
 };
