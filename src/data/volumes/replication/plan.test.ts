@@ -229,12 +229,12 @@ test.each([
   ["the last round, if the leader knows only an old heartbeat", 250_000, 42_000, 42_000],
   ["the start of fencing, if rounds have gone on", 40_000, 1000, 30_000],
 ])("a failover dates the loss by %s", (_, sinceFailureMs, ageMs, expectedMs) => {
-  const { at, lostAt } = nextRecord(
+  const promotion = nextRecord(
     { state: "Fencing", copiedAt },
     { a: { ...lostNode, sinceFailureMs } },
     { status: { ...standbyStatus, ageMs }, unchangedForMs: 30_000 },
-  ).promotion;
-  expect(Date.parse(at) - Date.parse(lostAt)).toBe(expectedMs);
+  )?.promotion;
+  expect(Date.parse(promotion?.at ?? "") - Date.parse(promotion?.lostAt ?? "")).toBe(expectedMs);
 });
 
 test("if a deleted holder's failure time is unknown, the expected data loss is the copy's full age", () => {

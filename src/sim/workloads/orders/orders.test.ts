@@ -147,7 +147,7 @@ const waitsAfterOrderlyStops: Scenario = async (shop, { holder, standby, third }
 const marksThroughStandby: Scenario = async (shop, { holder, standby, third }) => {
   shop.keepsStored = true;
   shop.cut(third);
-  // Delayed messages make the holder seem alive to the standby. Beyond `maxLoss`, that alone would prevent the failover.
+  // Delayed messages make the holder seem alive. Beyond `maxLoss`, that alone would prevent the failover.
   holder.sharedNetwork.network.setLatency(holder.name, standby.name, [20_000, 20_000]);
   await holder.stop();
   await shop.write(third);
