@@ -24,8 +24,11 @@ const from = z
 /** 0.1 has no `wherry upgrade`, agents or replicated volumes. */
 const isFirstSeries = from === "356f0a1" || from === "41dc87e";
 const withoutEvictionFlags = from === "356f0a1";
-/** The hosts share this machine's kernel, which a watchdog would reboot. */
-const nodeFlags = isFirstSeries ? [] : ["--watchdog-device=none"];
+/**
+ * The hosts share this machine's kernel, which a watchdog would reboot. The agent has no volume to fence, and an agent
+ * of 0.2.0 refuses this flag.
+ */
+const serverFlags = isFirstSeries ? [] : ["--watchdog-device=none"];
 
 /** It has no automatic failover, so a restart of all servers moves nothing. */
 const copiedClass = { ...failoverClass, metadata: { name: "copied" }, parameters: {} };
@@ -43,7 +46,7 @@ async function mustRun(host: DockerInNamespace, program: string, ...args: string
 const startNode = (host: DockerInNamespace, ...flags: string[]) =>
   host.startNode({
     program: [installed(host)],
-    flags: [...nodeFlags, ...flags],
+    flags: flags.includes("--agent") ? flags : [...serverFlags, ...flags],
     withoutReady: true,
     withoutEvictionFlags,
   });
