@@ -65,7 +65,7 @@ export const frameworks: readonly Framework[] = [
     name: "django",
     language: "python",
     make: "pip install -q django && django-admin startproject mysite . && pip freeze | grep -i ^django >requirements.txt",
-    prints: /SQLite \(db.sqlite3\)/,
+    prints: /migrations reach an SQLite file only in a volume/,
     pages: { "/": 404, "/admin/login/": /csrfmiddlewaretoken/, "/static/admin/css/base.css": /body/ },
   },
   {
