@@ -66,6 +66,11 @@ export class DocPage {
     return this.#substitute(spans.find((span) => span.includes(part)) ?? this.#missing(part), substitutions);
   }
 
+  /** The first block that contains `part`, in any language. */
+  block(part: string): string {
+    return this.blocks.find(({ text }) => text.includes(part))?.text ?? this.#missing(part);
+  }
+
   /** The first YAML block that contains `part`. */
   yaml(part: string): string {
     const block = this.blocks.find(({ language, text }) => language === "yaml" && text.includes(part));

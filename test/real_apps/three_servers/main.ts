@@ -17,8 +17,9 @@ import { tutorialStages } from "./tutorial.ts";
 import { visitorStages } from "./visitors.ts";
 
 const scenarios = new Map<string, Stages>([
-  ["three", { ...tutorialStages("server"), ...visitorStages }],
+  ["three", tutorialStages("server")],
   ["witness", tutorialStages("witness")],
+  ["ways", visitorStages],
   ["db", databaseStages("directory")],
   ["db-s3", databaseStages("s3")],
   ["db3", databaseClusterStages("directory")],

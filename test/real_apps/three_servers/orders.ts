@@ -5,12 +5,12 @@ import { loadavg } from "node:os";
 import { join } from "node:path";
 import { z } from "zod";
 import { eventually } from "../../e2e/support/command.ts";
-import { DocPage } from "../../e2e/support/doc_page.ts";
 import { compileProgram } from "../../e2e/support/program_image.ts";
 import type { SystemdHost } from "../../e2e/support/systemd_host.ts";
 import { installWordpress } from "../apps/wordpress.ts";
 import { buildImages } from "../load_images.ts";
 import { Customers, shopDomain } from "./customers.ts";
+import { installServers } from "./install_servers.ts";
 import type { Lab, Stages } from "./lab.ts";
 import { wordpressDomain } from "./sites.ts";
 
@@ -166,18 +166,6 @@ async function findInKeptData(lab: Lab, missing: readonly string[]): Promise<voi
   console.log(`   a fork from the kept data has the ${orders.length} lost orders`);
 }
 
-export async function installServers(lab: Lab, needed: Readonly<Record<string, string>>): Promise<void> {
-  const [first, ...others] = lab.hosts;
-  await lab.create();
-  // On every host, because the servers would take longer to copy them.
-  await lab.loadImages(lab.hosts, buildImages(needed));
-  const directory = lab.sharePackage("current");
-  await lab.install(first, directory, new DocPage("tutorials/first-site").script("apt install"));
-  await lab.untilStatus(first, "single server", ["backup"]);
-  for (const host of lab.hosts) await lab.install(host, directory, lab.tutorial.command("apt install"));
-  for (const host of others) await lab.join(host, "server");
-}
-
 export async function deployShop(lab: Lab): Promise<void> {
   const [first] = lab.hosts;
   await lab.internet.point(
@@ -196,7 +184,7 @@ export async function deployShop(lab: Lab): Promise<void> {
 }
 
 export const orderStages: Stages = {
-  install: (lab) => installServers(lab, images),
+  install: (lab) => installServers(lab, buildImages(images)),
 
   async deploy(lab) {
     const [first] = lab.hosts;

@@ -3,17 +3,11 @@ import assert from "node:assert/strict";
 import { loadavg } from "node:os";
 import { maxHoldMs } from "../../../src/wherry_api/networking/holds.ts";
 import type { SystemdHost } from "../../e2e/support/systemd_host.ts";
+import { buildImages } from "../load_images.ts";
 import { type Attempt, type Customers, shopDomain } from "./customers.ts";
+import { installServers } from "./install_servers.ts";
 import type { Lab, Stages } from "./lab.ts";
-import {
-  deployShop,
-  type FailoverPromise,
-  installServers,
-  otherThan,
-  shopImages,
-  untilPromised,
-  withCustomers,
-} from "./orders.ts";
+import { deployShop, type FailoverPromise, otherThan, shopImages, untilPromised, withCustomers } from "./orders.ts";
 
 /** Longer than a failover takes. */
 const longAbsenceMs = 60_000;
@@ -92,7 +86,7 @@ async function serversOfUploads(lab: Lab): Promise<[SystemdHost, SystemdHost]> {
 }
 
 export const rebootStages: Stages = {
-  install: (lab) => installServers(lab, shopImages),
+  install: (lab) => installServers(lab, buildImages(shopImages)),
   deploy: deployShop,
   "in-turn": rebootInTurn("lastSeconds"),
 

@@ -4,6 +4,7 @@ import { eventually } from "../../e2e/support/command.ts";
 import { DocPage } from "../../e2e/support/doc_page.ts";
 import type { SystemdHost } from "../../e2e/support/systemd_host.ts";
 import type { Visitor } from "../visitor.ts";
+import { installServers } from "./install_servers.ts";
 import { loadBalancerAddress } from "./internet.ts";
 import type { Lab, Stages } from "./lab.ts";
 
@@ -78,23 +79,22 @@ const lose = (index: 0 | 1 | 2) => async (lab: Lab) => {
   await setRecords(lab, lab.hosts);
 };
 
-/** They continue on the tutorial's three servers, with a small app that has no data in place of its sites. */
 export const visitorStages: Stages = {
-  async "ways-set-up"(lab) {
+  install: (lab) => installServers(lab, { "nginx:1.27": "nginx:1.27" }),
+
+  async "set-up"(lab) {
     const guide = new DocPage("guides/high-availability");
     const proxyProtocol = guide.inline("PROXY_PROTOCOL_FROM", { ADDRESS: loadBalancerAddress });
-    await lab.run(lab.hosts[0], "wherry compose -p mysite stop; wherry compose -p wordpress stop");
     await lab.internet.startCa(certificateSeconds);
-    await lab.internet.startLoadBalancer(guide.blocks.find(({ text }) => text.includes("httpchk"))?.text ?? "");
+    await lab.internet.startLoadBalancer(new DocPage("reference/high-availability").block("httpchk"));
     for (const host of lab.hosts) {
-      await lab.loadImages([host], { "nginx:1.27": "nginx:1.27" });
       const settings = `WHERRY_API_ADDRESS=${floatingAddress} ${proxyProtocol}`;
       await lab.run(host, `printf '%s\\n' ${settings} >>/etc/default/wherry; systemctl restart wherry`);
       await lab.untilStatus(host, allAreUp);
     }
   },
 
-  async "ways-serve"(lab) {
+  async serve(lab) {
     const [first] = lab.hosts;
     await lab.run(first, "wherry create deployment web --image=nginx:1.27 --port=80 --replicas=3");
     const startMs = Date.now();
@@ -113,7 +113,7 @@ export const visitorStages: Stages = {
     await Promise.all(visitorsOf(lab).map(untilSteady));
   },
 
-  async "ways-cut-off"(lab) {
+  async "cut-off"(lab) {
     const [first, , last] = lab.hosts;
     const statusOf = (port: number, path: string) =>
       lab.network.inside(
@@ -136,7 +136,7 @@ export const visitorStages: Stages = {
     await lab.untilStatus(first, allAreUp);
   },
 
-  "ways-lose-1": lose(0),
-  "ways-lose-2": lose(1),
-  "ways-lose-3": lose(2),
+  "lose-1": lose(0),
+  "lose-2": lose(1),
+  "lose-3": lose(2),
 };
