@@ -52,7 +52,7 @@ function expectThat(isTrue: boolean, what: string, output: string): void {
 const app = "shop";
 
 async function checkFramework(host: DockerInNamespace, owner: Owner, framework: Framework): Promise<void> {
-  const { name, flags = [], prints, pages } = framework;
+  const { name, flags = [], updateFlags = [], prints, pages } = framework;
   const [directory, domain] = [join(host.directory, app), `${name}.home.arpa`];
   const project = await makeProject(framework);
   await rm(directory, { recursive: true, force: true });
@@ -78,7 +78,7 @@ async function checkFramework(host: DockerInNamespace, owner: Owner, framework: 
   expectThat(!forbidden.test(inside), "the app has neither root nor secret files", inside);
 
   await writeFile(join(directory, "change.txt"), "a change of the code");
-  const update = await owner.mustRun("deploy", "--verbose");
+  const update = await owner.mustRun("deploy", "--verbose", ...updateFlags);
   const installs = [...update.matchAll(/^(#\d+) \[.*\] RUN .*(install |npm ci|uv sync|mod download)/gm)];
   const repeated = installs.find(([, step]) => !update.includes(`${step} CACHED`));
   expectThat(repeated === undefined, `a change of the code does not repeat ${repeated?.[0]}`, update);

@@ -116,6 +116,8 @@ export const phpProjects: readonly Framework[] = [
     language: "php",
     make: plain,
     prints: /Detected PHP 8.4\..*Starts with: start-apache \./s,
+    // The first page writes an upload, and the app has no volume.
+    updateFlags: ["--allow", "data:web:/app/uploads"],
     pages: {
       ...{ "/": /X-Shop: yes.*\r\n\r\n\s*Hello home port=8080 7M .*pdo_pgsql/is, "/pages/a.sql": /Hello a.sql/ },
       ...{ "/uploads/new.txt": /written/, "/icons/a.css": /max-age=86400/, "/vendor/theme/a.css": 200 },

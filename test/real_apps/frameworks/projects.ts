@@ -10,6 +10,8 @@ export interface Framework {
   readonly images?: Readonly<Record<string, string>>;
   /** What the deploy must print. */
   readonly prints: RegExp;
+  /** For the second deploy. */
+  readonly updateFlags?: readonly string[];
   /** By path: what the page must contain, or its status. */
   readonly pages: Readonly<Record<string, RegExp | number>>;
 }
