@@ -143,7 +143,7 @@ export const historyStages: Stages = {
         /: down for .*, and \d+ of \d+ requests failed\n/,
         /wordpress \| .*undefined function sell_tickets/,
         /release 3 by/,
-        /failed over from/,
+        /failed\s+over\s+from/,
         /Uptime: \d\d?(\.\d+)?%/,
       ])
         assert.match(text, expected);
