@@ -7,6 +7,7 @@ import { DocPage } from "../../e2e/support/doc_page.ts";
 import { buildImages } from "../load_images.ts";
 import type { Visitor } from "../visitor.ts";
 import { findInBrowser } from "./history_browser.ts";
+import { installServers } from "./install_servers.ts";
 import type { Lab, Stages } from "./lab.ts";
 import { wordpressDomain } from "./sites.ts";
 
@@ -47,16 +48,7 @@ async function untilSiteAnswers(lab: Lab, address: string): Promise<void> {
 }
 
 export const historyStages: Stages = {
-  async install(lab) {
-    const [first, ...others] = lab.hosts;
-    await lab.create();
-    await lab.loadImages(lab.hosts, buildImages(images));
-    const directory = lab.sharePackage("current");
-    for (const host of lab.hosts) await lab.install(host, directory, lab.tutorial.command("apt install"));
-    await lab.run(first, "systemctl enable --now wherry");
-    await lab.untilStatus(first, "single server", noBackup);
-    for (const host of others) await lab.join(host, "server");
-  },
+  install: (lab) => installServers(lab, buildImages(images)),
 
   async deploy(lab) {
     const [first] = lab.hosts;
